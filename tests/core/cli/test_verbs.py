@@ -423,6 +423,18 @@ def test_repair_repairs_a_member_and_shows_the_cluster_afterwards(cli: Any, ther
     assert "Nothing to repair." in again.out
 
 
+def test_repair_says_whose_data_each_snapshot_holds(cli: Any, there: tuple[str, ...]) -> None:
+    cli.machine.harm("diverged", "box-3")
+
+    done = cli("repair", *there, "-i", "3", "--force", "--yes")
+
+    listed = cli("get", "backups", *there, "--output", "json").envelope["data"]["backups"]
+    whose = {"backup": "the cluster", "diverged": "what box-3 had"}
+    expected = {f"  saved first: {whose[one['type']]}, as snapshot {one['id'][:8]}" for one in listed}
+    assert {one["type"] for one in listed} == set(whose)
+    assert {line for line in done.out.splitlines() if "saved first" in line} == expected
+
+
 def test_a_member_is_called_repaired_only_if_it_is_healthy_afterwards(
     cli: Any, there: tuple[str, ...]
 ) -> None:

@@ -223,7 +223,7 @@ def test_a_full_primary_gets_space_before_anybody_else_is_repaired(instance: int
     assert targets_of(found) == (Target("box-1", 1, Remediation.RELIEF, "so it is"),)
     if instance is None:
         assert isinstance(found, Decision)
-        assert found.waiting == ("box-2 is repaired by the next run: so it is",)
+        assert found.waiting == ("box-2 is left to the next run, unless it recovers: so it is",)
 
 
 @pytest.mark.parametrize("authority", [Authority.PROVABLE, Authority.DIVERGED, Authority.LEADER_NOT_PRIMARY])

@@ -31,9 +31,17 @@ class TreatedData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
+class SavedData(Shape):
+    """A snapshot that a repair made first: of what `member` had, or of the cluster if that is empty."""
+
+    snapshot: str
+    member: str
+
+
+@dataclass(frozen=True, slots=True)
 class RepairData(Shape):
     """The members that were `treated`, those that were `skipped` and those that still recover (`waiting`).
-    `snapshots` were saved first.
+    `snapshots` were saved first; `saved` says what each holds.
 
     `before` and `after` are triage reports, null if there is none. `settled` is the id of a dead run whose
     repair was finished or undone first.
@@ -49,6 +57,7 @@ class RepairData(Shape):
     after: TriageData | None
     dry_run: bool
     plan: PlanData | None
+    saved: tuple[SavedData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -110,4 +119,5 @@ class RepairRequest:
             after=None if result.after is None else data_of(result.after),
             dry_run=result.dry_run,
             plan=run.recorder.plan,
+            saved=tuple(SavedData(one.snapshot, one.member) for one in result.saved),
         )

@@ -28,15 +28,23 @@ def _approved(plan: Plan) -> bool:
     return True
 
 
+@dataclass(frozen=True, slots=True)
+class Escrowed:
+    """A proven snapshot of a repair. `member` is the one whose own data it holds, empty for the cluster's."""
+
+    snapshot: str
+    member: str
+
+
 @dataclass(slots=True)
 class Escrow:
-    """Saves snapshots with the repair's job tag. `snapshots` are the ids of the proven ones, oldest first."""
+    """Saves snapshots with the repair's job tag. `snapshots` are the proven ones, oldest first."""
 
     engine: Engine
     context: EngineContext
     cluster: ClusterRef
     repository: Repository | None
-    snapshots: list[str] = field(default_factory=list)
+    snapshots: list[Escrowed] = field(default_factory=list)
     identity: dict[str, str] | None = None
     #: the last capture of a member's data
     saved: BackupResult | None = None
@@ -64,17 +72,17 @@ class Escrow:
             PhaseStarted("escrow", f"dumping {target.member} before it is overwritten")
         )
         try:
-            self._dump(BackupOptions(SnapshotType.DIVERGED, target.ordinal, reason="escrow"))
+            self._dump(BackupOptions(SnapshotType.DIVERGED, target.ordinal, reason="escrow"), target.member)
         except HastewardError as error:
             text = f"{target.member} could not be dumped ({error.message}); its files are captured instead"
             self.context.reporter.emit(Warned("escrow.no_dump", text))
 
-    def _dump(self, options: BackupOptions) -> None:
+    def _dump(self, options: BackupOptions, member: str = "") -> None:
         context = replace(self.context, approve=_approved)
         saved = save_dump(
             self.engine, context, self.cluster, self.require(), options, identity=self._identity()
         )
-        self.snapshots.append(saved.snapshot)
+        self.snapshots.append(Escrowed(saved.snapshot, member))
 
     def _identity(self) -> dict[str, str]:
         """The cluster's identifiers, read once, because fewer servers may answer later in the repair."""
@@ -100,7 +108,7 @@ class Escrow:
         )
         saved = save(self.context, self.require(), data_path(self.cluster, file, ordinal), tags, produce)
         self.saved = saved
-        self.snapshots.append(saved.snapshot)
+        self.snapshots.append(Escrowed(saved.snapshot, saved.member))
         return saved.snapshot
 
 

@@ -200,7 +200,9 @@ def _relief(report: TriageReport) -> Decision:
             case Remediation.NONE:
                 pass
             case _:
-                waiting.append(f"{member.member} is repaired by the next run: {member.reason}")
+                waiting.append(
+                    f"{member.member} is left to the next run, unless it recovers: {member.reason}"
+                )
     return Decision(tuple(targets), (), tuple(waiting))
 
 

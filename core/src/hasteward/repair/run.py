@@ -33,6 +33,7 @@ from hasteward.ports.context import Approve, Depth, EngineContext
 from hasteward.ports.repository import Repository
 from hasteward.repair import escrow
 from hasteward.repair.decision import Refusal, Rule
+from hasteward.repair.escrow import Escrowed
 from hasteward.repair.executor import (
     RepairRun,
     close_journal,
@@ -61,7 +62,8 @@ from hasteward.repair.stopped import (
 class RepairResult:
     """The result of a repair. `before` and `after` are the reports; `after` is None if nothing was done.
 
-    `settled` is the id of a dead run whose treatments were finished or undone first.
+    `settled` is the id of a dead run whose treatments were finished or undone first. `saved` describes
+    each of the `snapshots`.
     """
 
     before: TriageReport | None
@@ -72,12 +74,20 @@ class RepairResult:
     snapshots: tuple[str, ...] = ()
     settled: str = ""
     dry_run: bool = False
+    saved: tuple[Escrowed, ...] = ()
 
     @property
     def well(self) -> bool:
         """Whether the last triage found the cluster healthy; also True if there was none."""
         last = self.after or self.before
         return last is None or last.healthy
+
+
+def _treated(
+    result: RepairResult, after: TriageReport, targets: tuple[Target, ...], saved: list[Escrowed]
+) -> RepairResult:
+    snapshots = tuple(one.snapshot for one in saved)
+    return replace(result, after=after, treated=targets, snapshots=snapshots, saved=tuple(saved))
 
 
 def repair(
@@ -171,7 +181,7 @@ def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless:
     held.journal.set((continuation(records[0], plan.treatments[0]),))
     treat_member(run, held.journal, 0)
     after = _conclude(run, held.journal)
-    return replace(result, after=after, treated=decision.targets, snapshots=tuple(run.escrow.snapshots))
+    return _treated(result, after, decision.targets, run.escrow.snapshots)
 
 
 def _with_stop(hint: str, *, harmless: bool) -> str:
@@ -209,7 +219,7 @@ def _plan_and_run(
         _delete_helpers(run.context, run.cluster, left)
         _save_escrow(run, before, decision.targets, wanted=bool(first))
         after = _execute(run, plan, carried)
-    return replace(result, after=after, treated=decision.targets, snapshots=tuple(run.escrow.snapshots))
+    return _treated(result, after, decision.targets, run.escrow.snapshots)
 
 
 def _finish_postponed(run: RepairRun, carried: StoredJournal) -> TriageReport | None:

@@ -30,7 +30,9 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
             yield f"{paint.good('Repaired')} {one.member} by {one.remediation}"
         else:
             yield f"{paint.warn('Treated')} {one.member} by {one.remediation}, but it is not healthy yet"
-    yield from (f"  saved first: snapshot {snapshot[:8]}" for snapshot in data.snapshots)
+    for saved in data.saved:
+        what = f"what {saved.member} had" if saved.member else "the cluster"
+        yield f"  saved first: {what}, as snapshot {saved.snapshot[:8]}"
     yield from (f"  {text}" for text in (*data.skipped, *data.waiting))
     last = data.after
     if not data.treated:
