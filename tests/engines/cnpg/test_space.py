@@ -16,7 +16,7 @@ from hasteward.domain.report import Remediation
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
-from hasteward.repair.run import repair
+from hasteward.repair.run import repair, undo
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
@@ -200,6 +200,46 @@ def test_the_wal_stays_on_its_temporary_volume_until_it_fits_again() -> None:
     world.next_run()
     world.repair(ENGINE, UNSAVED)
     assert world.triage(ENGINE).healthy
+
+
+def killed_with_less_room(truth: FullTruth, request: RepairRequest) -> testing.World:
+    """A run died when the WAL had moved, and its volume no longer takes all of it."""
+    _, world = make(truth)
+    _archived(world)
+
+    def die(name: str) -> None:
+        if truth.moved:
+            raise testing.Killed(name)
+
+    world.on_call = die
+    with pytest.raises(testing.Killed):
+        world.repair(ENGINE, request)
+    world.next_run()
+    truth.size = 4
+    return world
+
+
+def test_wal_that_does_not_fit_back_after_a_kill_is_made_smaller_first() -> None:
+    truth = FullTruth()
+    world = killed_with_less_room(truth, UNSAVED)
+
+    undo(ENGINE, world.context(), world.cluster)
+
+    assert (truth.moved, truth.segments, world.unfinished) == (False, [5], False)
+
+
+def test_it_is_never_made_smaller_by_wal_that_is_neither_archived_nor_saved() -> None:
+    truth = FullTruth(unarchived=frozenset(range(1, 6)))
+    world = killed_with_less_room(truth, RepairRequest())
+
+    with pytest.raises(HastewardError, match="no repository was given") as caught:
+        undo(ENGINE, world.context(), world.cluster)
+    assert caught.value.hint.startswith("kubectl edit pvc pg-1 -n db\n")
+    assert (truth.segments, world.unfinished) == ([1, 2, 3, 4, 5], True)
+
+    world.next_run()
+    assert world.repair(ENGINE, RepairRequest()).well
+    assert truth.ran.index("save") < truth.ran.index("recover")
 
 
 def test_without_the_right_to_a_temporary_volume_nothing_is_changed() -> None:

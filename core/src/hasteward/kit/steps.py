@@ -158,9 +158,11 @@ def _undo_act(
             order.journal.taken_back(index)
         except HastewardError as error:
             if attempt == _TRIES:
+                # what removes the cause comes first
+                first = f"{error.hint}\n" if error.hint.startswith("kubectl ") else ""
                 raise RunFailed(
                     f"could not undo: {entry.act.text}: {error.message}",
-                    hint="hasteward undo with the same -e, -c and -n",
+                    hint=f"{first}hasteward undo with the same -e, -c and -n",
                     code="undo.failed",
                 ) from error
             context.clock.sleep(_PAUSE_SECONDS * attempt)

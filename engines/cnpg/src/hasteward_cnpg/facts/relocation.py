@@ -53,7 +53,7 @@ if [ -h "$p" ]; then
   rm -rf "$o" "$n" "$n.part"
   need=$(du -sk "$s/pg_wal" | cut -f 1)
   free=$(df -Pk "${p%/*}" | awk 'NR == 2 { print $4 }')
-  [ "$free" -gt "$need" ] || { echo "$need KiB of WAL, $free KiB free" >&2; exit 7; }
+  [ "$free" -ge "$need" ] || { echo "$need KiB of WAL, $free KiB free" >&2; exit 7; }
   copy "$s/pg_wal" "$n"
   rm "$p"
 fi

@@ -22,8 +22,10 @@ from hasteward import (
     EngineContext,
     Memo,
     PermissionDenied,
+    PhaseStarted,
     PodRef,
     Record,
+    Refused,
     RunFailed,
     StepDone,
     StepHandler,
@@ -61,11 +63,14 @@ def relief_handlers(cluster: ClusterRef, member: str, captures: Captures) -> dic
         SpaceKind.CLAIM.value: SpareClaim(client),
         Kind.HELPER.value: HelperPod(client),
     }
-    return {
-        **isolation,
-        SpaceKind.MOVE_WAL.value: MoveWal(client, isolation),
+    shrinking: dict[str, StepHandler] = {
         SpaceKind.SAVE_WAL.value: SaveWal(client, isolation, captures),
         SpaceKind.CHECKPOINT.value: Checkpoint(client, isolation),
+    }
+    return {
+        **isolation,
+        **shrinking,
+        SpaceKind.MOVE_WAL.value: MoveWal(client, isolation, shrinking),
         SpaceKind.SERVE.value: Serve(client),
         SpaceKind.SAVE_READY.value: SaveReady(client, captures),
         SpaceKind.MARK_SAVED.value: MarkSaved(client),
@@ -150,6 +155,10 @@ class SpareClaim:
             context.kubernetes.delete(PERSISTENT_VOLUME_CLAIMS, self.client.cluster.namespace, name)
 
 
+class _NoRoom(RunFailed):
+    """The WAL does not fit on the member's volume."""
+
+
 @dataclass(frozen=True, slots=True)
 class _WalStep:
     """Base of the steps in the helper pod. `isolation` are the handlers of `_ISOLATION`."""
@@ -182,16 +191,22 @@ class _WalStep:
         status, message = run_tool(context, pod, argv, what=act.text, algorithm=algorithm)
         if status == 0:
             return
-        hint = f"hasteward repair {self.client.cluster.flags}"
         if status == NO_ROOM:
             claim = f"{act.member}-wal" if args["wal"] == WAL_DIRECTORY else act.member
-            hint = f"kubectl edit pvc {claim} -n {self.client.cluster.namespace}"
-            message = f"its volume is too small for the WAL that is still needed ({message})"
+            raise _NoRoom(
+                f"{act.member}: its volume is too small for the WAL that is still needed ({message})",
+                hint=f"kubectl edit pvc {claim} -n {self.client.cluster.namespace}",
+                code="heal.wal",
+            )
+        hint = f"hasteward repair {self.client.cluster.flags}"
         raise RunFailed(f"{act.member}: {message or f'exit status {status}'}", hint=hint, code="heal.wal")
 
 
+@dataclass(frozen=True, slots=True)
 class MoveWal(_WalStep):
-    """Moves the WAL to the temporary volume."""
+    """Moves the WAL to the temporary volume. `shrinking` are the handlers that make it smaller there."""
+
+    shrinking: Mapping[str, StepHandler]
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The original is removed only after the copy was compared with it."""
@@ -199,9 +214,26 @@ class MoveWal(_WalStep):
         self.run(context, record, MOVE_OUT, act)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Moves back what is there, whether a checkpoint has removed a part of it or not."""
+        """Moves back what is there, whether a checkpoint has removed a part of it or not.
+
+        The volume was full, and an interrupted recovery has written to it, so all of the WAL may not fit any
+        more. Then the only way back leads over the checkpoint.
+        """
         del memo
-        self.run(context, record, MOVE_BACK, act)
+        try:
+            self.run(context, record, MOVE_BACK, act)
+        except _NoRoom as error:
+            steps = [one for one in record.entries if one.act.kind in self.shrinking and not one.over]
+            if not steps:
+                raise
+            for step in steps:
+                context.reporter.emit(PhaseStarted("undo", f"the WAL does not fit back; {step.act.text}"))
+                try:
+                    self.shrinking[step.act.kind].do(context, step.act, record, step.memo)
+                except Refused as refusal:
+                    text = f"{error.message}; {refusal.message}"
+                    raise _NoRoom(text, hint=error.hint, code=error.code) from refusal
+            self.run(context, record, MOVE_BACK, act)
 
 
 @dataclass(frozen=True, slots=True)
