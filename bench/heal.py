@@ -27,6 +27,7 @@ import galera
 from measure import machine, page_of, versions
 from run import FILL, ROW_BYTES, table
 
+from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
 from hasteward_lab.lab import Lab
 from hasteward_lab.mariadb import hand
 from hasteward_lab.scenarios import load
@@ -84,7 +85,7 @@ class Split:
 def repaired(lab: Lab, flags: tuple[str, ...], meanwhile: Callable[[], None]) -> Split:
     """One repair, as a person runs it."""
     argv = ["repair", "-c", lab.cluster, "-n", lab.namespace, "--yes", "--no-escrow", *flags]
-    back = threading.Thread(target=meanwhile)
+    back = threading.Thread(target=meanwhile, daemon=True)
     split, begun = Split(), time.perf_counter()
     process = subprocess.Popen(
         [sys.executable, "-m", "hasteward.cli.main", *argv, "--output", "jsonl"],
@@ -96,7 +97,7 @@ def repaired(lab: Lab, flags: tuple[str, ...], meanwhile: Callable[[], None]) ->
     back.start()
     assert process.stdout is not None
     assert process.stderr is not None
-    since = begun
+    since, line = begun, ""
     for line in process.stdout:
         now, event = time.perf_counter(), json.loads(line)
         if event.get("phase") == "heal" and event["type"] == "phase":
@@ -109,9 +110,9 @@ def repaired(lab: Lab, flags: tuple[str, ...], meanwhile: Callable[[], None]) ->
                 split.waits += now - since
     status = process.wait()
     split.total = time.perf_counter() - begun
+    if status or not split.acts:
+        sys.exit(f"{' '.join(argv)}: exit status {status}\n{line}{process.stderr.read()}")
     back.join()
-    if status:
-        sys.exit(f"{' '.join(argv)}: exit status {status}\n{process.stderr.read()}")
     return split
 
 
@@ -146,6 +147,8 @@ def measured(way: Way, megabytes: int) -> tuple[Split, str]:
     with start(found.model_copy(update=room), None, keep=False, say=lambda _message: None) as lab:
         fill(lab, megabytes)
         reach(lab, found)
+        # a member that has just started is not repaired
+        time.sleep(SETTLE_SECONDS)
         split = repaired(lab, ("-e", "cnpg", "-i", "3"), lambda: operator_returns(lab, late=way.late))
         return split, versions(lab)
 

@@ -21,6 +21,7 @@ from hasteward_lab.state import LabError
 
 CLUSTER = ("-e", "cnpg", "-c", "pg", "-n", "db")
 PAUSE = "cnpg.io/reconciliationLoop"
+SETTLES_WITHIN = 90.0
 
 
 @dataclass
@@ -74,6 +75,14 @@ def tool(lab: Lab, folder: Path) -> Tool:
     made = Tool(Hasteward.on(lab, folder))
     assert made("init")[0] == 0
     return made
+
+
+def settle(hasteward: Tool, *flags: str) -> None:
+    """Wait until a repair would act: a member that has just started is given time to come back by itself."""
+    deadline = time.monotonic() + SETTLES_WITHIN
+    while "waiting for" in json.dumps(answer := hasteward("repair", *CLUSTER, "--dry-run", *flags)[1]):
+        assert time.monotonic() < deadline, answer
+        time.sleep(3)
 
 
 def kill_at(

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-from real_kit import CLUSTER, Tool, Writer, everything_is_well, kill_at, of, picture, returning, tool
+from real_kit import CLUSTER, Tool, Writer, everything_is_well, kill_at, of, picture, returning, settle, tool
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
@@ -158,6 +158,7 @@ def test_a_run_of_two_members_killed_between_them_is_ended_by_one_command(tmp_pa
         before, hasteward, writer = picture(lab), tool(lab, tmp_path), Writer(lab)
         with writer.at_work():
             lab.operator_up()
+            settle(hasteward)
             kill_at(hasteward, ("repair", *CLUSTER, "--yes"), of("wait until pg-3 streams"))
             assert JOURNAL in picture(lab)["configmaps"]
             code, answer = hasteward("undo", *CLUSTER)
@@ -205,6 +206,7 @@ def test_the_acts_of_other_treatments_are_ended_by_one_command_too(other: Other,
             lab.fill(other.full, 20_000_000)
         before, hasteward, writer = picture(lab), tool(lab, tmp_path), Writer(lab)
         with writer.at_work(), returning(lab):
+            settle(hasteward, *other.flags)
             argv = ("repair", *CLUSTER, "--yes", *other.flags)
             points = killed_everywhere(lab, hasteward, argv, Everywhere(other.acts, other.acts))
         missed = [act for act in other.acts if not any(point.startswith(act) for point in points)]

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from real_kit import CLUSTER, Writer, everything_is_well, operator_returns, picture, tool
+from real_kit import CLUSTER, Writer, everything_is_well, operator_returns, picture, settle, tool
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
@@ -59,6 +59,7 @@ def verify(case: Case, folder: Path) -> None:
         hasteward = tool(lab, folder)
         writer = Writer(lab)
         with writer.at_work(), operator_returns(lab, late=case.late):
+            settle(hasteward, *case.flags)
             code, answer = hasteward("repair", *CLUSTER, "--yes", "--heal-timeout", "90", *case.flags)
         assert code == 0, answer["said"]
         data = answer["data"]

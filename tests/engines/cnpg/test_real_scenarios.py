@@ -12,7 +12,17 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from real_kit import CLUSTER, Tool, Writer, captured_rows, everything_is_well, picture, returning, tool
+from real_kit import (
+    CLUSTER,
+    SETTLES_WITHIN,
+    Tool,
+    Writer,
+    captured_rows,
+    everything_is_well,
+    picture,
+    returning,
+    tool,
+)
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
@@ -21,7 +31,6 @@ from hasteward_lab.scenarios.model import Scenario, Write
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
 
 UNHEALTHY, REFUSED = 20, 21
-SETTLES_WITHIN = 90.0
 
 
 @dataclass(frozen=True)
@@ -59,7 +68,7 @@ DEAD = Refused("plan.no_primary")
 End = Healed | Refused | Left | tuple[Refused | Left, ...]
 ENDS: dict[str, End] = {
     "all-members-down": DEAD,
-    "claim-lost-operator-down": (Refused("plan.no_claim"), Refused("gate.no_donor")),
+    "claim-lost-operator-down": (Refused("plan.no_operator"), Refused("gate.no_donor")),
     "committed-past-last-checkpoint": Refused("gate.diverged"),
     "corrupt-pg-control": Healed({"pg-2": "reseed"}),
     "crash-looping-not-a-child": Healed(
@@ -208,8 +217,8 @@ def untouched(lab: Lab, ends: tuple[Refused | Left, ...], folder: Path) -> None:
             if any(ended(end, code, answer) for end in ends):
                 break
             # what may come back by itself is given its time, which is over after half a minute
-            assert waits(code, answer), answer
-            assert time.monotonic() - begun < SETTLES_WITHIN, answer
+            assert waits(code, answer), answer["said"]
+            assert time.monotonic() - begun < SETTLES_WITHIN, answer["said"]
             time.sleep(5)
     assert picture(lab) == before
 
