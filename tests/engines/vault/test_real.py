@@ -78,9 +78,11 @@ def test_doctor_says_what_the_token_is_enough_for(key: str, words: str, bao: Bao
 def test_the_token_shows_in_no_process_and_no_file_of_the_pod(bao: Bao) -> None:
     data = bao.lab.client.call("GET", "/api/v1/namespaces/vault/secrets/hasteward-vault")["data"]
     token = base64.b64decode(data["token"])
+    # small files only: the checkout, with the server's program in it, may be mounted below these folders
     look = (
         "i=0; while [ $i -lt 120 ]; do cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null;"
-        " find /dev/shm /tmp /home -type f -exec cat {} + 2>/dev/null; i=$((i+1)); sleep 0.03; done"
+        " find /dev/shm /tmp /home -xdev -type f -size -2048 -exec cat {} + 2>/dev/null;"
+        " i=$((i+1)); sleep 0.03; done"
     )
     leader = bao.triage().details["leader"]
     seen: list[bytes] = []
