@@ -19,11 +19,13 @@ TESTS = (
     "tests/core/cli/test_undo.py",
     "tests/engines/standalone/test_identity.py",
     "tests/engines/cnpg/test_capture_member.py",
+    "tests/engines/cnpg/test_promotion.py",
+    "tests/engines/galera/test_starting.py",
 )
 
 
 @pytest.mark.long
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1200)
 def test_every_branch_of_these_rooms_is_taken(tmp_path: Path) -> None:
     measured = [f"--cov=hasteward.{room}" for room in ROOMS]
     done = subprocess.run(

@@ -9,13 +9,15 @@ from typing import TypeVar
 
 import pytest
 
+from hasteward import ClusterRef, hookimpl
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RepairPlan, RepairRequest, Target, Treatment
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.ports.context import Depth
+from hasteward.ports.context import Depth, EngineContext
 from hasteward.repair.run import RepairResult, repair, undo
+from hasteward.repair.stopped import plan_harmless_stop
 from hasteward.testing import Killed, ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import fence
 
@@ -166,6 +168,33 @@ def test_a_repair_does_nothing_where_stopping_has_helped(hanging: ToyWorld) -> N
 
     assert (result.treated, result.well) == ((), True)
     assert (hanging.fences, hanging.unfinished) == ("box-9", False)
+
+
+class NobodyServes(ToyEngine):
+    @hookimpl
+    def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
+        return replace(super().triage(context, cluster), primaries=())
+
+
+def test_where_nobody_serves_and_nobody_could_start_the_cluster_all_are_let_go() -> None:
+    hanging = ToyWorld("hanging", engine=NobodyServes())
+
+    assert mend(hanging).treated == ()
+    assert (hanging.fences, hanging.unfinished) == ("box-9", False)
+
+
+def test_a_repair_that_only_asks_whether_a_stop_would_help_does_not_warn() -> None:
+    class Refusing(NobodyServes):
+        @hookimpl
+        def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:
+            raise Refused("it may serve")
+
+    hanging = ToyWorld("hanging", engine=Refusing())
+    report = look(hanging, Depth.PLAIN)
+
+    plan = plan_harmless_stop(hanging.engine, hanging.context(), hanging.cluster, report, quiet=True)
+
+    assert (plan.treatments, told(hanging, Warned)) == ((), [])
 
 
 def _die(world: ToyWorld, error: type[BaseException], k: int) -> bool:

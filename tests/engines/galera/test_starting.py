@@ -191,6 +191,28 @@ def test_servers_that_wait_for_each_other_are_stopped_read_and_started_in_one_go
     assert len(world.approval.plans) == 2
 
 
+def test_who_agrees_to_the_stop_and_not_to_the_start_has_everything_as_before() -> None:
+    _, world = galera_start.make("waiting")
+    before = world.essence()
+    answers = iter((True, False))
+    world.approval = lambda _plan: next(answers)  # type: ignore[assignment]
+
+    assert repair_now(world).dry_run
+    assert world.essence() == before
+
+
+def test_a_history_that_shows_once_all_are_stopped_is_not_given_up_without_its_capture() -> None:
+    truth, world = galera_start.make("waiting")
+    truth.servers["db-2"].recovered = (OTHER, 5000)
+    before = world.essence()
+
+    with pytest.raises(Refused) as caught:
+        repair_now(world, RepairRequest(promote=1, force=True, escrow=False))
+
+    assert caught.value.hint.startswith("omit --no-escrow")
+    assert world.essence() == before
+
+
 def test_a_set_that_the_operator_had_just_scaled_to_zero_is_not_scaled_back_once_the_cluster_serves() -> None:
     """A recovery that is stuck goes from 3 pods to 0 and back, and ends its pass although suspended."""
     truth, world = galera_start.make("waiting")

@@ -1,0 +1,29 @@
+"""What `doctor` makes of a finding of triage, and of an error."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward.domain.check import Check, Verdict
+from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
+from hasteward.domain.report import Diagnosis, Severity
+
+
+@pytest.mark.parametrize(
+    ("severity", "verdict"), [(Severity.CRITICAL, Verdict.PROBLEM), (Severity.WARNING, Verdict.WARNING)]
+)
+def test_only_a_critical_finding_is_a_problem(severity: Severity, verdict: Verdict) -> None:
+    found = Diagnosis("toy.full", severity, "the volume is full", ("4 KiB are free",), "enlarge it")
+
+    assert Check.diagnosed("space", found) == Check(
+        "space", "the volume is full; 4 KiB are free", verdict, "enlarge it"
+    )
+
+
+@pytest.mark.parametrize(
+    ("kind", "verdict"), [(DependencyError, Verdict.SKIPPED), (InvalidInput, Verdict.PROBLEM)]
+)
+def test_an_error_that_may_pass_is_no_problem(kind: type[HastewardError], verdict: Verdict) -> None:
+    error = kind("nobody answers", hint="ask again")
+
+    assert Check.failed("server", error) == Check("server", "nobody answers", verdict, "ask again")
