@@ -32,7 +32,7 @@ from hasteward_cnpg.evidence import (
     Tally,
     Trouble,
 )
-from hasteward_cnpg.facts.objects import parse_volumes, seeding_job
+from hasteward_cnpg.facts.objects import parse_volumes, seeding_job, unplaced_job
 
 FACTS = replace(cluster_of("pg-1", "pg-2"), primary_age=3600.0)
 PRIMARY = replace(primary_at(Lsn(0x100), Fork(1, Lsn(0x50))), uptime=3600.0)
@@ -212,6 +212,28 @@ def test_a_volume_that_a_job_fills_is_no_member_that_holds_data() -> None:
     assert assessed.reason == "its operator is seeding it (pod pg-2-join-x7 is Running)"
     assert [(one.id, one.severity) for one in found.diagnoses] == [("cnpg-member-returning", Severity.INFO)]
     assert "no pod of the Job runs" in seeding_job("pg-3", [job])
+
+
+def test_a_job_that_finds_no_node_is_not_said_to_seed() -> None:
+    """Triage said for ever that no repair is needed."""
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no memory"}
+    labels = {"cnpg.io/instanceName": "pg-2", "cnpg.io/jobRole": "join"}
+    jobs = [{"metadata": {"name": "pg-2-join-x7", "labels": labels}, "status": {"conditions": [condition]}}]
+    waiting = second(
+        None,
+        Absent("no pod"),
+        files=Unread("being made"),
+        comparisons=(),
+        seeding=seeding_job("pg-2", jobs),
+        unplaced_job=unplaced_job("pg-2", jobs),
+    )
+
+    found, assessed = told(seen(waiting))
+
+    assert assessed.reason == "pod pg-2-join-x7 is to seed it, and cannot be scheduled: no memory"
+    assert [(one.id, one.severity, one.remedy) for one in found.diagnoses] == [
+        ("cnpg-join-unschedulable", Severity.WARNING, "kubectl describe pod pg-2-join-x7 -n db")
+    ]
 
 
 def test_a_cluster_that_was_put_to_sleep_is_said_to_sleep_and_nobody_in_it_to_be_down() -> None:

@@ -91,11 +91,10 @@ ENDS: dict[str, End] = {
     "full-replica-freezes-the-operator": (FULL, BLIND),
     "hibernated": Left("the cluster is hibernated"),
     "idle-divergence": Healed({"pg-3": "rewind"}),
-    # the files of pg-3 can be read, and are none; or no node has room for the helper that would read them
-    "join-job-pending": (Refused("heal.volumes_in_use"), BLIND),
+    "join-job-pending": Left("is to seed it, and cannot be scheduled"),
     "lost-checkpoint-panic": BLIND,
     "missing-history-file": BLIND,
-    "new-timeline-old-controldata": BLIND,
+    "new-timeline-old-controldata": Refused("gate.leader_not_primary"),
     "numbers-count-up": Left(),
     "one-way-partition": Refused("heal.member_well"),
     "pgdata-group-access": Healed({"pg-2": "rewind"}),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
@@ -44,6 +44,7 @@ from hasteward_cnpg.facts.objects import (
     parse_pod,
     parse_volumes,
     seeding_job,
+    unplaced_job,
 )
 from hasteward_cnpg.resources import CLUSTERS, all_pods_selector, instance_selector, pod_of, volume_selector
 from hasteward_sql.postgresql.collect.client import run_each
@@ -123,7 +124,7 @@ def _read(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
     seen = {name: _pod(name, pods, context.clock.now()) for name in found}
     servers = _servers(context, cluster, seen, primary)
-    seeding_jobs = _seeding_jobs(context, cluster, seen, volumes)
+    seeding, jobs = _seeding_jobs(context, cluster, seen, volumes)
     members = tuple(
         MemberEvidence(
             name,
@@ -131,7 +132,8 @@ def _read(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
             seen[name],
             servers[name],
             _claim(name, volumes),
-            seeding=seeding_jobs.get(name, ""),
+            seeding=seeding_job(name, jobs) if name in seeding else "",
+            unplaced_job=unplaced_job(name, jobs) if name in seeding else "",
         )
         for name in found
     )
@@ -144,18 +146,18 @@ def _seeding_jobs(
     cluster: ClusterRef,
     pods: Mapping[str, Reading[PodFacts]],
     volumes: Known[Volumes] | Unread,
-) -> dict[str, str]:
-    """The Jobs that seed the volumes of new members. A member with a pod is complete."""
+) -> tuple[Sequence[str], Sequence[Mapping[str, Any]]]:
+    """The members whose volumes are seeded, and the pods of the Jobs. A member with a pod is complete."""
     if isinstance(volumes, Unread):
-        return {}
+        return (), ()
     seeding = [name for name in volumes.value.seeding if isinstance(pods.get(name), Absent)]
     if not seeding:
-        return {}
+        return (), ()
     labels = all_pods_selector(cluster.name)
     jobs = attempt(
         "the pods of Jobs", lambda: context.kubernetes.list(PODS, cluster.namespace, labels=labels)
     )
-    return {name: seeding_job(name, jobs.value if isinstance(jobs, Known) else ()) for name in seeding}
+    return seeding, jobs.value if isinstance(jobs, Known) else ()
 
 
 def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Place) -> Evidence:

@@ -140,6 +140,15 @@ def _of_member(
 
 
 def _recovering(cluster: ClusterRef, member: MemberEvidence, why: str) -> Diagnosis:
+    if member.unplaced_job:
+        return Diagnosis(
+            "cnpg-join-unschedulable",
+            Severity.WARNING,
+            f"{member.name} cannot be seeded until its Job finds a node",
+            (why,),
+            commands.describe_pod(cluster, member.unplaced_job),
+            member.name,
+        )
     return Diagnosis(
         "cnpg-member-returning",
         Severity.INFO if member.seeding else Severity.WARNING,

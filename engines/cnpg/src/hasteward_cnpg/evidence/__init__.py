@@ -325,6 +325,8 @@ class MemberEvidence:
     seeding: str = ""
     #: whether it replays WAL from an archive, without a WAL receiver
     advancing: bool = False
+    #: the pod that is to seed it, if the scheduler finds no node for that
+    unplaced_job: str = ""
 
     @property
     def position(self) -> Reading[Position]:

@@ -221,12 +221,38 @@ def parse_volumes(bodies: list[dict[str, Any]]) -> Volumes:
 
 def seeding_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
     """What seeds a volume, from the pods of the operator's Jobs."""
+    body = _job_pod(member, jobs)
+    if body is None:
+        return "its operator is seeding it, or will soon (no pod of the Job runs now)"
+    if why := _job_unplaced(body):
+        return f"pod {name_of(body)} is to seed it, and cannot be scheduled: {why}"
+    return f"its operator is seeding it (pod {name_of(body)} is {_job_phase(body)})"
+
+
+def unplaced_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
+    """The name of the pod that is to seed a volume, if it cannot be scheduled."""
+    body = _job_pod(member, jobs)
+    return name_of(body) if body is not None and _job_unplaced(body) else ""
+
+
+def _job_pod(member: str, jobs: Iterable[Mapping[str, Any]]) -> Mapping[str, Any] | None:
     for body in jobs:
         labels = mapping(mapping(body.get("metadata")).get("labels"))
-        phase = str(mapping(body.get("status")).get("phase") or "Pending")
-        if labels.get(LABEL_INSTANCE) == member and labels.get(LABEL_JOB_ROLE) and phase not in _ENDED:
-            return f"its operator is seeding it (pod {name_of(body)} is {phase})"
-    return "its operator is seeding it, or will soon (no pod of the Job runs now)"
+        if (
+            labels.get(LABEL_INSTANCE) == member
+            and labels.get(LABEL_JOB_ROLE)
+            and _job_phase(body) not in _ENDED
+        ):
+            return body
+    return None
+
+
+def _job_phase(body: Mapping[str, Any]) -> str:
+    return str(mapping(body.get("status")).get("phase") or "Pending")
+
+
+def _job_unplaced(body: Mapping[str, Any]) -> str:
+    return _unplaced(_condition(mapping(body.get("status")), "PodScheduled"))
 
 
 def _claim_state(body: Mapping[str, Any], metadata: Mapping[str, Any]) -> ClaimState:
