@@ -12,7 +12,7 @@ from evidence_kit import UP, cluster_of, primary_at
 
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, Severity, TriageReport
-from hasteward_cnpg.analyse.grace import advanced, in_transition
+from hasteward_cnpg.analyse.grace import advanced, in_transition, recovery_reason
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import (
     ClaimState,
@@ -212,6 +212,13 @@ def test_a_volume_that_a_job_fills_is_no_member_that_holds_data() -> None:
     assert assessed.reason == "its operator is seeding it (pod pg-2-join-x7 is Running)"
     assert [(one.id, one.severity) for one in found.diagnoses] == [("cnpg-member-returning", Severity.INFO)]
     assert "no pod of the Job runs" in seeding_job("pg-3", [job])
+
+
+def test_nobody_waits_for_a_pod_that_a_paused_operator_does_not_create() -> None:
+    gone, young = second(None, Absent("no pod")), replace(PRIMARY, uptime=60.0)
+
+    assert "creates the pods one after the other" in recovery_reason(gone, FACTS, young)
+    assert recovery_reason(gone, replace(FACTS, reconciliation_off=True), young) == ""
 
 
 def test_a_job_that_finds_no_node_is_not_said_to_seed() -> None:

@@ -67,7 +67,8 @@ DEAD = Refused("plan.no_primary")
 #: of several ends it comes to one or another, by the moment of the look; all of them touch nothing
 End = Healed | Refused | Left | tuple[Refused | Left, ...]
 ENDS: dict[str, End] = {
-    "all-members-down": DEAD,
+    # after half a minute it shows that the operator is down as well
+    "all-members-down": (DEAD, Refused("plan.no_operator")),
     "claim-lost-operator-down": (Refused("plan.no_operator"), Refused("gate.no_donor")),
     "committed-past-last-checkpoint": Refused("gate.diverged"),
     "corrupt-pg-control": Healed({"pg-2": "reseed"}),
@@ -149,6 +150,10 @@ def healed(lab: Lab, scenario: Scenario, end: Healed, folder: Path) -> None:
                 # on a busy machine the primary goes down now and then; the same command goes on from there
                 lab.wait_ready(primary, timeout=120)
                 code, answer = hasteward(*command)
+            if end.relieved and code == UNHEALTHY and answer["data"]["waiting"]:
+                # the standbys reconnect within seconds
+                lab.wait(lambda: hasteward("triage", *CLUSTER)[0] == 0, SETTLES_WITHIN)
+                code = 0
             assert code == (UNHEALTHY if end.full else 0) or flags != end.asked[-1], answer["said"]
             treated |= {one["member"]: one["remediation"] for one in answer["data"]["treated"]}
     assert treated == end.by

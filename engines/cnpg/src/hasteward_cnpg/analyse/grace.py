@@ -30,7 +30,8 @@ def recovery_reason(member: MemberEvidence, cluster: ClusterFacts | None, primar
         return member.seeding
     if isinstance(member.pod, Known) and member.pod.value.terminating:
         return "its pod is being replaced"
-    if isinstance(member.pod, Absent) and not isinstance(member.claim, Absent):
+    paused = cluster is not None and cluster.reconciliation_off
+    if isinstance(member.pod, Absent) and not isinstance(member.claim, Absent) and not paused:
         up = primary.uptime if primary is not None else None
         if up is not None and up < _WAKE_UP_SECONDS:
             return (
