@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
+import re
 import struct
 from typing import IO, TYPE_CHECKING, cast
 
@@ -17,17 +19,27 @@ if TYPE_CHECKING:
 
 #: small, so that even a short stream has several frames
 _PIECE = 1000
+#: nonce, algorithm, exit status, digest
+_TRAILER = re.compile(rb"[0-9a-f]{16,} \S+ +\d+ +\w+\n\Z")
 
 
 async def accident(process: subprocess.Popen[bytes], fault: Fault) -> list[Frame]:
     """Keep all output until the process has ended; the frames to tell, with their accident."""
-    err, out = await asyncio.gather(
-        asyncio.to_thread(_all_of, process.stderr), asyncio.to_thread(_all_of, process.stdout)
-    )
+    err, out = await asyncio.gather(asyncio.to_thread(_all_of, process.stderr), _output(process))
     status = json.dumps(exit_status(await asyncio.to_thread(process.wait))).encode()
     whole = [*_pieces("stderr", err), *_pieces("stdout", out)]
     whole += [Frame("status", status), Frame("close", NORMAL_CLOSE)]
     return damaged(whole, cast("Channel", fault.stream), fault.damage, fault.place)
+
+
+async def _output(process: subprocess.Popen[bytes]) -> bytes:
+    """All of stdout. After its trailer a wrapper waits until the reader closes its input, and that is us."""
+    out = bytearray()
+    while process.stdout and (data := await asyncio.to_thread(os.read, process.stdout.fileno(), 1 << 16)):
+        out += data
+        if process.stdin and _TRAILER.search(out[-_PIECE:]):
+            process.stdin.close()
+    return bytes(out)
 
 
 def _all_of(pipe: IO[bytes] | None) -> bytes:
