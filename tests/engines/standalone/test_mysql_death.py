@@ -91,15 +91,19 @@ def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: A
     def both(script: str) -> str:
         return script + script.replace("tiny", "twin")
 
+    def spoil() -> None:
+        tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()) + both(SPOILT))
+
     tiny.sql(both(GOOD).replace("CREATE DATABASE tiny;", "DROP DATABASE tiny; CREATE DATABASE tiny;", 1))
     steward.backup()
     good, alive = live(), steward.host
+    spoil()
     steward.host = counted = standalone_kit.DyingHost(alive, 0, done=False)
     steward.restore("tiny", "twin", keep_old=False)
     between = 0
     for at in range(counted.calls - 2 * LAST_CALLS, counted.calls, step):
         steward.host = alive
-        tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()) + both(SPOILT))
+        spoil()
         spoilt = live()
         steward.host = standalone_kit.DyingHost(alive, at, done=True)
         with pytest.raises(standalone_kit.Death):

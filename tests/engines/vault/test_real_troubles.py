@@ -165,7 +165,7 @@ def test_another_clusters_snapshot_needs_force_and_its_own_keys(bao: Bao) -> Non
         with pytest.raises(RunFailed, match="is installed, but the cluster is not healthy") as failed:
             other.restore(store, force=True)
 
-        assert "keys of the snapshot's time" in failed.value.hint
+        assert "unseal keys of the snapshot" in failed.value.hint
         script = (
             f"bao operator unseal {key} >/dev/null; export BAO_TOKEN={root}; bao read -field=value kv/whose"
         )

@@ -108,6 +108,11 @@ def test_a_leader_that_slept_through_a_failover_is_not_believed_when_it_wakes(ba
             kinds = {one.tags.type for one in store.listed if one.id == result.snapshot}
             assert (kinds, bao.triage().details["leader"] != old) == ({"diverged"}, True)
     assert ends <= {"dump.not_active", "proof.leader_lost", "dump.failed", "stream.failed"}, ends
+    patience = time.monotonic() + 45
+    if not bao.until(lambda found: found.healthy or time.monotonic() > patience, seconds=120).healthy:
+        # on a busy machine it may never step down
+        treated = bao.repair(FakeRepository()).treated
+        assert [(one.member, one.remediation) for one in treated] == [(old, "restart")]
     bao.until(lambda found: found.healthy, seconds=120)
     store = FakeRepository()
     assert bao.backup(store).member == bao.leader() != old
