@@ -221,8 +221,10 @@ class RestoreConformance(Conformance):
             wrong += [each.wrong_end] if each.wrong_end else []
             world = each.world
             content = world.content()
-            if content not in ([old, new] if each.error else [old]):
-                wrong.append(f"{each.fault}: {content!r} is live although the undo ended with {each.error}")
+            # the command fails as well if it could not tell whether there is a restore
+            error = each.error or each.result.unseen
+            if content not in ([old, new] if error else [old]):
+                wrong.append(f"{each.fault}: {content!r} is live although the undo ended with {error}")
             world.next_run()
             world.undo(engine)
             if world.content() != old:
