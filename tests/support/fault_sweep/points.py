@@ -153,8 +153,9 @@ def _api() -> Iterator[Point]:
     for verb, streams in (("backup", ("dump",)), ("restore", ("load", "swap"))):
         yield from _points(verb, [Api(*pair) for pair in product(reads, codes)], FAILED, DEPENDENCY, REFUSED)
         for code in codes:
-            taken = REFUSED if code == 409 else DEPENDENCY
-            yield from _points(verb, [Api("lease.take", code)], taken)
+            # the real client sends a throttled write again; the fake one does not
+            taken = {409: (REFUSED,), 429: (0, DEPENDENCY)}.get(code, (DEPENDENCY,))
+            yield from _points(verb, [Api("lease.take", code)], *taken)
             # the work is done when the Lease is given back; that this failed costs the next run some waiting
             yield from _points(verb, [Api("lease.release", code)], 0)
             for stream in streams:

@@ -249,6 +249,15 @@ def test_the_server_says_how_long_to_wait(server: Api, client: KubernetesApi, sl
     assert slept == [7]
 
 
+def test_a_read_that_stays_throttled_is_tried_ten_times(server: Api, client: KubernetesApi) -> None:
+    server.answers = [(429, {"Retry-After": "1"}, b"")]
+
+    with pytest.raises(ApiUnavailable):
+        client.get(PODS, "db", "x")
+
+    assert len(server.requests) == 10
+
+
 def test_a_write_that_was_put_off_is_sent_again(
     server: Api, client: KubernetesApi, slept: list[float]
 ) -> None:

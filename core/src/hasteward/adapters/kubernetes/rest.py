@@ -356,13 +356,15 @@ class KubernetesApi:
     def _read(self, request: Request, path: str) -> Json:
         """Read, with retries if the server is busy or the connection was lost."""
         for attempt in range(1, _TRIES + 1):
-            asked_to_wait = 0.0
+            asked_to_wait, last = 0.0, attempt == _TRIES
             try:
                 response = self._request(request, "GET", path)
                 asked_to_wait = retry_after(response.headers.get("Retry-After"))
+                # a throttled request has had its retries
+                last |= bool(put_off(response.status, response.headers.get("Retry-After")))
                 return self._parsed(request, response.status, self._body(request, response))
             except ApiUnavailable as error:
-                if attempt == _TRIES or not error.retryable or asked_to_wait > RETRY_AFTER_LIMIT:
+                if last or not error.retryable or asked_to_wait > RETRY_AFTER_LIMIT:
                     raise
             # Random delays prevent many clients from retrying at the same time.
             self._sleep(max(asked_to_wait, 0.2 * 2**attempt * random.uniform(0.5, 1.5)))  # noqa: S311  jitter, not a secret
