@@ -145,6 +145,8 @@ def test_nobody_agrees_where_the_server_could_not_be_asked(shared: Shared) -> No
         shared.restore(RunFailed("it is away"))
 
     assert shared.world.servers.live == b"damaged"
+    (warned,) = (event for event in shared.world.reporter.events if isinstance(event, Warned))
+    assert warned.text.startswith("toy/db/box could not be identified, so only its name links it to snapshot")
 
 
 @pytest.mark.parametrize("later", ["1", ""])

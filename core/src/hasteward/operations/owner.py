@@ -1,4 +1,4 @@
-"""Make require_identity that a restore uses a snapshot of this cluster, even if others have the same name."""
+"""Make sure that a restore uses a snapshot of this cluster, even if others have the same name."""
 
 from __future__ import annotations
 
@@ -85,6 +85,9 @@ class Owner:
                 code = "snapshot.changed_cluster"
                 differences = self._differences(taken)
                 text = f"{about} is of this {self.cluster} before it changed, or of a copy: {differences}"
+            case Kinship.UNKNOWN if taken.identifiers and isinstance(self.identity.data, Unread):
+                code = "snapshot.no_identity"
+                text = f"{self.cluster} could not be identified, so only its name links it to {about}"
             case Kinship.UNKNOWN:
                 code = "snapshot.no_identity"
                 text = f"{about} does not identify its cluster; it is used because the name matches"
