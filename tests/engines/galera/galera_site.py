@@ -134,6 +134,15 @@ class Site(conformance.Site):
         self.lab.chaos.lose_pvc(pod)
         self.lab.wait(lambda: hand.told(self.lab, pod) == "Synced 1", 120)
 
+    @contextmanager
+    def apart(self, pod: str) -> Iterator[None]:
+        """A member is a cluster of its own, and joins the others afterwards unless a repair made it."""
+        self.found_a_cluster(pod)
+        yield
+        if hand.told(self.lab, pod) == "Synced 1":
+            self.lab.exec(pod, ["rm", "-f", BOOTSTRAP])
+            self.lab.chaos.lose_pvc(pod)
+
     def tidy(self) -> None:
         names = "SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME LIKE 'hasteward%'"
         for name in self.sql("db-0", names).split():

@@ -130,10 +130,8 @@ class Database:
                     return Result(self._dump(argv))
                 case "mariadb":
                     return Result(self._client(pod, argv, stdin.decode()).encode())
-        except SqlError as error:
+        except (SqlError, ValueError) as error:  # the latter for a literal that was damaged on its way
             return Result(b"", str(error).encode(), 1)
-        except ValueError:  # a literal that was damaged on its way
-            return Result(b"", b"ERROR 1064 (42000): syntax", 1)
         return None
 
     def _client(self, pod: PodRef, argv: Sequence[str], text: str) -> str:

@@ -38,16 +38,16 @@ def first_leads(site: Site) -> Iterator[Site]:
 def primary_apart(site: Site) -> Iterator[Site]:
     """The first member, which is the primary, was made anew as a second, empty cluster."""
     site.lead("db-0")
-    site.found_a_cluster("db-0")
-    yield site
+    with site.apart("db-0"):
+        yield site
 
 
 @contextmanager
 def diverged(site: Site) -> Iterator[Site]:
     """The same with another one, and somebody has written into it."""
-    site.found_a_cluster("db-2")
-    site.sql("db-2", "CREATE DATABASE stray; CREATE TABLE stray.t (n INT PRIMARY KEY)")
-    yield site
+    with site.apart("db-2"):
+        site.sql("db-2", "CREATE DATABASE stray; CREATE TABLE stray.t (n INT PRIMARY KEY)")
+        yield site
 
 
 class TestGalera(LabConformance):
