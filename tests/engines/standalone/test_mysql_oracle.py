@@ -143,7 +143,7 @@ def test_accounts_without_a_host_and_views_over_what_was_dropped_come_back(
     mysql.sql("ALTER SCHEMA odd READ ONLY = 1")
     with pytest.raises(Refused, match="read-only") as caught:
         steward.restore()
-    mysql.sql(f"{caught.value.hint}; DROP USER ''@'', one@''; DROP SERVER far")
+    mysql.sql(f"{caught.value.hint.partition(': ')[2]}; DROP USER ''@'', one@''; DROP SERVER far")
 
 
 def test_an_account_whose_plugin_the_server_lacks_is_named_and_costs_no_other(
