@@ -181,11 +181,12 @@ def test_a_connection_that_is_cut_makes_no_backup_and_leaves_no_process_there(
     ssh.hang_up()  # whatever is served now is served to us
     cut = []
 
-    def cut_once(call: str) -> None:
-        if call == "save.write" and not cut:
+    def cut_all(call: str) -> None:
+        # at every write: the first may find only a connection whose command has ended
+        if call == "save.write":
             cut.extend([call] * ssh.cut())
 
-    far.repository.on_call = cut_once
+    far.repository.on_call = cut_all
     with pytest.raises(HastewardError) as lost:
         far.backup()
     far.repository.on_call = lambda _call: None

@@ -15,12 +15,15 @@ SELECT json_build_object('system', (SELECT system_identifier::text FROM pg_contr
    'comment', shobj_description(oid, 'pg_database')) ORDER BY datname), '[]')
    FROM pg_database WHERE datallowconn AND datconnlimit <> -2))
 """
-#: a table without rows ever written has an empty file; tables of extensions do not count
+#: a table without rows ever written has an empty file; tables of extensions do not count. One that is
+#: locked does, because asking for its size would wait for the lock.
 _HOLDS = """
 SELECT to_json(EXISTS (SELECT FROM pg_largeobject_metadata) OR EXISTS (SELECT FROM pg_class c
  JOIN pg_namespace n ON n.oid = c.relnamespace
  WHERE c.relkind IN ('r', 'm') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
- AND pg_relation_size(c.oid) > 0
+ AND CASE WHEN c.oid IN (SELECT relation FROM pg_locks WHERE mode = 'AccessExclusiveLock'
+   AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
+  THEN true ELSE pg_relation_size(c.oid) > 0 END
  AND NOT EXISTS (SELECT FROM pg_depend e
    WHERE e.classid = 'pg_class'::regclass AND e.objid = c.oid AND e.deptype = 'e')))
 """
