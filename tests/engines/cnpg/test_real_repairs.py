@@ -89,8 +89,11 @@ def test_what_must_not_be_touched_is_refused_and_nothing_is_changed(name: str, t
     scenario = next(each for each in load.all_scenarios() if each.name == name)
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
-        before = picture(lab)
-        code, answer = tool(lab, tmp_path)("repair", *CLUSTER, "--yes")
+        before, hasteward = picture(lab), tool(lab, tmp_path)
+        code, answer = hasteward("repair", *CLUSTER, "--yes")
+        if code == 20:
+            settle(hasteward)
+            code, answer = hasteward("repair", *CLUSTER, "--yes")
         assert code == 21, answer
         (error,) = answer["errors"]
         assert (error["code"], bool(error["hint"])) == (REFUSED[name], True), error
