@@ -134,6 +134,8 @@ def test_the_three_roles_are_what_is_used_and_no_more(
     story.lose_everything("pg-2")
     story.asks_for("repair", "repair", "--yes", *here)
     for role in ("view", "backup", "repair"):
+        for kind in ("policies", "repositories"):
+            story.tool(role, "get", kind)
         # The list of clusters is asked for when one is not found, and those of all engines by a look at all.
         story.asks_for(role, "triage", "-c", "nobody", code=3)
         looked = story.tool(role, "get", "status", "-n", story.lab.namespace)
