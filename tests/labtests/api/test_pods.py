@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from hasteward_lab.kubelet.network import GATEWAY, GATEWAY_MAC
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
@@ -261,3 +262,9 @@ def test_a_pod_that_wants_no_token_gets_none(lab: Lab) -> None:
     body["spec"]["automountServiceAccountToken"] = False
     made = lab.client.call("POST", f"/api/v1/namespaces/{lab.namespace}/pods?dryRun=All", body)
     assert [row["name"] for row in made["spec"]["volumes"]] == ["v"]
+
+
+def test_the_gateway_has_an_address_of_its_own_that_no_pod_takes_with_it(lab: Lab) -> None:
+    neighbours = lab.exec("pg-1", ["cat", "/proc/net/arp"]).stdout.decode().splitlines()
+
+    assert [line.split()[3] for line in neighbours if line.startswith(f"{GATEWAY} ")] == [GATEWAY_MAC]

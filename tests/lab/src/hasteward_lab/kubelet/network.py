@@ -11,6 +11,9 @@ from hasteward_lab.programs import find
 
 BRIDGE = "br0"
 GATEWAY = "10.88.0.1"
+#: Without one of its own a bridge takes the lowest of its ports. That changes as pods come and go, and those
+#: that knew the old one reach the API no more for half a minute.
+GATEWAY_MAC = "02:00:0a:58:00:01"
 SUBNET = "10.88.0.0/24"
 _NAMESPACES = Path("/run/netns")
 _CLONE_NEWNET = 0x40000000
@@ -44,7 +47,7 @@ class Network:
     def set_up(self) -> None:
         """Make the bridge; `/run` must already be the lab's own."""
         run("ip", "link", "set", "lo", "up")
-        run("ip", "link", "add", BRIDGE, "type", "bridge")
+        run("ip", "link", "add", BRIDGE, "address", GATEWAY_MAC, "type", "bridge")
         run("ip", "addr", "add", f"{GATEWAY}/24", "dev", BRIDGE)
         run("ip", "link", "set", BRIDGE, "up")
 
