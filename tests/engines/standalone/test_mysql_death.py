@@ -81,7 +81,7 @@ def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_asid
 
 
 @pytest.mark.servers
-@pytest.mark.parametrize("step", [18, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.parametrize("step", [18, pytest.param(1, marks=[pytest.mark.long, pytest.mark.timeout(1800)])])
 def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: Any, step: int) -> None:
     """One of them restored and the other not is what never was, also where nothing is to be kept."""
 

@@ -186,6 +186,10 @@ def test_row_09_one_full_disk_stops_failover_for_all(site: Any) -> None:
     # Twice what the victim has left, and little for the primary.
     for _ in range(2):
         site.lab.psql(primary, fill)
+    site.until(lambda: out_of_space() or site.said(victim, "No space left on device"))
+    if not out_of_space():
+        # only the WAL receiver has failed, and the server lives with that until it is started again
+        site.lab.kill(victim)
     site.until(out_of_space)
     site.until(lambda: site.status["phase"] == "Not enough disk space")
     assert site.said(victim, "No space left on device", "previous=true") or site.said(
