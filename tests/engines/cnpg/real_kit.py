@@ -15,8 +15,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from hasteward_lab.api.auth import bootstrap
 from hasteward_lab.conformance import Hasteward
 from hasteward_lab.lab import Lab
+from hasteward_lab.rights import compare
 from hasteward_lab.state import LabError
 
 CLUSTER = ("-e", "cnpg", "-c", "pg", "-n", "db")
@@ -71,10 +73,15 @@ class Tool:
         return done.returncode, envelope | {"said": done.stderr}
 
 
-def tool(lab: Lab, folder: Path) -> Tool:
-    made = Tool(Hasteward.on(lab, folder))
+def tool(lab: Lab, folder: Path, role: str = "admin") -> Tool:
+    made = Tool(Hasteward.on(lab, folder, context=role))
     assert made("init")[0] == 0
     return made
+
+
+def unused(lab: Lab) -> set[str]:
+    """The rights of the shipped role for repairs that nobody has used."""
+    return {str(right) for right in compare(lab.audit(), bootstrap.manifests(), "repair").not_used}
 
 
 def settle(hasteward: Tool, *flags: str) -> None:

@@ -48,7 +48,7 @@ def verify(case: Case, folder: Path, killed_at: tuple[str, ...] = ()) -> None:
     name = f"pg-{case.member}"
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
-        before, hasteward = picture(lab), tool(lab, folder)
+        before, hasteward = picture(lab), tool(lab, folder, "repair")
         if case.failed_over:
             named = {"currentPrimary": case.failed_over, "targetPrimary": case.failed_over}
             lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": named})

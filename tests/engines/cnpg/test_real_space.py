@@ -8,7 +8,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from real_kit import CLUSTER, Writer, everything_is_well, picture, tool
+from real_kit import CLUSTER, Writer, everything_is_well, picture, tool, unused
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
@@ -67,7 +67,7 @@ def test_a_primary_whose_fence_was_removed_while_it_was_full_serves_after_its_re
         for _ in range(SEGMENTS):
             lab.psql("pg-1", "SELECT pg_logical_emit_message(false, 'lab', 'x'); SELECT pg_switch_wal()")
         lab.psql("pg-1", "CREATE TABLE acknowledged AS SELECT 1 AS n")
-        hasteward = tool(lab, tmp_path)
+        hasteward = tool(lab, tmp_path, "repair")
         lab.fence("pg-1")
         lab.wait(lambda: not any("postgres" in line for line in lab.processes("pg-1")), 60)
         lab.fill("pg-1", 4_000_000)
@@ -77,6 +77,7 @@ def test_a_primary_whose_fence_was_removed_while_it_was_full_serves_after_its_re
 
         assert code == 0, answer["said"]
         everything_is_well(lab, [1])
+        assert not unused(lab) & {"create persistentvolumeclaims", "delete persistentvolumeclaims"}
 
 
 def test_the_printed_commands_end_the_freeze_that_a_full_replica_causes(tmp_path: Path) -> None:

@@ -89,6 +89,12 @@ def story(lab: Lab, tool: Tool) -> Story:
 
 #: What a triage tries in every role, and lives without.
 TRIED = {"get pods/exec", "create pods/exec", "get pods/log"}
+#: For a full primary and for a promotion; the engine's tests of these on real servers have this role.
+RARE = {
+    "create persistentvolumeclaims",
+    "delete persistentvolumeclaims",
+    "patch clusters/status.postgresql.cnpg.io",
+}
 
 
 @pytest.mark.long
@@ -143,7 +149,7 @@ def test_the_three_roles_are_what_is_used_and_no_more(
         assert "not listed" not in looked.stdout
         found = story.difference(role)
         assert {str(right) for right in found.not_granted} == (TRIED if role == "view" else set()), role
-        assert not found.not_used, f"{role}:\n{found}"
+        assert {str(right) for right in found.not_used} == (RARE if role == "repair" else set()), role
 
 
 def test_doctor_and_get_status_find_the_cluster_with_the_backup_role(lab: Lab, tool: Tool) -> None:
