@@ -131,6 +131,8 @@ def operator_returns(lab: Lab, *, late: bool) -> None:
 def fill(lab: Lab, megabytes: int) -> None:
     """Write so much, and let both replicas have it before there is more."""
     lab.psql("pg-1", FILL.format(rows=1), "app")
+    # it would write the table once more, and the repaired member would lag behind that
+    lab.psql("pg-1", "ALTER TABLE big SET (autovacuum_enabled = false)", "app")
     lag = "SELECT count(*) FROM pg_stat_replication WHERE replay_lsn >= pg_current_wal_lsn()"
     insert = FILL.replace("CREATE TABLE big AS", "INSERT INTO big")
     for _ in range(max(1, megabytes // STEP_MEGABYTES)):
