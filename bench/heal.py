@@ -53,12 +53,14 @@ class Way:
     remedy: str
     scenario: str
     late: bool = True
+    #: seconds to wait first: a member that has just started is not repaired
+    settles: float = 0.0
 
 
 WAYS = (
     Way("restart", "receiver-certificate-rejected", late=False),
     Way("rewind", "stale-restore-highest-timeline"),
-    Way("reseed", "slot-lost"),
+    Way("reseed", "slot-lost", settles=SETTLE_SECONDS),
 )
 
 
@@ -149,8 +151,7 @@ def measured(way: Way, megabytes: int) -> tuple[Split, str]:
     with start(found.model_copy(update=room), None, keep=False, say=lambda _message: None) as lab:
         fill(lab, megabytes)
         reach(lab, found)
-        # a member that has just started is not repaired
-        time.sleep(SETTLE_SECONDS)
+        time.sleep(way.settles)
         split = repaired(lab, ("-e", "cnpg", "-i", "3"), lambda: operator_returns(lab, late=way.late))
         return split, versions(lab)
 
