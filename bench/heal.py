@@ -205,6 +205,7 @@ def page(megabytes: int, rounds: int) -> Iterator[str]:
     yield f"One member of three in the lab, with {megabytes} MB of rows; runs of each way: {rounds}."
     yield "Waits are for the operator, the kubelet and the server; they are shorter in the lab."
     yield "Galera moves its data itself: that time is from the creation of the pod until it is Synced."
+    yield "Ours includes 7 s in which triage watches a standby that stands still for no logged reason."
     heads = ("repair by", "until healthy", "ours", "promised at most", "data movement", "waits")
     yield from table(heads, (row(name, found) for name, found in splits.items()))
 
