@@ -46,6 +46,7 @@ class TestCnpg(DrillConformance):
     def world(self, state: str = HEALTHY) -> World:
         """All worlds share the server, which no drill changes."""
         assert state == HEALTHY
+        self.pods.close()  # the pods of all worlds have the same names
         self.server.psql(FILL, "app")
         kubernetes = FakeKubernetes(self.pods, kubelet=True)
         for (plural, _), body in kit.objects_for(["pg-1"], "pg-1").items():
