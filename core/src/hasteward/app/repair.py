@@ -57,7 +57,7 @@ class RepairData(Shape):
     after: TriageData | None
     dry_run: bool
     plan: PlanData | None
-    saved: tuple[SavedData, ...] = ()
+    saved: tuple[SavedData, ...]
 
     @property
     def status(self) -> ExitCode:
