@@ -81,8 +81,10 @@ def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_asid
 
 
 @pytest.mark.servers
-@pytest.mark.parametrize("step", [18, pytest.param(1, marks=[pytest.mark.long, pytest.mark.timeout(1800)])])
-def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: Any, step: int) -> None:
+@pytest.mark.parametrize(
+    "everywhere", [False, pytest.param(True, marks=[pytest.mark.long, pytest.mark.timeout(1800)])]
+)
+def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: Any, everywhere: bool) -> None:
     """One of them restored and the other not is what never was, also where nothing is to be kept."""
 
     def live() -> tuple[Any, Any]:
@@ -98,10 +100,13 @@ def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: A
     steward.backup()
     good, alive = live(), steward.host
     spoil()
-    steward.host = counted = standalone_kit.DyingHost(alive, 0, done=False)
+    # before each command, how many schemas have their old table: that tells which commands are the swaps
+    old = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME = 'b' AND TABLE_SCHEMA LIKE 't%'"
+    unswapped: list[int] = []
+    steward.host = standalone_kit.Watched(alive, lambda _argv: unswapped.append(int(tiny.sql(old))))
     steward.restore("tiny", "twin", keep_old=False)
-    between = 0
-    for at in range(counted.calls - 2 * LAST_CALLS, counted.calls, step):
+    first, second, between = unswapped.index(1), unswapped.index(0), 0
+    for at in range(first - 1, len(unswapped)) if everywhere else [second - 1]:
         steward.host = alive
         spoil()
         spoilt = live()
