@@ -7,11 +7,12 @@ from dataclasses import replace
 
 import pytest
 
+from hasteward import ClusterRef, EngineContext, Remediation, TriageReport, hookimpl
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.ports.kubernetes import LEASES
 from hasteward.repair.run import RepairResult, repair
-from hasteward.testing import Killed, ToyWorld, VirtualClock
+from hasteward.testing import Killed, ToyEngine, ToyWorld, VirtualClock, load_engine
 
 
 class Waking(VirtualClock):
@@ -84,3 +85,45 @@ def test_where_nothing_was_left_nobody_waits() -> None:
         run(world, clock)
 
     assert clock.slept == 0
+
+
+class Lenient(ToyEngine):
+    """Leaves a broken member alone until a certain time, as engines do with one that has just started."""
+
+    until = 0.0
+
+    @hookimpl
+    def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
+        report = super().triage(context, cluster)
+        if context.clock.monotonic() >= self.until:
+            return report
+        *others, last = report.assessments
+        return replace(report, assessments=(*others, replace(last, remediation=Remediation.WAIT)))
+
+
+def run_with_grace(world: ToyWorld, seconds: float) -> tuple[RepairResult, float]:
+    """The result, and how long the run has waited."""
+    toy, clock = Lenient(), Waking(world, 0)
+    toy.until = clock.monotonic() + seconds
+    world.engine = load_engine(toy)
+    world.servers.hanging.clear()
+    return run(world, clock), clock.slept
+
+
+def test_the_run_that_has_started_a_member_waits_for_its_grace_and_heals_it(fenced: ToyWorld) -> None:
+    result, waited = run_with_grace(fenced, 30)
+
+    assert ([target.member for target in result.treated], result.well, waited) == (["box-3"], True, 30)
+
+
+def test_a_member_that_is_still_recovering_after_a_minute_is_left_alone(fenced: ToyWorld) -> None:
+    result, waited = run_with_grace(fenced, 3600)
+
+    assert (result.treated, len(result.waiting), waited) == ((), 1, 60)
+    assert not fenced.unfinished
+
+
+def test_a_run_that_has_started_nobody_does_not_wait() -> None:
+    result, waited = run_with_grace(ToyWorld("torn"), 30)
+
+    assert (result.treated, len(result.waiting), waited) == ((), 1, 0)

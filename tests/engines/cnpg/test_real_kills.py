@@ -36,7 +36,6 @@ PLACES = [pytest.param(place, id=act.replace(" ", "-")) for place, act in enumer
 JOURNAL = "hasteward-cnpg-pg"
 #: the exit status of a run that could not read enough, and how often it is asked again then
 UNKNOWN, ASKED_AGAIN = 21, 3
-UNHEALTHY = 20
 RESEED = ("repair", *CLUSTER, "--yes", "--force", "--no-escrow")
 
 
@@ -85,11 +84,6 @@ def killed_everywhere(lab: Lab, hasteward: Tool, argv: tuple[str, ...], strikes:
             # what was taken back is on its way up, and not everything can be read of it at once
             asked_again += 1
             time.sleep(10)
-            continue
-        if code == UNHEALTHY and asked_again < ASKED_AGAIN:
-            # a member that an undo has started is given time to come back by itself
-            asked_again += 1
-            settle(hasteward)
             continue
         if len(strikes.points) == before:
             break

@@ -150,10 +150,6 @@ def healed(lab: Lab, scenario: Scenario, end: Healed, folder: Path) -> None:
                 # on a busy machine the primary goes down now and then; the same command goes on from there
                 lab.wait_ready(primary, timeout=120)
                 code, answer = hasteward(*command)
-            if end.relieved and code == UNHEALTHY and answer["data"]["waiting"]:
-                # the standbys reconnect within seconds
-                lab.wait(lambda: hasteward("triage", *CLUSTER)[0] == 0, SETTLES_WITHIN)
-                code = 0
             assert code == (UNHEALTHY if end.full else 0) or flags != end.asked[-1], answer["said"]
             treated |= {one["member"]: one["remediation"] for one in answer["data"]["treated"]}
     assert treated == end.by

@@ -47,9 +47,7 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | Non
                 Rule.UNDETERMINABLE,
                 f"{_waits(report)}cannot tell which member has the latest data: {report.authority_reason};"
                 " --force does not override this",
-                f"hasteward repair {names}"
-                if _all_recovering(report)
-                else f"hasteward triage {names} --deep",
+                f"hasteward repair {names}" if all_recovering(report) else f"hasteward triage {names} --deep",
             )
         case Authority.DIVERGED if not named and not report.primaries:
             return Refusal(
@@ -86,7 +84,7 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | Non
             return None
 
 
-def _all_recovering(report: TriageReport) -> bool:
+def all_recovering(report: TriageReport) -> bool:
     """Whether waiting will help: all members that are not healthy are recovering."""
     well = {Health.HEALTHY, Health.LAGGING}
     unwell = [one for one in report.assessments if one.health not in well]
@@ -95,7 +93,7 @@ def _all_recovering(report: TriageReport) -> bool:
 
 def _waits(report: TriageReport) -> str:
     """What to wait for, if that helps. It is the first thing that a person needs to know."""
-    if not _all_recovering(report):
+    if not all_recovering(report):
         return ""
     reasons: dict[str, list[Assessment]] = {}
     for one in report.assessments:

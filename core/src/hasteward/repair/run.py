@@ -8,6 +8,7 @@ only undoes, if no treatment has passed its point of no return.
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
@@ -46,7 +47,7 @@ from hasteward.repair.executor import (
     treat_member,
     undo_all,
 )
-from hasteward.repair.gates import decide
+from hasteward.repair.gates import all_recovering, decide
 from hasteward.repair.stopped import (
     Stopped,
     continuation,
@@ -56,6 +57,10 @@ from hasteward.repair.stopped import (
     plan_stop,
     releases,
 )
+
+#: how long a run waits for members that it has started or disconnected itself
+_RECOVERY_SECONDS = 60.0
+_PAUSE_SECONDS = 3.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +133,26 @@ def _triage(run: RepairRun) -> TriageReport:
     return triage_once(run.engine, run.context, run.cluster)
 
 
+def _recovered(run: RepairRun, report: TriageReport) -> TriageReport:
+    """The report once waiting is no longer all there is to do.
+
+    A member that was started a moment ago is never treated. If this run has started it, the run also waits
+    for the outcome; otherwise the command that finishes a repair would have to be typed twice.
+    """
+    clock = run.context.clock
+    deadline = clock.monotonic() + _RECOVERY_SECONDS
+    while all_recovering(report) and clock.monotonic() < deadline:
+        first = next(one for one in report.assessments if one.remediation is Remediation.WAIT)
+        run.context.reporter.emit(StepDone("triage", f"waiting for {first.member}: {first.reason}"))
+        clock.sleep(_PAUSE_SECONDS)
+        report = _triage(run)
+    return report
+
+
+def _triage_started(run: RepairRun, enough: Callable[[TriageReport], bool] = lambda _: False) -> TriageReport:
+    return _recovered(run, triage_started(run.engine, run.context, run.cluster, enough))
+
+
 def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
     """First triage the members whose data can be read only while they are stopped. Without ``--deep=stop``,
     they are stopped only if nobody would notice it.
@@ -139,7 +164,7 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
         quietly = plan_harmless_stop(run.engine, context, run.cluster, report, quiet=True)
         return bool(quietly.treatments)
 
-    before = triage_started(run.engine, context, run.cluster, harmless) if settled else _triage(run)
+    before = _triage_started(run, harmless) if settled else _triage(run)
     plan = (plan_stop if asked else plan_harmless_stop)(run.engine, context, run.cluster, before)
     if not plan.treatments:
         return _plan_and_run(run, None, seen=before)
@@ -153,7 +178,7 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
         if result is not None:
             return result
     run.under(context)
-    return _plan_and_run(run, None, seen=triage_started(run.engine, context, run.cluster))
+    return _plan_and_run(run, None, seen=_triage_started(run))
 
 
 def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless: bool) -> RepairResult | None:
@@ -201,7 +226,7 @@ def _plan_and_run(
     """
     with contextlib.ExitStack() as stack:
         run.under(leased_on_approval(run.context, run.cluster, stack))
-        before = seen or (triage_started(run.engine, run.context, run.cluster) if settled else _triage(run))
+        before = seen or (_triage_started(run) if settled else _triage(run))
         decision = decide(before, run.request)
         if isinstance(decision, Refusal):
             raise refused(decision)
@@ -240,6 +265,8 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
     """Triage again, and close the journal."""
     try:
         after = _triage(run)
+        if any(record.target.remediation is Remediation.RELIEF for record in journal.records):
+            after = _recovered(run, after)  # no act of a relief waits for the other members to reconnect
         close_journal(run, journal)
     except (HastewardError, KeyboardInterrupt) as error:
         report_unfinished(run, "all members have been treated, but the journal still exists", error)
