@@ -64,6 +64,55 @@ def test_the_end_of_valid_log_is_found_past_the_last_checkpoint(
 
 
 @pytest.mark.servers
+def test_segments_that_are_preallocated_and_empty_hide_nothing(
+    crashed: tuple[LocalKubernetes, str, str],
+) -> None:
+    """pg_waldump takes the size of all segments from the file that it lists first."""
+    api, before, _ = crashed
+    context, wal = context_for(api), api.servers["pg-1"].data / "pg_wal"
+    whole = read_files(context, OWN)
+    assert isinstance(whole, Known), whole
+    for number in range(2, 42):
+        with (wal / segment_name(1, Lsn(number * SEGMENT), SEGMENT)).open("wb") as file:
+            file.truncate(SEGMENT)
+
+    found = read_files(context, OWN)
+    tally = read_tally(context, OWN, whole.value.position, Lsn.parse(before), SEGMENT)
+
+    assert isinstance(found, Known), found
+    assert isinstance(tally, Known), tally
+    assert (found.value.position, tally.value.commits) == (whole.value.position, 7)
+
+
+@pytest.mark.servers
+@pytest.mark.parametrize(("renamed", "since"), [("00000001{}.partial", 0), ("00000002{}", 1)])
+def test_commits_are_counted_up_to_a_segment_that_a_promotion_has_renamed(
+    pristine: Path, renamed: str, since: int
+) -> None:
+    server = Server("pg-1", pristine).start()
+    try:
+        before = Lsn.parse(server.psql("SELECT pg_current_wal_insert_lsn()"))
+        for statement in ("CREATE TABLE a ()", "SELECT pg_switch_wal()", "CREATE TABLE b ()"):
+            server.psql(statement)
+        fork = Lsn.parse(server.psql("SELECT pg_current_wal_flush_lsn()"))
+        server.psql("CREATE TABLE c ()")
+        end = Lsn.parse(server.psql("SELECT pg_current_wal_flush_lsn()")) if since else fork
+        server.stop()
+        wal, last = server.data / "pg_wal", segment_name(1, fork, SEGMENT)
+        (wal / last).rename(wal / renamed.format(last[8:]))
+        files = sorted(wal.iterdir())
+        context = context_for(LocalKubernetes({"pg-1": server}))
+
+        tally = read_tally(context, OWN, Position(2, end, (Fork(1, fork),)), before, SEGMENT)
+
+        assert isinstance(tally, Known), tally
+        assert tally.value.commits == 2 + since
+        assert sorted(wal.iterdir()) == files
+    finally:
+        server.remove()
+
+
+@pytest.mark.servers
 @pytest.mark.parametrize("control", [bytes(8192), b"", None], ids=["of zeroes", "empty", "missing"])
 def test_a_member_whose_control_file_is_broken_is_told_by_its_log(
     crashed: tuple[LocalKubernetes, str, str], control: bytes | None

@@ -18,7 +18,6 @@ UNKNOWABLE = {
     "join-job-pending": "no node has room for the helper pod either",
     "replica-unschedulable": "no node has room for the helper pod either",
     "pgdata-group-access": "its container may be started while its files are read",
-    "fenced-all": "pg_waldump can take a WAL segment that was never written to for the measure of all",
 }
 #: where no server could tell, and the files do all the same
 TOLD_BY_FILES = {"corrupt-pg-control": "the WAL beside a broken control file is whole"}

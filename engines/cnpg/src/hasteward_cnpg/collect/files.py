@@ -8,7 +8,6 @@ afterwards.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from hasteward import (
@@ -79,26 +78,56 @@ fi
 echo "@@end"
 """
 )
-#: $1 data directory, $2 timeline, $3 start; prints where pg_waldump stopped, and the last valid record
-WALK = (
+#: pg_waldump finds segments by name alone, and takes their size from whichever file it lists first: that
+#: fails if the file is preallocated and still empty. Where one file has to stand in for another, it gets a
+#: directory of links in memory; the volume is never written to.
+_SEGMENTS = (
     _DIRECTORY
     + r"""
-o=$(pg_waldump -q -p "$d/pg_wal" -t "$2" -s "$3" 2>&1)
+w=$d/pg_wal
+stand_in() {
+  if [ "$w" = "$d/pg_wal" ]; then
+    w=$(mktemp -d /dev/shm/hasteward.XXXXXX) || exit
+    trap 'rm -r "$w"' EXIT
+    ln -s "$d"/pg_wal/* "$w" || exit
+  fi
+  ln -sf "$1" "$w/$2" || exit
+}
+hide_empty() {
+  seen=$3
+  until o=$(pg_waldump -q -p "$w" -t "$1" -s "$2" -n 1 2>&1); do
+    case $o in *'WAL segment size'*) o=${o#*\"}; o=${o%%\"*} ;; *) return ;; esac
+    case $seen in *"$o"*) return ;; esac
+    seen="$seen $o"; stand_in "$w/$3" "$o"
+  done
+}
+"""
+)
+#: $1 data directory, $2 timeline, $3 start, $4 its segment; prints where pg_waldump stopped, and the last
+#: valid record
+WALK = (
+    _SEGMENTS
+    + r"""
+[ ! -f "$w/$4" ] || hide_empty "$2" "$3" "$4"
+o=$(pg_waldump -q -p "$w" -t "$2" -s "$3" 2>&1)
 printf '%s\n' "$o"
 case $o in *'error in WAL record at '*)
   l=${o#*error in WAL record at }
-  pg_waldump -p "$d/pg_wal" -t "$2" -s "${l%%:*}" -n 1 2>/dev/null ;;
+  pg_waldump -p "$w" -t "$2" -s "${l%%:*}" -n 1 2>/dev/null ;;
 esac
 exit 0
 """
 )
 #: $1 data directory, $2 timeline, $3 start, $4 end, $5 segment of the start, checked first because pg_waldump
-#: waits five seconds for a missing one
+#: waits five seconds for a missing one; $6 segment of the end, then the other files that may hold it
 COUNT = (
-    _DIRECTORY
+    _SEGMENTS
     + r"""
-[ -f "$d/pg_wal/$5" ] || { echo "$5 is not there" >&2; exit 1; }
-o=$(pg_waldump -p "$d/pg_wal" -t "$2" -s "$3" -e "$4" -r Transaction) || exit
+t=$2 s=$3 e=$4 first=$5 last=$6; shift 6
+for f do [ -f "$w/$last" ] || [ ! -f "$w/$f" ] || stand_in "$d/pg_wal/$f" "$last"; done
+[ -f "$w/$first" ] || { echo "$first is not there" >&2; exit 1; }
+hide_empty "$t" "$s" "$first"
+o=$(pg_waldump -p "$w" -t "$t" -s "$s" -e "$e" -r Transaction) || exit
 printf '%s\n' "$o" | { n=0; l=; while IFS= read -r x; do
   case $x in *'desc: COMMIT'*) n=$((n+1)); l=$x ;; esac
 done; printf '%s\n%s\n' "$n" "$l"; }
@@ -161,27 +190,22 @@ def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
 def _walk(context: EngineContext, place: Place, look: Look) -> FileFacts:
     control = control_of(look)
     start = start_of(control, look)
-    output = _run(context, place, WALK, place.directory, str(start.timeline), str(start.at))
+    first = segment_name(start.timeline, start.at, control.segment_bytes)
+    output = _run(context, place, WALK, place.directory, str(start.timeline), str(start.at), first)
     return FileFacts(control, parse_end(start, output, control.segment_bytes), look.free)
 
 
 def _count(
-    context: EngineContext, place: Place, part: Stretch, later: Sequence[Stretch], segment_bytes: int
+    context: EngineContext, place: Place, position: Position, part: Stretch, segment_bytes: int
 ) -> str:
     """The commits of one stretch. Raises RunFailed unless all of it was read.
 
-    A promotion renames the last segment of the old timeline and starts the new one with a copy of it. So WAL
-    that is missing under its own timeline may be in the segment of a later one.
+    A promotion renames the last segment of the old timeline, and starts the new one with a copy of it.
     """
-    failure: RunFailed | None = None
-    for stretch in later:
-        file = segment_name(stretch.timeline, part.start, segment_bytes)
-        arguments = (place.directory, str(stretch.timeline), str(part.start), str(part.end), file)
-        try:
-            return _run(context, place, COUNT, *arguments)
-        except RunFailed as error:
-            failure = failure or error
-    raise failure or RunFailed(f"there is no WAL of timeline {part.timeline}")
+    end = Lsn(part.end.position - 1)
+    first, last = (segment_name(part.timeline, at, segment_bytes) for at in (part.start, end))
+    arguments = (place.directory, str(part.timeline), str(part.start), str(part.end), first, last)
+    return _run(context, place, COUNT, *arguments, *segments_with(position, end, segment_bytes))
 
 
 def read_tally(
@@ -190,10 +214,7 @@ def read_tally(
     """The commits that a member has past `fork`."""
     source = f"pg_waldump in {place.pod.name}"
     try:
-        parts = past(position, fork)
-        texts = [
-            _count(context, place, part, parts[number:], segment_bytes) for number, part in enumerate(parts)
-        ]
+        texts = [_count(context, place, position, part, segment_bytes) for part in past(position, fork)]
         return Known(parse_tally(texts), source)
     except (HastewardError, ValueError) as error:
         return Unread(f"{source}: {error}")
