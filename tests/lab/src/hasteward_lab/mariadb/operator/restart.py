@@ -18,6 +18,8 @@ Object = dict[str, Any]
 AGENT_WITHIN = 30.0
 # What races with the servers themselves has a least length: no factor makes them faster.
 _SYNCED_WITHIN, _SYNCED_LEAST = 10.0, 3.0
+#: a pass that ends before a joiner has started bootstraps the source again, as a second cluster
+_LEAST_SYNC_SCALE = 0.3
 _LOOK = 0.1
 
 
@@ -53,9 +55,8 @@ class Restart:
         """All of it; RecoveryError when one step fails: the next pass begins again from the source."""
         chosen, position = source
         others = [pod for pod in self._desk.names.pods(int(mariadb["spec"]["replicas"])) if pod != chosen]
-        limit = (
-            seconds(mariadb["spec"]["galera"]["recovery"].get("podSyncTimeout") or "5m") * self._desk.scale
-        )
+        limit = seconds(mariadb["spec"]["galera"]["recovery"].get("podSyncTimeout") or "5m")
+        limit *= max(self._desk.scale, _LEAST_SYNC_SCALE)
         for pod in others:
             await self._within(limit, self._disable(pod), f"error disabling bootstrap in Pod '{pod}'")
         self._desk.event(
