@@ -16,8 +16,8 @@ Object = dict[str, Any]
 
 #: seconds of real time an agent may be silent before its pod is deleted
 AGENT_WITHIN = 30.0
-# What races with the servers themselves has a least length: no factor makes them faster.
-_SYNCED_WITHIN, _SYNCED_LEAST = 10.0, 3.0
+#: not scaled: it races with the start of the servers, which no factor makes faster
+_SYNCED_WITHIN = 10.0
 #: a pass that ends before a joiner has started bootstraps the source again, as a second cluster
 _LEAST_SYNC_SCALE = 0.3
 _LOOK = 0.1
@@ -91,7 +91,7 @@ class Restart:
 
     async def _join(self, pod: str, mariadb: Object) -> None:
         """Leave a pod that is synced in peace; make any other start anew, and wait till it is."""
-        deadline = time.monotonic() + max(_SYNCED_WITHIN * self._desk.scale, _SYNCED_LEAST)
+        deadline = time.monotonic() + _SYNCED_WITHIN
         while time.monotonic() < deadline:
             if await self._synced(pod, mariadb):
                 return
