@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from hasteward import Remediation
 from hasteward_lab.conformance import triaged
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
@@ -63,7 +64,7 @@ def verify(name: str) -> None:
     for member in deep["members"]:
         # what holds the latest data is never overwritten by what triage proposes
         if member["member"] in scenario.expect.newest:
-            assert member["remediation"] in {"none", "wait", "restart"}, member
+            assert not Remediation(member["remediation"]).overwrites, member
 
 
 @pytest.mark.long
