@@ -17,7 +17,12 @@ import pytest
 ROOT = Path(__file__).parents[2]
 LIST = Path(__file__).with_name("surviving_mutants.txt")
 #: the quick tests beside the code: what only a test far away notices is not looked after
-TESTS = ("core/domain", "core/streams/test_argv.py", "core/streams/test_proof.py")
+TESTS = (
+    "core/domain",
+    "core/streams/test_argv.py",
+    "core/streams/test_parts.py",
+    "core/streams/test_proof.py",
+)
 CONFIG = """
 [tool.mutmut]
 source_paths = ["src"]

@@ -71,3 +71,9 @@ def test_a_backup_without_a_manifest_is_copied_as_it_is() -> None:
     _, data = backup("pg", 1)
 
     assert kinds([data], []) == [["backup"]]
+
+
+def test_a_backup_of_the_very_moment_that_is_named_is_copied() -> None:
+    _, data = source = backup("pg", 1)
+
+    assert [lack.backup for lack in lacking(source, [], ALL, since=data.time)[0]] == [data]

@@ -58,3 +58,11 @@ def test_a_cluster_has_what_is_left_of_what_was_made() -> None:
 
     assert (left.engine, left.namespace, left.cluster, left.count) == ("toy", "db", "box", 3)
     assert [one.id for one in left.whole] == ["backup1"]
+
+
+def test_a_backup_of_which_only_the_manifest_is_left_is_counted_and_not_whole() -> None:
+    there = [*_backup(1), _snapshot("manifest", 2)]
+
+    (cluster,) = by_cluster(there, damaged(there, ()))
+
+    assert (cluster.count, cluster.whole) == (2, (there[1],))

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from hasteward.domain.growth import growth, sizes
+from hasteward.domain.growth import MONTH, Size, growth, sizes
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
 
 FIRST = datetime(2026, 1, 2, tzinfo=UTC)
@@ -26,3 +26,13 @@ def test_a_month_of_sizes_has_one_for_each_day() -> None:
 
     assert len(found) == 30
     assert found[-1].size == 7
+
+
+def test_what_is_a_whole_month_older_than_the_newest_does_not_count() -> None:
+    assert sizes(_made(31))[0].time == FIRST + timedelta(days=1)
+
+
+def test_growth_is_from_the_first_size_to_the_last_whatever_lies_between() -> None:
+    found = [Size(FIRST + MONTH * number / 3, size) for number, size in enumerate((10, 500, 7, 40))]
+
+    assert growth(found) == 30

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.domain.identity import Identity, Kinship, from_tag, kinship, to_tag
+from hasteward.domain.identity import Identity, Kinship, describe, from_tag, kinship, to_tag
 from hasteward.domain.latest import Latest, latest
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward.domain.shrink import usual_size
@@ -106,3 +106,44 @@ def test_where_there_is_no_snapshot_there_is_no_latest() -> None:
     assert (
         latest([], [SnapshotFilter(type="backup")], Identity(from_tag("system=1"), FULL), force=True) is None
     )
+
+
+@pytest.mark.parametrize(
+    ("stored", "data", "taken", "kin", "unsure"),
+    [
+        (("system=2",), EMPTY, 0, Kinship.OTHER, False),
+        (("system=2",), SILENT, 0, Kinship.OTHER, True),
+        (("system=2",), FULL, None, Kinship.OTHER, False),
+        (("", "system=2"), FULL, 0, Kinship.UNKNOWN, False),
+        (("uid=a", "system=2"), FULL, 0, Kinship.UNKNOWN, False),
+        (("system=1&uid=z", "system=2"), FULL, 0, Kinship.SAME, False),
+    ],
+)
+def test_the_answer_says_whose_the_snapshot_is_and_which_is_the_newest_of_all(
+    stored: tuple[str, ...], data: Reading[bool], taken: int | None, kin: Kinship, unsure: bool
+) -> None:
+    found = entries(*stored)
+
+    got = chosen(found, "system=1", data)
+
+    assert (number(got), got.kin, got.newest, got.unsure) == (taken, kin, found[0], unsure)
+
+
+def test_a_restored_cluster_takes_the_snapshots_of_its_origin_and_says_that_they_are_anothers() -> None:
+    found, wanted = entries("system=1", "system=2"), [SnapshotFilter(type="backup")]
+
+    got = latest(found, wanted, Identity({"system": "3"}, FULL), force=False, origin={"system": "1"})
+
+    assert got == Latest(found[1], Kinship.OTHER, found[0])
+
+
+@pytest.mark.parametrize(
+    ("other", "kin"),
+    [("a=1&b=2&c=9", Kinship.SAME), ("a=1&b=9", Kinship.CHANGED), ("a=9&b=9", Kinship.OTHER)],
+)
+def test_kinship_goes_by_the_identifiers_that_both_have(other: str, kin: Kinship) -> None:
+    assert kinship({"a": "1", "b": "2", "d": "4"}, from_tag(other)) is kin
+
+
+def test_identifiers_are_said_in_words_and_in_one_order() -> None:
+    assert describe({"uid": "a-b", "system-identifier": "7"}) == "system identifier 7, uid a-b"

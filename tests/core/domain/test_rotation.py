@@ -58,3 +58,12 @@ def test_it_says_what_it_is() -> None:
         "part 7 of 30",
         "parts 7, 8 of 30",
     ]
+
+
+def test_the_first_check_reads_the_part_of_the_day_and_one_at_the_same_moment_nothing() -> None:
+    assert share_due(START, None, 30) == Share((27,), 30)
+    assert share_due(START, START, 30) == Share((), 30)
+
+
+def test_up_to_half_of_the_parts_are_read_one_by_one() -> None:
+    assert len(share_due(START, START - 15 * DAY, 30).parts) == 15

@@ -312,3 +312,9 @@ def test_in_utc_it_is_what_cron_does(now: datetime, text: str) -> None:
     schedule = replace(Schedule.parse(text), second=0)
 
     assert schedule.next(now) == next(CronSim(schedule.text, now))
+
+
+def test_a_day_that_ends_after_midnight_of_utc_is_not_missed() -> None:
+    mondays = Schedule.parse("0 23 * * mon", "America/New_York", "a")
+
+    assert mondays.latest(at("2026-03-03T12:00Z")) == at("2026-03-03T04:00Z")

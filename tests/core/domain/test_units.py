@@ -14,6 +14,7 @@ from hasteward.domain.units import duration, size
         (0, "0 B"),
         (1023, "1023 B"),
         (1024, "1.0 KiB"),
+        (1024**2, "1.0 MiB"),
         (1536 * 1024**2, "1.5 GiB"),
         (3 * 1024**4, "3.0 TiB"),
     ],
@@ -23,7 +24,14 @@ def test_a_size_is_said_in_the_largest_unit_that_it_fills(count: int | None, sai
 
 
 @pytest.mark.parametrize(
-    ("seconds", "said"), [(1.26, "1.3 s"), (245, "4 min 05 s"), (3600 * 2 + 245, "2 h 04 min")]
+    ("seconds", "said"),
+    [
+        (1.26, "1.3 s"),
+        (60, "1 min 00 s"),
+        (245, "4 min 05 s"),
+        (3600, "1 h 00 min"),
+        (3600 * 2 + 245, "2 h 04 min"),
+    ],
 )
 def test_a_duration_is_said_in_two_units_at_most(seconds: float, said: str) -> None:
     assert duration(seconds) == said

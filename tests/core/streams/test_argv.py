@@ -119,3 +119,18 @@ def test_on_this_machine_a_program_runs_without_a_digest(fed: bool) -> None:
     assert produced[3:6] == ["hasteward-read:r:n", "sha256", "3145728"]
     assert spoken(produced, text, close=False) == text.replace(b".\n", b"") + b"3145728\n" + end % 3
     assert spoken(consumed, text + b"data\n", close=True) == end % 0
+
+
+@pytest.mark.parametrize("short", [False, True])
+def test_only_a_held_producer_waits_for_its_reader_and_a_short_one_not_for_an_hour(short: bool) -> None:
+    free, held = (
+        wrapper.download_argv([], run="r", nonce="n", short=short, held=one)[2] for one in (False, True)
+    )
+
+    assert ("timeout" in free, "timeout" in held, "3600" in held) == (False, True, not short)
+
+
+def test_on_this_machine_nothing_is_fed_unless_that_is_asked_for() -> None:
+    plain = wrapper.local_argv(["x"], "download", run="r", nonce="n")
+
+    assert plain == wrapper.local_argv(["x"], "download", run="r", nonce="n", fed=False)

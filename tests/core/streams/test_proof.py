@@ -134,3 +134,8 @@ def test_a_damaged_trailer_proves_nothing_and_is_not_waited_for(place: int) -> N
 def test_no_data_is_taken_for_the_end(tail: bytes) -> None:
     assert not has_ended(tail, NONCE)
     assert not has_ended((b"x" + trailer())[:TRAILER_LENGTH], NONCE)
+
+
+def test_four_bytes_of_the_nonce_may_be_wrong_or_missing_and_no_more() -> None:
+    assert [has_ended(b"?" * wrong + trailer()[wrong:], NONCE) for wrong in (4, 5)] == [True, False]
+    assert [has_ended(NONCE[:-missing].encode(), NONCE) for missing in (4, 5)] == [True, False]

@@ -43,8 +43,8 @@ def lacking(
         backup = entry.snapshot
         if not wanted.matches(backup) or (since is not None and backup.time < since):
             continue
-        beside = [by_id[entry.manifest_id]] if entry.proven else []
-        beside += verdicts[subject(backup.tree, entry.manifest_tree)] if entry.proven else []
+        about = subject(backup.tree, entry.manifest_tree)
+        beside = [by_id[entry.manifest_id], *verdicts[about]] if entry.proven else []
         parts = tuple(one for one in (*beside, backup) if _content(one) not in present)
         if parts:
             found.append(Lack(backup, parts))

@@ -7,10 +7,11 @@ check reads the parts of all days since the last check without findings, and so 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 #: restic assigns files to parts by the first byte of their names
 _MOST_PARTS = 256
+_EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,9 +47,9 @@ def share_due(now: datetime, last: datetime | None, days: int) -> Share:
         return NOTHING
     of = min(days, _MOST_PARTS)
     day = timedelta(days=days) / of
-    today = int(now.timestamp() // day.total_seconds())
-    read = today - 1 if last is None or last > now else int(last.timestamp() // day.total_seconds())
+    today = (now - _EPOCH) // day
+    read = today - 1 if last is None or last > now else (last - _EPOCH) // day
     # restic checks the structure again for each part, so reading everything is cheaper than many parts
     if 2 * (today - read) > of:
-        return EVERYTHING if today > read else NOTHING
+        return EVERYTHING
     return Share(tuple(sorted(number % of + 1 for number in range(read + 1, today + 1))), of)

@@ -126,8 +126,8 @@ def has_ended(tail: bytes, nonce: str) -> bool:
     """
     # asked for each chunk of a stream, so without a loop
     size = len(nonce)
-    differing = int.from_bytes(tail[:size].ljust(size), "big") ^ int.from_bytes(nonce.encode(), "big")
-    return differing.to_bytes(size, "big").count(0) >= size - _DAMAGED
+    differing = int.from_bytes(tail[:size].ljust(size)) ^ int.from_bytes(nonce.encode())
+    return differing.to_bytes(size).count(0) >= size - _DAMAGED
 
 
 class TrailerHold:
