@@ -28,7 +28,7 @@ CONFIG = """
 source_paths = ["src"]
 only_mutate = ["src/hasteward/domain/*", "src/hasteward/streams/*"]
 also_copy = ["tests", "src"]
-pytest_add_cli_args = ["-p", "no:cacheprovider"]
+pytest_add_cli_args = ["-p", "no:cacheprovider", "-m", "not long"]
 pytest_add_cli_args_test_selection = ["tests/core"]
 use_git_change_detection = false
 

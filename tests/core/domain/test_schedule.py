@@ -318,3 +318,7 @@ def test_a_day_that_ends_after_midnight_of_utc_is_not_missed() -> None:
     mondays = Schedule.parse("0 23 * * mon", "America/New_York", "a")
 
     assert mondays.latest(at("2026-03-03T12:00Z")) == at("2026-03-03T04:00Z")
+
+
+def test_the_second_of_a_spread_schedule_is_any_of_its_minute() -> None:
+    assert {Schedule.parse("H 2 * * *", name=str(name)).second for name in range(600)} == set(range(60))
