@@ -18,6 +18,13 @@ pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(1500)]
 #: a repair can be refused while servers start again whose stop was undone
 _REFUSALS = 10
 NO_RECOVERY = {"galera": {"recovery": {"enabled": False}}}
+LAYOUTS = {
+    "two-volumes": {},
+    # the data is in a folder of the volume: changes at its root would have no effect
+    "reuseStorageVolume": {"galera": {"config": {"reuseStorageVolume": True}}},
+    # it spares another folder than mariabackup; with TLS it would need stunnel
+    "rsync": {"galera": {"sst": "rsync"}, "tls": {"enabled": False}},
+}
 
 
 def killed_at_each_step(site: Site, *flags: str) -> list[str]:
@@ -48,12 +55,10 @@ def killed_at_each_step(site: Site, *flags: str) -> list[str]:
             time.sleep(5)
 
 
-@pytest.mark.parametrize("shared", [False, True], ids=["two-volumes", "reuseStorageVolume"])
-def test_a_member_gets_new_data_wherever_its_repair_is_killed(shared: bool, tmp_path: Path) -> None:
-    """With one volume, the data is in a folder of it: changes at its root would have no effect."""
-    spec = {"galera": {"config": {"reuseStorageVolume": shared}}}
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_a_member_gets_new_data_wherever_its_repair_is_killed(layout: str, tmp_path: Path) -> None:
     with broken(
-        load.scenario("galera-killed-one-rejoined").model_copy(update={"spec": spec}), tmp_path
+        load.scenario("galera-killed-one-rejoined").model_copy(update={"spec": LAYOUTS[layout]}), tmp_path
     ) as site:
         declared = site.declared()
         site.sql("db-2", "SET wsrep_on = OFF; UPDATE other.t SET n = 9")

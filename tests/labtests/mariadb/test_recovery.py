@@ -121,18 +121,28 @@ def test_row_09_a_member_without_a_node_holds_the_recovery_up_for_ever() -> None
         assert "bootstrap" not in found
 
 
-def test_row_04_a_lost_volume_is_filled_by_mariabackup_and_by_rsync(lab: Lab) -> None:
-    """Rank 4; a claim of its name is made again, and the image's entry point makes a server on it."""
-    for method, script in (("mariabackup", "mariabackup SST"), ("rsync", "rsync SST")):
-        if method != "mariabackup":
-            lab.client.call("PATCH", lab.cluster_path, {"spec": {"galera": {"sst": method}}})
-            lab.wait(lambda: hand.condition(lab, "Updated") == "False", 20)
-            lab.wait(lambda: hand.condition(lab, "Updated") == "True", 120)
-            hand.healthy(lab, 120)
+@pytest.mark.parametrize("method", ["mariabackup", "rsync"])
+def test_row_04_a_lost_volume_is_filled_by_mariabackup_and_by_rsync(method: str) -> None:
+    """Rank 4; a claim of its name is made again, and the image's entry point makes a server on it.
+
+    With TLS rsync would need stunnel.
+    """
+    with hand.well(spec={"galera": {"sst": method}, "tls": {"enabled": method != "rsync"}}) as lab:
+        galera.write(lab, Write(pod="db-0", mark="before"))
         lab.chaos.lose_pvc("db-2")
         hand.healthy(lab, 120)
-        assert script in lab.chaos.log("db-2")
+        assert f"{method} SST" in lab.chaos.log("db-2")
         assert marks(lab) == ["before"]
+
+
+def test_a_change_of_the_template_replaces_every_pod_and_keeps_the_data(lab: Lab) -> None:
+    before = {lab.pod(pod)["metadata"]["uid"] for pod in PODS}
+    lab.client.call("PATCH", lab.cluster_path, {"spec": {"galera": {"replicaThreads": 2}}})
+    lab.wait(lambda: hand.condition(lab, "Updated") == "False", 20)
+    lab.wait(lambda: hand.condition(lab, "Updated") == "True", 180)
+    hand.healthy(lab, 120)
+    assert before.isdisjoint(lab.pod(pod)["metadata"]["uid"] for pod in PODS)
+    assert marks(lab) == ["before"]
 
 
 def test_row_04_one_volume_for_all_and_a_policy_that_gives_it_back() -> None:
