@@ -20,7 +20,7 @@ def test_without_a_mark_the_zero_bytes_tell(encoding: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("raw", "line"), [(b"\xe4\n", 1), (b"\nb\n\xe4\n\n", 3), (b"\xef\xbb\xbfa\nb\n\xe4\n", 3)]
+    ("raw", "line"), [(b"\xe4\n", 1), (b"\nb\n\xe4\n\n\n\n\n", 3), (b"\xef\xbb\xbfa\nb\n\xe4\n", 3)]
 )
 def test_other_bytes_are_refused_by_their_line_and_not_repeated(raw: bytes, line: int) -> None:
     with pytest.raises(NotText, match=f"^line {line} is not in UTF-8$") as caught:

@@ -258,3 +258,12 @@ def test_a_restore_will_take_as_long_as_the_newest_drill_took_by_the_size() -> N
         "4": None,
         "5": None,
     }
+
+
+def test_a_verdict_that_names_no_duration_has_none() -> None:
+    tags = SnapshotTags("toy", "pg", "ns", "verdict", subject=subject("t", "t"), verdict="verified")
+    said = replace(snap(3, "verdict", path=verdict_path(PATH)), tags=tags)
+
+    (entry,) = entries([snap(1, run="1"), snap(2, "manifest", run="1", path=manifest_path(PATH)), said])
+
+    assert entry.verdict == Verdict(VerdictResult.VERIFIED, said.time, 0)

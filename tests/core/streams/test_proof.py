@@ -139,3 +139,11 @@ def test_no_data_is_taken_for_the_end(tail: bytes) -> None:
 def test_four_bytes_of_the_nonce_may_be_wrong_or_missing_and_no_more() -> None:
     assert [has_ended(b"?" * wrong + trailer()[wrong:], NONCE) for wrong in (4, 5)] == [True, False]
     assert [has_ended(NONCE[:-missing].encode(), NONCE) for missing in (4, 5)] == [True, False]
+
+
+@pytest.mark.parametrize("size", [0, 1, TRAILER_LENGTH, TRAILER_LENGTH + 1, 250])
+def test_what_is_held_back_can_be_looked_at_before_the_end(size: int) -> None:
+    hold, data = TrailerHold(), bytes(range(size))
+
+    assert list(hold.feed(memoryview(data))) == []
+    assert hold.tail() == data[-TRAILER_LENGTH:]

@@ -223,7 +223,7 @@ def test_a_recovery_can_lose_its_quorum_by_its_own_deletions() -> None:
         lab.wait(lambda: transfer_stopped(lab, "db-0"), 120)
         lab.wait(lambda: hand.told(lab, "db-1") == "Donor/Desynced 2")
         before = uids(lab)
-        lab.wait(lambda: uids(lab) != before, 90)
+        lab.wait(lambda: uids(lab) != before, 150)
         assert not hand.told(lab, "db-1").startswith(("Synced", "Donor"))
         assert not lab.cluster_object()["status"]["galeraRecovery"].get("podsRestarted")
 

@@ -35,7 +35,7 @@ def text_of(raw: bytes) -> str:
         return raw[start:].decode(encoding)
     except UnicodeDecodeError as error:
         # not chained: the original error contains the bytes, which may be a password
-        raise NotText(raw.count(b"\n", 0, start + error.start) + 1) from None
+        raise NotText(raw[: start + error.start].count(b"\n") + 1) from None
 
 
 def _guess_encoding(raw: bytes) -> str:

@@ -212,7 +212,7 @@ def _verdicts(snapshots: Iterable[Snapshot]) -> dict[str, Verdict]:
     found: dict[str, Verdict] = {}
     for one in sorted(snapshots, key=lambda snapshot: snapshot.time):
         tags = one.tags
-        if tags.type == SnapshotType.VERDICT and tags.verdict in set(VerdictResult):
+        if tags.type == SnapshotType.VERDICT:
             with contextlib.suppress(ValueError):
                 seconds = float(tags.seconds or 0)
                 found[tags.subject] = Verdict(VerdictResult(tags.verdict), one.time, seconds)
