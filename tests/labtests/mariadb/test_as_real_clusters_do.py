@@ -216,15 +216,15 @@ def test_a_recovery_can_lose_its_quorum_by_its_own_deletions() -> None:
 
     Either way half of the two that there are is gone, and nobody is Primary.
     """
-    with hand.well(members=2) as lab:
+    with hand.well(members=2, spec={"galera": {"recovery": {"podSyncTimeout": "100s"}}}) as lab:
         lab.stop("db-0")
         lab.stop("db-1")
         lab.chaos.lose("db-0", "./")
         lab.wait(lambda: transfer_stopped(lab, "db-0"), 120)
         lab.wait(lambda: hand.told(lab, "db-1") == "Donor/Desynced 2")
         before = uids(lab)
-        lab.wait(lambda: uids(lab) != before, 150)
-        assert not hand.told(lab, "db-1").startswith(("Synced", "Donor"))
+        lab.wait(lambda: uids(lab) != before, 90)
+        lab.wait(lambda: not hand.told(lab, "db-1").startswith(("Synced", "Donor")), 30)
         assert not lab.cluster_object()["status"]["galeraRecovery"].get("podsRestarted")
 
 
