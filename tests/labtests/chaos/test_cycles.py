@@ -146,7 +146,9 @@ def test_an_ordinary_user_has_the_whole_lab(tmp_path: Path) -> None:
         os.chown(home, NOBODY, NOBODY)
         argv = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups", *argv]
     env = {"PATH": os.environ["PATH"], "HOME": str(home), "TMPDIR": str(home), "PYTHONDONTWRITEBYTECODE": "1"}
-    env["PYTHONPATH"] = os.pathsep.join(filter(None, sys.path))
+    # without the standard library, which that interpreter has itself and ours may lie in a closed home
+    packages = [one for one in sys.path if "site-packages" in one or not one.startswith(sys.base_prefix)]
+    env["PYTHONPATH"] = os.pathsep.join(filter(None, packages))
     env["HASTEWARD_LAB_HOME"] = str(home / "labs")
     try:
         done = subprocess.run(argv, env=env, cwd="/", capture_output=True, text=True, timeout=90, check=False)
