@@ -23,11 +23,11 @@ def pytest_configure() -> None:
 
 
 def is_wide(item: pytest.Item) -> bool:
-    """Whether `make test-wide` runs it: whole commands under every fault, the lab, the packages, and what
-    an engine or the operator does on real servers beyond the conformance tests.
+    """Whether `make test-wide` runs it: whole commands under every fault, the lab, the packages, locked
+    buckets, and what an engine or the operator does on real servers beyond the conformance tests.
     """
     folders = set(item.path.parts)
-    if folders & {"scenarios", "labtests", "downstream"}:
+    if folders & {"scenarios", "labtests", "downstream", "stores"}:
         return True
     on_servers = folders & {"engines", "operator"} and item.get_closest_marker("servers") is not None
     return bool(on_servers) and not item.path.name.endswith("conformance.py")

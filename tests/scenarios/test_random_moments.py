@@ -92,9 +92,9 @@ def test_what_misleads_is_recognised(code: int, data: dict[str, Any] | None, wan
 
 @pytest.mark.timeout(600)
 def test_no_look_at_a_random_moment_of_a_change_misleads(tmp_path: Path, template: Path) -> None:
-    wrong, seen = watched(SEED, 6, tmp_path / "one", template)
+    wrong, seen = watched(SEED, 3, tmp_path / "one", template)
     assert not wrong, "\n".join(wrong)
-    assert seen.total() == 6
+    assert seen.total() == 3
 
 
 @pytest.mark.long

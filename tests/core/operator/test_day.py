@@ -362,6 +362,7 @@ def restore_all(day: Day, hours: list[int]) -> None:
             day.restores(one, repository, left[number])
 
 
+@pytest.mark.long
 def test_two_hours_of_three_engines(tmp_path: Path) -> None:
     with shop(tmp_path, backupSchedule="0 * * * *") as day:
         live(day, (0, 1), [0, 1])

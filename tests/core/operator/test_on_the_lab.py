@@ -111,6 +111,13 @@ class Site:
             assert time.monotonic() < deadline, (self.names(), self.client.problems)
             time.sleep(0.02)
 
+    def wait_until_reported(self, *names: str) -> None:
+        """A change is reported a moment after it can be read."""
+        deadline = time.monotonic() + 15
+        while sorted(self.reported) != list(names):
+            assert time.monotonic() < deadline, self.reported
+            time.sleep(0.02)
+
 
 @pytest.fixture
 def site(lab: Lab) -> Iterator[Site]:
@@ -148,7 +155,7 @@ def test_changes_are_found_after_the_api_server_has_restarted(site: Site) -> Non
     site.put("b")
 
     site.wait("a", "b")
-    assert site.reported == ["b"]
+    site.wait_until_reported("b")
 
 
 def test_after_an_expired_version_the_objects_are_listed_again(site: Site) -> None:
@@ -162,7 +169,7 @@ def test_after_an_expired_version_the_objects_are_listed_again(site: Site) -> No
     site.lab.clear_faults()
 
     site.wait("b")
-    assert sorted(site.reported) == ["a", "b"]
+    site.wait_until_reported("a", "b")
 
 
 @pytest.mark.parametrize("code", [429, 500])

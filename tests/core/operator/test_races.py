@@ -251,7 +251,7 @@ def races(seeds: range) -> None:
 
 
 def test_two_leaders_start_every_task_once() -> None:
-    races(range(20))
+    races(range(6))
 
 
 def test_after_an_hour_of_disturbances_backups_are_made_again() -> None:
@@ -261,7 +261,7 @@ def test_after_an_hour_of_disturbances_backups_are_made_again() -> None:
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_a_thousand_races() -> None:
-    races(range(20, 1020))
+    races(range(6, 1020))
 
 
 @pytest.mark.long

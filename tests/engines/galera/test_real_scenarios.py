@@ -97,7 +97,7 @@ ENDS = {
     "stale-safe-flag": STARTED,
     "zero-uuid": End(BLIND),
 }
-QUICK = {"all-killed", "stale-safe-flag"}
+QUICK = {"stale-safe-flag"}
 
 
 def repaired(site: Site, end: End) -> tuple[dict[str, Any], str]:

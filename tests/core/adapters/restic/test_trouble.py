@@ -120,6 +120,7 @@ def test_a_drill_that_breaks_off_leaves_no_verdict_and_no_folder(accident: str, 
     assert desk.does("verify", *desk.where, *store)["data"]["verdict"] == "verified"
 
 
+@pytest.mark.long
 def test_a_full_disk_fails_the_drill_and_not_the_backup_and_one_in_the_repository_costs_the_verdict(
     desk: Desk, small_repository: Path
 ) -> None:
