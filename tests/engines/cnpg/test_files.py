@@ -85,9 +85,12 @@ def test_segments_that_are_preallocated_and_empty_hide_nothing(
 
 
 @pytest.mark.servers
-@pytest.mark.parametrize(("renamed", "since"), [("00000001{}.partial", 0), ("00000002{}", 1)])
+@pytest.mark.parametrize(
+    ("renamed", "since", "incomplete"),
+    [("00000001{}.partial", 0, False), ("00000002{}", 1, False), ("00000002{}", 1, True)],
+)
 def test_commits_are_counted_up_to_a_segment_that_a_promotion_has_renamed(
-    pristine: Path, renamed: str, since: int
+    pristine: Path, renamed: str, since: int, incomplete: bool
 ) -> None:
     server = Server("pg-1", pristine).start()
     try:
@@ -100,6 +103,10 @@ def test_commits_are_counted_up_to_a_segment_that_a_promotion_has_renamed(
         server.stop()
         wal, last = server.data / "pg_wal", segment_name(1, fork, SEGMENT)
         (wal / last).rename(wal / renamed.format(last[8:]))
+        if incomplete:
+            (wal / last).write_bytes(
+                (wal / renamed.format(last[8:])).read_bytes()[:8192].ljust(SEGMENT, b"\0")
+            )
         files = sorted(wal.iterdir())
         context = context_for(LocalKubernetes({"pg-1": server}))
 

@@ -119,12 +119,16 @@ exit 0
 """
 )
 #: $1 data directory, $2 timeline, $3 start, $4 end, $5 segment of the start, checked first because pg_waldump
-#: waits five seconds for a missing one; $6 segment of the end, then the other files that may hold it
+#: waits five seconds for a missing one; $6 segment of the end, then the files that may hold it, best first
 COUNT = (
     _SEGMENTS
     + r"""
 t=$2 s=$3 e=$4 first=$5 last=$6; shift 6
-for f do [ -f "$w/$last" ] || [ ! -f "$w/$f" ] || stand_in "$d/pg_wal/$f" "$last"; done
+for f do
+  [ -f "$w/$f" ] || continue
+  [ "$f" = "$last" ] || stand_in "$w/$f" "$last"
+  break
+done
 [ -f "$w/$first" ] || { echo "$first is not there" >&2; exit 1; }
 hide_empty "$t" "$s" "$first"
 o=$(pg_waldump -p "$w" -t "$t" -s "$s" -e "$e" -r Transaction) || exit
@@ -200,7 +204,8 @@ def _count(
 ) -> str:
     """The commits of one stretch. Raises RunFailed unless all of it was read.
 
-    A promotion renames the last segment of the old timeline, and starts the new one with a copy of it.
+    A promotion renames the last segment of the old timeline, and starts the new one with a copy of it. On a
+    standby, only that copy may be complete.
     """
     end = Lsn(part.end.position - 1)
     first, last = (segment_name(part.timeline, at, segment_bytes) for at in (part.start, end))
