@@ -43,6 +43,8 @@ def test_every_wrapper_leaves_room_for_arguments_in_the_address_of_a_request() -
             assert len(urlencode([("command", word) for word in words])) < 3000
             words = make([], run="r" * 16, nonce="n" * 32, fed=fed, short=True)
             assert len(urlencode([("command", word) for word in words])) < 2100
+    words = wrapper.upload_argv([], run="r" * 16, nonce="n" * 32, fed=True, short=True, length=10**6)
+    assert len(urlencode([("command", word) for word in words])) < 2600
 
 
 @pytest.mark.parametrize(("fed", "short"), EVERY)

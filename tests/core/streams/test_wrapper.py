@@ -197,6 +197,49 @@ def test_an_upload_answers_with_the_digest_of_what_arrived(shell: list[str], alg
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
+@pytest.mark.parametrize("fed", [False, True], ids=["plain", "fed"])
+@pytest.mark.parametrize("size", [0, 1, 200_000])
+def test_an_upload_of_known_length_stays_till_its_answer_was_read(
+    shell: list[str], fed: bool, size: int
+) -> None:
+    data = os.urandom(size)
+    argv = upload_argv(
+        ["wc", "-c"],
+        run="r",
+        nonce=NONCE,
+        mark=READ_MARK,
+        algorithm="sha256",
+        fed=fed,
+        short=True,
+        length=size,
+    )
+    process = start(shell, argv)
+    assert process.stdin is not None
+    assert process.stdout is not None
+    process.stdin.write((b"secret\n.\n" if fed else b"") + data)
+    process.stdin.flush()
+
+    trailer = parse_trailer(process.stdout.read(TRAILER_LENGTH), NONCE)
+    assert trailer is not None
+    assert (trailer.exit_status, trailer.digest) == (0, hashlib.sha256(data).hexdigest())
+    assert select.select([process.stdout], [], [], 0.15)[0] == [], "it has not ended"
+
+    process.stdin.close()
+    assert process.wait(10) == 0
+    assert members_of(process.pid) == []
+    close(process)
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
+def test_an_upload_that_is_cut_before_its_length_leaves_no_process(shell: list[str]) -> None:
+    argv = upload_argv(["cat"], run="r", nonce=NONCE, algorithm="sha256", short=True, length=100)
+    process = start(shell, argv)
+    process.communicate(b"half", timeout=5)
+
+    assert members_of(process.pid) == []
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
 def test_a_consumer_that_gives_up_early_is_reported_while_data_still_flows(shell: list[str]) -> None:
     argv = upload_argv(["sh", "-c", "head -c 10 >/dev/null; exit 3"], run="r", nonce=NONCE)
     process = start(shell, argv)
@@ -314,6 +357,11 @@ elif how == "upload":
     child.stdin.write(b"x" * 100)
     child.stdin.close()
     child.stdout.read()
+elif how == "script":
+    child.stdin.write(b"x" * 100)
+    child.stdin.flush()
+    child.stdout.read(1)
+    child.stdin.close()
 else:
     child.stdout.read()
 ends, first = [], None
@@ -336,7 +384,7 @@ print(json.dumps(sorted(set(ends))))
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
-@pytest.mark.parametrize("how", ["whole", "held", "gone", "ended", "upload"])
+@pytest.mark.parametrize("how", ["whole", "held", "gone", "ended", "upload", "script"])
 def test_nobody_of_ours_who_was_killed_is_left_to_the_first_process(shell: list[str], how: str) -> None:
     """PostgreSQL as process 1 takes such a one for a crashed backend, and ends all sessions."""
     endless = ["sh", "-c", "while :; do echo row; done"]
@@ -345,6 +393,8 @@ def test_nobody_of_ours_who_was_killed_is_left_to_the_first_process(shell: list[
     argv = download_argv(producer, run="r", nonce=NONCE, mark=READ_MARK, held=how != "whole")
     if how == "upload":
         argv = upload_argv(["wc", "-c"], run="r", nonce=NONCE, mark=READ_MARK)
+    if how == "script":
+        argv = upload_argv(["wc", "-c"], run="r", nonce=NONCE, mark=READ_MARK, short=True, length=100)
     done = subprocess.run(
         [sys.executable, "-c", ADOPT, how, *shell, *argv[1:]],
         capture_output=True,

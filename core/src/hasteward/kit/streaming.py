@@ -14,6 +14,7 @@ import platform
 import secrets
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Required, TypedDict
 
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed, Unproven
@@ -29,6 +30,7 @@ from hasteward.ports.kubernetes import (
 )
 from hasteward.streams.proof import (
     NONCE_BYTES,
+    TRAILER_LENGTH,
     Algorithm,
     Digest,
     StreamProof,
@@ -376,6 +378,12 @@ def _start(
     return answer, stream
 
 
+def _gather_trailer(answer: bytearray, piece: memoryview) -> bool:
+    """The only output of an upload is its trailer; returns whether all of it has arrived."""
+    answer += piece
+    return len(answer) >= TRAILER_LENGTH
+
+
 def upload(
     context: EngineContext,
     pod: Place,
@@ -393,23 +401,27 @@ def upload(
     If we die, the command sees a normal end of file, so it must not make anything final: first compare the
     proof, then commit in a separate command. Raises RunFailed if the command failed, Unproven if what arrived
     is not provably what was sent. `feed` is as in `download`, but the command reads it from `FED_DESCRIPTOR`.
-    Set `short` for a script instead of a data file: it starts sooner and leaves more space for arguments. If
-    the digest of `chunks` is `known` already, it is not computed again, unless `pod` is a scratch folder,
-    where nothing else computes it.
+    Set `short` for a script that fits into memory: it starts and ends sooner, and leaves more space for
+    arguments. If the digest of `chunks` is `known` already, it is not computed again, unless `pod` is a
+    scratch folder, where nothing else computes it.
     """
     local = is_scratch(pod)
     digested = local == bool(known)
     nonce, digest = secrets.token_hex(NONCE_BYTES), new_digest(algorithm)
     answer, ending, sent, whole = bytearray(), _Ending(), 0, False
     asked: _Asked = {"run": context.run.id, "nonce": nonce, "algorithm": algorithm, "fed": bool(feed)}
+    # a process that knows the length of its input waits for us, instead of for a moment; see `upload_argv`
+    held = short and not local
+    script = b"".join(map(bytes, chunks)) if held else b""
     if local:
         wrapped = local_argv(argv, "upload", **asked)
     else:
-        wrapped = upload_argv(argv, **asked, mark=stream_mark(pod, context.host), short=short)
+        mark = stream_mark(pod, context.host)
+        wrapped = upload_argv(argv, **asked, mark=mark, short=short, length=len(script) if held else None)
     with _open_stream(context, pod, wrapped) as stream:
         try:
             _feed(stream, feed)
-            for chunk in chunks:
+            for chunk in [script] if held else chunks:
                 if digested:
                     digest.update(chunk)
                 sent += len(chunk)
@@ -417,11 +429,12 @@ def upload(
                     break
             else:
                 whole = True
-                stream.finish_input()
+                if not held:
+                    stream.finish_input()
         except StreamBroken as error:
             ending.broken = error
         else:
-            _drain(stream, ending, answer.extend)
+            _drain(stream, ending, partial(_gather_trailer, answer) if held else answer.extend)
     trailer = parse_trailer(bytes(answer), nonce)
     if trailer is not None and trailer.exit_status != 0:
         said = f"{what} in {pod} exited with {trailer.exit_status}{ending.stderr_suffix()}"

@@ -16,9 +16,9 @@ not make anything final; that happens in a separate command, after the digest in
 
 The server closes the stream soon after the process has ended, even if a slow client has not read everything:
 the rest is lost, with status Success. So a download that is `held` waits after its trailer until its input is
-closed, either by us when we have read everything, or because we are dead. The input of an upload is closed by
-then, so it waits for a moment. containerd closes a process's input when one of its outputs is closed, so both
-stay open until the end.
+closed, either by us when we have read everything, or because we are dead. So does an upload whose length is
+known. The input of any other is closed by then, so it waits for a moment. containerd closes a process's input
+when one of its outputs is closed, so both stay open until the end.
 
 The wrapper writes nothing in the pod: no temporary file, no FIFO.
 
@@ -185,8 +185,9 @@ o=$( trap : TERM; { { trap : TERM; { trap : TERM; """
     )
 
 
-def _upload(*, fed: bool, short: bool) -> str:
+def _upload(*, fed: bool, short: bool, length: int | None = None) -> str:
     feed, before, after = "", "", ""
+    copy = '$c "$p" <&8' if length is None else f'head -c {length} <&8 3>&- 4>&- 5>&- 8<&- | $c "$p"'
     if fed:
         feed = _FEED
         before, after = 'printf %s "$i" 3>&- 8<&- | { trap : TERM; exec 7<&0 </dev/null; ', "; } "
@@ -194,12 +195,14 @@ def _upload(*, fed: bool, short: bool) -> str:
         _begin(short=short)
         + f"exec 3>&1 8<&0 </dev/null\n{feed}"
         + f"o=$( trap : TERM; {before}"
-        + r"""{ { trap : TERM; { trap : TERM; $c "$p" <&8 3>&- 4>&- 8<&- || echo branch=$? >&4; } \
+        + "{ { trap : TERM; { trap : TERM; "
+        + copy
+        + r""" 3>&- 4>&- 8<&- || echo branch=$? >&4; } \
   | { trap : TERM; $n "$@" >&2 3>&- 4>&- 5>&- 8<&-; echo "rc=$?" >&4; }; } 5>&1 \
   | $d 3>&- 4>&- 8<&-; } 4>&1 """
         + f"{after})"
         + _TRAILER
-        + _MOMENT
+        + (_MOMENT if length is None else _SHORTLY_HELD)
         + _END
     )
 
@@ -235,13 +238,15 @@ def upload_argv(
     algorithm: str = "auto",
     fed: bool = False,
     short: bool = False,
+    length: int | None = None,
 ) -> list[str]:
     """Wrap the command of an upload. Its stdout is redirected to stderr, because stdout carries the trailer.
 
     With `fed`, the command can read the text that is sent first from `FED_DESCRIPTOR`. `short` is as in
-    `download_argv`.
+    `download_argv`. With a `length`, the command's input ends after that many bytes, and the process waits
+    after the trailer until its own input is closed.
     """
-    script = _upload(fed=fed, short=short)
+    script = _upload(fed=fed, short=short, length=length)
     return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, "0", *argv]
 
 

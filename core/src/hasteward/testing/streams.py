@@ -4,6 +4,7 @@ stream.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -19,7 +20,7 @@ _FRAME = 1000
 #: sh -c SCRIPT MARK:RUN:NONCE ALGORITHM LIMIT COMMAND...
 _SCRIPT, _NAME, _ALGORITHM, _COMMAND = 2, 3, 4, 6
 #: part of the wrapper of an upload only
-_TAKES_DATA = '"$p" <&8'
+_TAKES_DATA = re.compile(r'"\$p" <&8|head -c (?P<length>\d+) <&8')
 
 
 class Loss(StrEnum):
@@ -72,7 +73,7 @@ Frames = Iterator[Output | ExitStatus | None]
 
 class FakeExec:
     """A process. Its program runs when the whole input has arrived: at once if there is none, otherwise at
-    end of file.
+    end of file, or after the length that its wrapper names.
 
     If the client disconnects, the process sees a normal end of file, as on a real cluster: it treats what has
     arrived as its whole input.
@@ -93,7 +94,9 @@ class FakeExec:
         self._fault = fault
         self._on_call = on_call
         self._wrapped = len(argv) > _COMMAND and argv[_NAME].startswith((STREAM_MARK, f"{READ_MARK}:"))
-        self._upload = self._wrapped and _TAKES_DATA in argv[_SCRIPT]
+        takes = _TAKES_DATA.search(argv[_SCRIPT]) if self._wrapped else None
+        self._upload = takes is not None
+        self._length = int(takes["length"]) if takes and takes["length"] else None
         #: whether the text for the program is still expected; it comes first, up to a line with a single dot
         self._expects_feed = self._wrapped and FED in argv[_SCRIPT]
         self._input = bytearray()
@@ -108,6 +111,8 @@ class FakeExec:
         self._on_call("exec.receive")
         if self._lost is not None:
             raise self._lost
+        if self._frames is None and self._length is not None and len(self._input) >= self._length:
+            self._frames = self._run(bytes(self._input))
         if self._frames is None:
             raise StreamStalled("no data was transferred in time: the process waits for its input")
         return next(self._frames, None)
@@ -171,7 +176,7 @@ class FakeExec:
     def _run(self, data: bytes) -> Frames:
         """Run the program, and prepare the frames of its answer."""
         command = self._argv[_COMMAND:] if self._wrapped else self._argv
-        fault = self._fault
+        fault, data = self._fault, data[: self._length]
         try:
             if fault is not None and fault.loss is Loss.EXIT:
                 fault, result = None, Result(stderr=b"injected: it does not work", exit_status=1)

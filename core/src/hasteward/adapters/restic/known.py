@@ -9,12 +9,8 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from pydantic import TypeAdapter, ValidationError
-
 from hasteward.adapters.restic.location import init_command, local_path, redact_location
 from hasteward.domain.errors import InvalidInput, Refused
-
-_STATE: TypeAdapter[dict[str, str]] = TypeAdapter(dict[str, str])
 
 
 def default_state_file(environment: Mapping[str, str]) -> Path | None:
@@ -73,8 +69,11 @@ class KnownRepositories:
     def _load(self) -> dict[str, str]:
         if self._file is None:
             return {}
+        # imported late, so that restic is opening the repository meanwhile
+        from pydantic import TypeAdapter, ValidationError
+
         try:
-            return _STATE.validate_json(self._file.read_bytes())
+            return TypeAdapter(dict[str, str]).validate_json(self._file.read_bytes())
         except OSError:
             return {}
         except ValidationError as error:

@@ -307,13 +307,14 @@ def feed_section(
     what: str,
     algorithm: Algorithm,
     known: str = "",
+    short: bool = False,
 ) -> None:
     """Run a program with `chunks` on standard input; the password is on a file descriptor of its own. `known`
-    is their digest, if it was verified before.
+    and `short` are as in `upload`.
     """
     asked = (context, login.place, argv, chunks)
     with _without_prompt():
-        upload(*asked, what=what, algorithm=algorithm, feed=login.feed, known=known)
+        upload(*asked, what=what, algorithm=algorithm, feed=login.feed, known=known, short=short)
 
 
 def run_script(

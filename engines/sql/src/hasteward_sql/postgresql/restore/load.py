@@ -252,6 +252,7 @@ class Loader:
             [text],
             what=f"the load of rights {section.name}",
             algorithm=Algorithm(section.algorithm),
+            short=True,
         )
 
     def _noted(self, name: str) -> Mapping[str, Any]:
@@ -314,6 +315,7 @@ class Loader:
             what=what,
             algorithm=Algorithm(section.algorithm),
             known=content.digest,
+            short=section.kind != "database",
         )
 
     def _with_progress(self, pieces: Iterable[bytes | memoryview]) -> Iterator[bytes | memoryview]:
