@@ -65,11 +65,12 @@ def test_patches_of_each_kind(kubectl: Kubectl, lab: Lab) -> None:
 def test_status_is_a_world_of_its_own(kubectl: Kubectl, lab: Lab) -> None:
     before = lab.cluster_object()
     kubectl("patch", "cluster", "pg", "--type", "merge", "-p", '{"status":{"phase":"nonsense"}}')
-    assert lab.cluster_object()["status"]["phase"] == before["status"]["phase"]
+    phase, before = before["status"]["phase"], lab.cluster_object()  # a first write fills in defaults
+    assert before["status"]["phase"] == phase
     patch = '{"status":{"phaseReason":"told by a test"},"spec":{"instances":9}}'
-    done = kubectl("patch", "cluster", "pg", "--subresource=status", "--type", "merge", "-p", patch)
+    done = kubectl("patch", "cluster", "pg", "--subresource=status", "--type", "merge", "-p", patch, "-ojson")
     assert done.returncode == 0, done.stderr
-    after = lab.cluster_object()
+    after = json.loads(done.stdout)  # the operator may write its own status at any moment
     assert after["status"]["phaseReason"] == "told by a test"
     assert after["spec"]["instances"] == 3
     assert after["metadata"]["generation"] == before["metadata"]["generation"]
