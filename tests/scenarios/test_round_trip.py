@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from hasteward_lab.lab import Lab
+from hasteward_lab.programs import postgres_bin
 
 pytestmark = pytest.mark.servers
 
@@ -348,3 +349,32 @@ def test_unlogged_tables_are_dumped_from_the_primary_which_alone_has_them(
     assert saved["member"] == lab.primary
     assert done.returncode == 0, done.stderr
     assert content(in_lab(lab)) == before
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["", "UNLOGGED"], ids=["from a replica", "from the primary"])
+def test_names_that_are_no_utf8_come_back_with_their_sequences(
+    filled: Any, hasteward: Any, where: tuple[str, ...], kind: str
+) -> None:
+    lab = filled
+
+    def run(statement: str) -> None:
+        """With # for a byte that is no UTF-8."""
+        named = f"replace($q${statement}$q$, '#', convert_from('\\xfc', 'SQL_ASCII'))"
+        lab.psql(lab.primary, f"DO $$ BEGIN EXECUTE {named}; END $$", "old")
+
+    lab.psql(lab.primary, "CREATE DATABASE old TEMPLATE template0 ENCODING SQL_ASCII LOCALE 'C'")
+    try:
+        run(f"CREATE {kind} TABLE b#cher (n serial); INSERT INTO b#cher DEFAULT VALUES")
+        saved = hasteward.json("backup", *where)
+        run("DROP TABLE b#cher")
+        done = hasteward("restore", *where, "--yes", "--database", "old")
+
+        assert (done.returncode, saved["member"] == lab.primary) == (0, bool(kind)), done.stderr
+        run("INSERT INTO b#cher DEFAULT VALUES; CREATE TABLE seen AS TABLE b#cher")
+        assert lab.psql(lab.primary, "SELECT array_agg(n ORDER BY n) FROM seen", "old") == "{1,2}"
+        hasteward.environment["TMPDIR"] = "/tmp"
+        verified = hasteward("verify", *where, "--programs", postgres_bin(None))
+        assert verified.returncode == 0, verified.stderr
+    finally:
+        lab.psql(lab.primary, "DROP DATABASE old WITH (FORCE)")

@@ -30,6 +30,7 @@ from hasteward.domain.events import Warned
 #: as long as a table has no name like this
 _ROW = "hasteward_row"
 _RELATIONS = rf"""
+SET client_encoding = 'SQL_ASCII';
 SELECT format('SELECT %L, count(*), md5(coalesce(string_agg({_ROW}::text, E''\n'' ORDER BY {_ROW}::text'
  ' COLLATE "C"), '''')) FROM ONLY %s {_ROW}', c.oid::regclass, c.oid::regclass)
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace

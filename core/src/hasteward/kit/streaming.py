@@ -133,7 +133,7 @@ def _feed(stream: ExecStream, feed: str) -> None:
         raise InvalidInput(
             "text for a program's standard input cannot contain a line with a single dot", code="feed.dot"
         )
-    stream.send("".join(f"{line}\n" for line in [*lines, "."]).encode())
+    stream.send("".join(f"{line}\n" for line in [*lines, "."]).encode("utf-8", "surrogateescape"))
 
 
 def _drain(stream: ExecStream, ending: _Ending, stdout: Callable[[memoryview], bool | None]) -> None:

@@ -1,8 +1,8 @@
 """Runs SQL through the server's own client programs; every answer is a proven capture.
 
-Queries use ``-c`` in a read-only session; several queries together go through stdin. Writes go through stdin
-too, so that no name or hash shows in a process list or an audit log. Their last statement is the COMMIT, so a
-stream that is cut commits nothing.
+Queries run in a read-only session: with ``-c``, or through stdin if they are several or concern one database.
+Writes go through stdin too, so that no name or hash shows in a process list or an audit log. Their last
+statement is the COMMIT, so a stream that is cut commits nothing.
 
 The password is never an argument. With ``-W``, psql and pg_dump ask for it on the terminal; an exec has none,
 so they read the first line of standard input.
@@ -30,6 +30,7 @@ from hasteward import (
     capture_each,
     upload,
 )
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, encoded
 from hasteward_sql.postgresql.facts.quoting import connect, conninfo
 
 T = TypeVar("T")
@@ -225,7 +226,7 @@ def decode(answer: Captured, login: Login) -> Any:
 
 def _decode(document: bytes, login: Login) -> Any:
     try:
-        return json.loads(document.decode("utf-8"))
+        return json.loads(decoded(document))
     except ValueError as error:
         raise Unproven(f"psql in {login} answered with something that is not JSON: {error}") from error
 
@@ -239,6 +240,10 @@ def json_query(
     context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0
 ) -> Query[Any]:
     """Like `query`, but returns a `Query` that can run in parallel with others."""
+    if database:
+        return json_queries(context, login, [(database, [sql])], seconds=seconds).map(
+            lambda found: found[0][0]
+        )
     return _query(context, login, sql, database, seconds).map(lambda answer: decode(answer, login))
 
 
@@ -263,7 +268,7 @@ def json_queries(
     for database, statements in asked:
         if script:
             script += f"{connect(database)}\n{login.feed}"
-        script += "".join(f"{sql.strip()};\n" for sql in statements)
+        script += ANY_BYTES + "".join(f"{sql.strip()};\n" for sql in statements)
     total = sum(len(statements) for _, statements in asked)
     argv = [*_psql_read_only(context, login, asked[0][0], seconds), "-0"]
 
@@ -293,7 +298,7 @@ def feed_script(
     context: EngineContext, login: Login, argv: list[str], script: str, *, what: str, algorithm: Algorithm
 ) -> None:
     """Run a program with a script on standard input, after the password."""
-    given = login.with_password([script.encode()])
+    given = login.with_password([encoded(script)])
     with _without_prompt():
         upload(context, login.place, argv, given, what=what, algorithm=algorithm, short=True)
 

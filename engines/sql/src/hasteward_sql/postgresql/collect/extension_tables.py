@@ -11,6 +11,7 @@ from typing import Any
 
 from hasteward import EngineContext
 from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import literal
 
 #: such tables with data, and the transaction that added each to its extension
@@ -37,6 +38,5 @@ def rows_left_out(
         for row in members
     ]
     sql = f"SELECT coalesce(json_agg(json_build_array(t, x)), '[]') FROM ({' UNION ALL '.join(asked)}) f"
-    return [
-        (str(table), str(extension)) for table, extension in query(context, login, sql, database=database)
-    ]
+    found = printable(query(context, login, sql, database=database))
+    return [(str(table), str(extension)) for table, extension in found]

@@ -14,6 +14,7 @@ from hasteward import EngineContext
 from hasteward_sql.postgresql.collect.catalog import COUNTS, SIZES
 from hasteward_sql.postgresql.collect.client import Login, Query, json_queries
 from hasteward_sql.postgresql.collect.extension_tables import MEMBERS
+from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.ownership import Key, Ownership, parse_owners, parse_ownership
 
 _SECONDS = 120
@@ -258,7 +259,7 @@ def after_query(
     def parse(found: list[list[Any]]) -> After:
         answers = dict(zip(asked, found[0], strict=True))
         before = _parse(found[1]) if following else None
-        return dict(answers["counts"]), parse_ownership(answers), dict(answers["sizes"]), before
+        return dict(answers["counts"]), parse_ownership(answers), dict(printable(answers["sizes"])), before
 
     wanted = [(database, list(asked.values())), *of_next]
     return json_queries(context, login, wanted, seconds=_SECONDS).map(parse)

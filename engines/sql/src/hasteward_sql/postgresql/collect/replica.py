@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, Query, json_query, query, query_each
+from hasteward_sql.postgresql.facts.encoding import printable
 
 _UNLOGGED = """
 SELECT coalesce(json_agg(format('%I.%I', n.nspname, c.relname) ORDER BY 1), '[]')
@@ -35,7 +36,7 @@ def unlogged_tables(context: EngineContext, login: Login, databases: Sequence[st
         # a database may have been dropped meanwhile; the dump itself reports that
         found = [_of_one(context, login, database) for database in databases]
     pairs = zip(databases, found, strict=True)
-    return [f"{database}: {table}" for database, tables in pairs for table in tables]
+    return [f"{database}: {printable(table)}" for database, tables in pairs for table in tables]
 
 
 def _of_one(context: EngineContext, login: Login, database: str) -> list[str]:

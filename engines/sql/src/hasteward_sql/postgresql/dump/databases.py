@@ -83,6 +83,7 @@ class DatabaseWriter:
         self._source = source
         self._writer = writer
         self._options = options
+        self._any_bytes: set[str] = set()
         self.gone: list[str] = []
 
     def write(self, databases: Sequence[Mapping[str, Any]], first: Query[Before]) -> dict[str, Any]:
@@ -92,6 +93,7 @@ class DatabaseWriter:
         Between two databases, the queries about both run in parallel.
         """
         names = [str(row["datname"]) for row in databases]
+        self._any_bytes = {str(row["datname"]) for row in databases if row["encoding_name"] == "SQL_ASCII"}
         created = self._create_query(names[0])
         run_each(self._context, created)
         prefetched = _Prefetched(_result_or_none(first), created)
@@ -218,6 +220,8 @@ class DatabaseWriter:
         # with no schema selected, pg_dump writes only CREATE DATABASE, owner, privileges, comment, settings,
         # \connect
         only = ["--create", "--schema=pg_toast", "--exclude-schema=pg_toast"]
+        if name in self._any_bytes:
+            only.append("--encoding=SQL_ASCII")  # it reads the names of all objects nevertheless
         argv = [*self._environment, "pg_dump", *only, "-d", conninfo(name), *self._options]
         if source.memory_limit:
             argv = ["sh", "-c", _LIMITED, "sh", str(source.memory_limit // 1024), *argv]

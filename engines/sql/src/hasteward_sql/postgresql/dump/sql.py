@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from hasteward_sql.postgresql.facts.encoding import encoded, set_encoding
 from hasteward_sql.postgresql.facts.grants import Row, grant_sql, grants_in_order
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.server_settings import parameters_sql, settings_sql
@@ -94,7 +95,7 @@ def sequences_sql(positions: Sequence[tuple[str, str, int]]) -> bytes:
     return _text(
         [
             "-- Sequences as the primary has them: a replica's are up to 32 values ahead",
-            "SET client_encoding = 'UTF8';",
+            set_encoding(rows),
             "SELECT pg_catalog.setval(c.oid::pg_catalog.regclass, v.value, true)",
             "FROM (VALUES",
             f"  {rows}",
@@ -115,4 +116,4 @@ def connect_sql(database: str) -> bytes:
 
 
 def _text(lines: Sequence[str]) -> bytes:
-    return ("\n".join(lines) + "\n").encode()
+    return encoded("\n".join(lines) + "\n")

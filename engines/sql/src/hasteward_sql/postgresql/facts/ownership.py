@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from hasteward_sql.postgresql.facts.encoding import decoded, encoded, printable, set_encoding
 from hasteward_sql.postgresql.facts.grants import grants_in_order
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 
@@ -26,9 +27,8 @@ _ALTERED = {"FOREIGN SERVER": "SERVER"}
 #: errors for a missing object; ALTER reports a missing sequence or view as undefined_table
 _GONE = "undefined_table OR undefined_object OR undefined_function OR invalid_schema_name"
 
+_TITLE = "-- Owners and rights"
 _HEAD = (
-    "-- Owners and rights",
-    "SET client_encoding = 'UTF8';",
     "SET standard_conforming_strings = on;",
     "SET search_path = pg_catalog;",
     "SET session_replication_role = replica;",
@@ -71,8 +71,8 @@ def parse_ownership(answers: Mapping[str, Any]) -> Ownership:
         owners=parse_owners(answers["owners"]),
         rights=tuple(rights["rights"]),
         defaults=tuple(rights["defaults"]),
-        superuser=tuple(sorted({str(name) for name in superuser["superuser"]})),
-        extensions=tuple(superuser["extensions"]),
+        superuser=tuple(sorted({printable(str(name)) for name in superuser["superuser"]})),
+        extensions=tuple(printable(superuser["extensions"])),
         members=tuple(superuser.get("members", ())),
     )
 
@@ -101,7 +101,8 @@ def rights_sql(before: Mapping[Key, str], after: Ownership) -> bytes:
 def _section(lines: Sequence[str]) -> bytes:
     """The section in transactions of a few statements each, to limit the number of locks."""
     steps = ["\n".join(lines[at : at + _BATCH]) for at in range(0, len(lines), _BATCH)]
-    return ("\n".join([*_HEAD, "\nCOMMIT;\nBEGIN;\n".join(steps), *_TAIL]) + "\n").encode()
+    body = "\nCOMMIT;\nBEGIN;\n".join(steps)
+    return encoded("\n".join([_TITLE, set_encoding(body), *_HEAD, body, *_TAIL]) + "\n")
 
 
 def normalized_rights(section: bytes) -> bytes:
@@ -110,8 +111,8 @@ def normalized_rights(section: bytes) -> bytes:
     Schemas come first, and a grant whose grantor lost the grant option is issued by the owner. A section with
     line breaks in names is left unchanged, because its statements cannot be told apart.
     """
-    first, last = ("\n".join(part) + "\n" for part in (_HEAD, _TAIL))
-    text = section.decode()
+    text = decoded(section)
+    first, last = ("\n".join(part) + "\n" for part in ((_TITLE, set_encoding(text), *_HEAD), _TAIL))
     if not text.startswith(first) or not text.endswith(last):
         return section
     lines = [

@@ -30,6 +30,7 @@ from hasteward_sql.postgresql.collect.client import (
     query,
     run_script,
 )
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
 from hasteward_sql.postgresql.facts.grants import grant_or_fallback, grants_in_order
 from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
@@ -109,6 +110,7 @@ class Loader:
 
     def _load_script(self, script: str, what: str, database: str = "") -> None:
         """Run a script as the loading role, with the settings of the application."""
+        script = ANY_BYTES + script
         if self._role is None:
             self.script(script, what, database=database, settings=LOAD_SETTINGS)
             return
@@ -258,7 +260,7 @@ class Loader:
     def _noted(self, name: str) -> Mapping[str, Any]:
         """What the triggers have recorded during the load."""
         found: Mapping[str, Any] = query(self._context, self._destination.login, FINDINGS, database=name)
-        return found
+        return printable(found)
 
     def _refresh(self, item: Item, noted: Mapping[str, Any]) -> None:
         """Refresh materialized views with the rights of their owners; report each that fails."""
@@ -275,15 +277,15 @@ class Loader:
         )
         self._load_script(refresh(analyse=self._target.analyse), f"refreshing the views of {name}", name)
         for view in query(self._context, login, UNPOPULATED, database=name):
+            shown = printable(view)
             try:
-                self._load_script(refresh([view]), f"the refresh of {view}", name)
+                self._load_script(refresh([view]), f"the refresh of {shown}", name)
             except RunFailed as error:
                 text = (
-                    f"{item.name}: materialized view {view} is empty: {error.message}; after fixing that, run"
+                    f"{item.name}: materialized view {shown} is empty: {error.message};"
+                    f" after fixing that, run REFRESH MATERIALIZED VIEW {shown}"
                 )
-                self._context.reporter.emit(
-                    Warned("restore.view", f"{text} REFRESH MATERIALIZED VIEW {view}")
-                )
+                self._context.reporter.emit(Warned("restore.view", text))
 
     def _drop_role(self) -> None:
         if self._role is not None:
