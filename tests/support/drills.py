@@ -8,6 +8,7 @@ import subprocess
 from pathlib import Path
 from typing import Any, Self
 
+from hasteward_lab.conformance import cheap_repository
 from hasteward_lab.lab import Lab
 
 NAMESPACE = "drills"
@@ -53,6 +54,6 @@ class Drills:
 
     def saved(self) -> Self:
         """With one backup."""
-        self.hasteward("init")
+        cheap_repository(Path(self.environment["HASTEWARD_BACKUPS_PATH"]), "x")
         self.hasteward("backup", *self.where)
         return self

@@ -130,6 +130,7 @@ def test_a_database_that_names_a_policy_is_backed_up_and_triaged(lab: Lab) -> No
     assert rights.used(audit, "run") <= runs
 
 
+@pytest.mark.long
 def test_the_operator_may_read_the_lease_and_the_journal_of_a_cluster(lab: Lab) -> None:
     """A role may grant a right only in another namespace than that of the database."""
     replica = next(pod for pod in lab.pods if pod != lab.primary)

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from hasteward_lab.api.auth import bootstrap
-from hasteward_lab.conformance import Hasteward
+from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.lab import Lab
 from hasteward_lab.rights import compare
 from hasteward_lab.state import LabError
@@ -75,7 +75,7 @@ class Tool:
 
 def tool(lab: Lab, folder: Path, role: str = "admin") -> Tool:
     made = Tool(Hasteward.on(lab, folder, context=role))
-    assert made("init")[0] == 0
+    cheap_repository(made.hasteward.repository)
     return made
 
 

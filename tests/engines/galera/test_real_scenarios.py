@@ -97,7 +97,6 @@ ENDS = {
     "stale-safe-flag": STARTED,
     "zero-uuid": End(BLIND),
 }
-QUICK = {"stale-safe-flag"}
 
 
 def repaired(site: Site, end: End) -> tuple[dict[str, Any], str]:
@@ -136,9 +135,8 @@ def test_every_scenario_has_an_end() -> None:
     assert {f"galera-{name}" for name in ENDS} == {one.name for one in load.all_scenarios("galera")}
 
 
-@pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.long) for name in ENDS]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("name", ENDS)
 def test_a_scenario_ends_as_it_must(name: str, tmp_path: Path) -> None:
     scenario, end = load.scenario(f"galera-{name}"), ENDS[name]
     kept = (scenario.expect.newest or ["db-0"])[0]

@@ -14,7 +14,7 @@ import pytest
 import standalone_kit
 
 from hasteward_lab import canaries
-from hasteward_lab.conformance import Hasteward
+from hasteward_lab.conformance import Hasteward, cheap_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
@@ -46,11 +46,12 @@ def word(shop: Any) -> Iterator[str]:
 
 @pytest.fixture
 def tool(shop: Any, word: str, tmp_path: Path) -> Iterator[Tool]:
-    with Tool.at(tmp_path, password=f"canary-{secrets.token_hex(8)}") as made:
+    password = f"canary-{secrets.token_hex(8)}"
+    with Tool.at(tmp_path, password=password) as made:
         made.prefix = shop.prefix
         (tmp_path / "word").write_text(word)
         (tmp_path / "word").chmod(0o600)
-        made.told("init")
+        cheap_repository(made.repository, password)
         yield made
 
 

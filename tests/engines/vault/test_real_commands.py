@@ -12,7 +12,7 @@ import pytest
 from vault_real import Bao
 
 from hasteward_lab import canaries
-from hasteward_lab.conformance import Hasteward
+from hasteward_lab.conformance import Hasteward, cheap_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(400)]
 WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
@@ -23,7 +23,7 @@ def tool(bao: Bao, tmp_path: Path) -> Iterator[Hasteward]:
     """The command line, its repository made; what restores kept is removed afterwards."""
     word = f"canary-{secrets.token_hex(8)}"
     with Hasteward.on(bao.lab, tmp_path, context="repair", password=word) as made:
-        made.said("init")
+        cheap_repository(made.repository, word)
         yield made
     for pod in bao.lab.pods:
         bao.lab.exec(pod, ["sh", "-c", "rm -f /openbao/data/hasteward-kept-*"])

@@ -107,6 +107,7 @@ def desk(location: Path, tmp_path: Path, environment: dict[str, str]) -> Iterato
     made.backend.stop()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("accident", ACCIDENTS)
 def test_a_drill_that_breaks_off_leaves_no_verdict_and_no_folder(accident: str, desk: Desk) -> None:
     store = ("--backups-path", desk.backend.url)
