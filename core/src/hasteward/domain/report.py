@@ -141,6 +141,10 @@ class TriageReport:
     `switchable` are the primaries whose role can be given to any other donor without an outage, and for which
     the engine's plan begins with that. Only they can be overwritten although they are primaries, if a person
     names them.
+
+    `illegible` are stopped members whose files could be read, but do not tell how their data relates to that
+    of the others. It is set only if the verdict is undeterminable for no other reason: a read that failed is
+    not illegible. Then a person may decide with ``--force``, and the files are captured first.
     """
 
     cluster: ClusterRef
@@ -155,6 +159,7 @@ class TriageReport:
     evidence: object = None
     maintenance: str = ""
     switchable: tuple[str, ...] = ()
+    illegible: tuple[str, ...] = ()
 
     def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
         """The evidence, if it is of type `kind`; otherwise RunFailed."""
