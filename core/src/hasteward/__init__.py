@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from hasteward.domain.errors import Refused as Refused
     from hasteward.domain.errors import RunFailed as RunFailed
     from hasteward.domain.errors import Unproven as Unproven
+    from hasteward.domain.errors import Untried as Untried
     from hasteward.domain.events import PhaseStarted as PhaseStarted
     from hasteward.domain.events import Progress as Progress
     from hasteward.domain.events import StepDone as StepDone
@@ -207,6 +208,7 @@ _HOMES = {
     "domain.events": "PhaseStarted Progress StepDone Warned",
     "domain.errors": (
         "DependencyError ExitCode HastewardError InvalidInput PermissionDenied Refused RunFailed Unproven"
+        " Untried"
     ),
     "kit.notes": "noted",
     "domain.saved": "NotText text_of",

@@ -15,7 +15,7 @@ from typing import Any, cast
 import pytest
 
 from hasteward.adapters.host.processes import HostProcesses
-from hasteward.domain.errors import DependencyError, Refused, RunFailed, Unproven
+from hasteward.domain.errors import DependencyError, RunFailed, Unproven, Untried
 from hasteward.kit.scratch import scratch_folder
 from hasteward.kit.streaming import capture, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
@@ -93,7 +93,7 @@ def test_server_and_folder_go_when_we_are_killed() -> None:
 
 
 def test_a_disk_without_room_for_it_is_refused() -> None:
-    with pytest.raises(Refused, match="free, but the drill needs"), scratch_folder(context(), "", 1 << 60):
+    with pytest.raises(Untried, match="free, but the drill needs"), scratch_folder(context(), "", 1 << 60):
         pass
 
 

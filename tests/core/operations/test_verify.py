@@ -8,7 +8,16 @@ from dataclasses import replace
 
 import pytest
 
-from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, Unproven
+from hasteward.domain.errors import (
+    ExitCode,
+    HastewardError,
+    Interrupted,
+    InvalidInput,
+    Refused,
+    RunFailed,
+    Unproven,
+    Untried,
+)
 from hasteward.domain.events import Progress, Warned
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 from hasteward.domain.verdict import VerdictResult
@@ -194,21 +203,48 @@ def test_a_snapshot_that_was_tampered_with_differs_by_name(
     assert (result.result, result.differences) == (VerdictResult.DIFFERS, named)
 
 
-@pytest.mark.parametrize("error", [RunFailed("the disk is full"), Unproven("the connection was lost")])
+@pytest.mark.parametrize(
+    "error",
+    [
+        RunFailed("the disk is full"),
+        Unproven("the connection was lost"),
+        Refused("no plugin", hint="install it"),
+    ],
+)
 def test_a_restore_that_fails_without_a_fault_of_the_snapshot_is_no_verdict(
     world: ToyWorld, error: HastewardError
 ) -> None:
     fails(world, error)
 
-    with pytest.raises(HastewardError) as caught:
+    with pytest.raises(Untried) as caught:
         verify(world)
 
-    assert caught.value is error
+    assert (caught.value.code, caught.value.exit_code) == ("verify.untried", ExitCode.DEPENDENCY)
+    assert caught.value.message.endswith(f"could not be tried, so there is no verdict on it: {error.message}")
+    assert caught.value.hint.startswith(error.hint or "provide what the message names")
     assert newest(world).verdict is None
 
 
-def test_objects_that_do_not_come_back_are_a_fault_of_the_snapshot(world: ToyWorld) -> None:
-    fails(world, Unproven("tables: 3 instead of 4", code="restore.counts"))
+def test_a_drill_that_could_not_be_tried_leaves_the_earlier_verdict(world: ToyWorld) -> None:
+    verify(world)
+    fails(world, RunFailed("out of memory"))
+
+    with pytest.raises(Untried):
+        verify(world)
+
+    assert newest(world).verified
+
+
+def test_a_drill_that_is_interrupted_says_so(world: ToyWorld) -> None:
+    fails(world, Interrupted("it was interrupted"))
+
+    with pytest.raises(Interrupted):
+        verify(world)
+
+
+@pytest.mark.parametrize("code", ["restore.counts", "verify.unloadable"])
+def test_objects_that_do_not_come_back_are_a_fault_of_the_snapshot(world: ToyWorld, code: str) -> None:
+    fails(world, Unproven("tables: 3 instead of 4", code=code))
 
     assert verify(world).differences == ("tables: 3 instead of 4",)
 

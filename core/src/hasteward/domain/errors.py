@@ -6,6 +6,7 @@ The tree:
       InvalidInput            3    an option, a name, a file or a value is wrong
       DependencyError         4    a program, the API or the network is not available
       PermissionDenied        4    the API or a file denied access
+      Untried                 4    a backup could not be tried in a drill; that says nothing about it
       RunFailed               1    the work itself failed
       RepositoryMissing      10    as in restic
       RepositoryLocked       11
@@ -91,6 +92,13 @@ class PermissionDenied(DependencyError):
     """We were authenticated, but access was denied."""
 
     code = "permission.denied"
+    retryable = False
+
+
+class Untried(DependencyError):
+    """A drill was stopped by its surroundings, so there is no verdict. The hint says what to provide."""
+
+    code = "verify.untried"
     retryable = False
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import Refused
+from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.units import size
@@ -34,6 +34,7 @@ class ServerKind:
     `title` describes the server, `databases` is the key of the databases in the manifest's catalog ("" if
     their sizes are not recorded), `programs` returns the folder of the server's programs on this machine, and
     `port` is the server's default port. `as_root` is for servers that run only as root.
+    `takes_settings` is whether `start` applies `DrillOptions.settings`.
     """
 
     title: Callable[[Manifest], str]
@@ -42,6 +43,16 @@ class ServerKind:
     start: Callable[[EngineContext, ClusterRef, Manifest, DrillOptions, Quarters], ScratchServer]
     port: int
     as_root: bool = False
+    takes_settings: bool = False
+
+    def check(self, options: DrillOptions) -> None:
+        """Raise InvalidInput for an option that would be ignored."""
+        if options.settings and not self.takes_settings:
+            raise InvalidInput(
+                "the scratch server of this kind of backup has no settings",
+                hint="leave out --scratch-setting",
+                code="option.ignored",
+            )
 
     def room(self, manifest: Manifest) -> int:
         """Bytes of disk space that the drill needs."""
@@ -66,6 +77,7 @@ def on_this_machine(
     kind: ServerKind, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
 ) -> Iterator[ScratchServer | None]:
     """Start the server on this machine, in a temporary folder. Yields None if the plan was not approved."""
+    kind.check(options)
     if not context.approve(kind.plan(cluster, manifest, "on this machine")):
         yield None
         return
@@ -88,6 +100,7 @@ def in_a_pod(
     """Start the server in an isolated pod that `helper` describes. `pods` are those of the source cluster,
     which must not be reachable. Yields None if the plan was not approved.
     """
+    kind.check(options)
     namespace, image = scratch_namespace(options), options.image or helper.image
     if not context.approve(kind.plan(cluster, manifest, f"in a pod in {namespace}, from {image}")):
         yield None

@@ -11,7 +11,7 @@ import os
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hasteward.domain.errors import DependencyError, HastewardError, Refused
+from hasteward.domain.errors import DependencyError, HastewardError, Untried
 from hasteward.domain.events import Warned
 from hasteward.domain.units import size
 from hasteward.kit.streaming import capture
@@ -55,8 +55,8 @@ class Quarters:
 def scratch_folder(
     context: EngineContext, programs: str, room: int, *, as_root: bool = False
 ) -> Iterator[Quarters]:
-    """A folder below TMPDIR. Refused unless it has `room` bytes free, because a full disk would affect
-    others.
+    """A folder below TMPDIR. Raises Untried unless it has `room` bytes free, because a full disk would
+    affect others.
 
     Programs are searched for in `programs` first. They run as the current user; root becomes nobody, unless
     `as_root` is set because the server runs only as root.
@@ -94,10 +94,9 @@ def _check_room(context: EngineContext, place: HostRef, folder: str, room: int) 
     said = capture(context, place, ["df", "-P", "-k", folder]).stdout.decode("utf-8", "replace")
     free = int(said.split("\n")[1].split()[-3]) * 1024
     if free < room:
-        raise Refused(
+        raise Untried(
             f"{folder} has {size(free)} free, but the drill needs {size(room)}",
             hint="set TMPDIR to a folder with more space",
-            code="scratch.room",
         )
 
 

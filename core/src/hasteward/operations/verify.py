@@ -2,6 +2,9 @@
 
 This tests the engine's own restore and dump. Both dumps are compared object by object while they are
 streamed. The verdict is stored as a small snapshot next to the data. The source cluster is not contacted.
+
+A drill has three ends: verified, differs, or could not be tried. The last is the error `Untried`, and no
+verdict: it is what every failure means, unless the stored bytes or their content are shown to be at fault.
 """
 
 from __future__ import annotations
@@ -15,7 +18,7 @@ from dataclasses import asdict, dataclass, field, replace
 from hasteward import __version__
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, Refused, Unproven
+from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, Unproven, Untried
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.inventory import differences
 from hasteward.domain.manifest import Manifest, Section
@@ -32,7 +35,20 @@ from hasteward.ports.drill import DrillOptions, Inventory, ScratchServer
 from hasteward.ports.repository import Repository, SaveStream
 
 #: codes of restore errors that are caused by the snapshot's content, not by the transfer
-_OF_CONTENT = frozenset({"restore.counts"})
+_OF_CONTENT = frozenset({"restore.counts", "verify.unloadable"})
+#: errors that are about the request or the repository, and not about the scratch server
+_AS_THEY_ARE = frozenset(
+    {
+        ExitCode.INVALID,
+        ExitCode.NO_REPOSITORY,
+        ExitCode.REPOSITORY_LOCKED,
+        ExitCode.WRONG_PASSWORD,
+        ExitCode.INTERRUPTED,
+    }
+)
+_PROVIDE = (
+    "provide what the message names: --scratch-setting, --scratch-image and --programs set up the server"
+)
 _TELL_BYTES = 4 * 1024 * 1024
 
 
@@ -162,7 +178,13 @@ class _Drill:
         drill = spec.drill(
             context=self.context, cluster=self.cluster, manifest=self.manifest, options=options
         )
-        with drill as server:
+        with ExitStack() as stack:
+            try:
+                server = stack.enter_context(drill)
+            except (Refused, DependencyError):
+                raise  # a guard, or a missing program or right: each has a code of its own
+            except HastewardError as error:
+                raise self._untried(error) from error.__cause__
             if server is None:
                 return VerifyResult(snapshot.id, None)
             # begun here, so that restic opens the repository while the server is removed
@@ -188,8 +210,19 @@ class _Drill:
             if not found and isinstance(error, Unproven) and error.code in _OF_CONTENT:
                 found = [error.message]
             if not found:
-                raise
+                raise self._untried(error) from error.__cause__
             return self._differs(found)
+
+    def _untried(self, error: HastewardError) -> HastewardError:
+        if error.exit_code in _AS_THEY_ARE:
+            return error
+        untried = Untried(
+            f"snapshot {self.entry.snapshot.short_id} could not be tried, so there is no verdict on it:"
+            f" {error.message}",
+            hint=error.hint or _PROVIDE,
+        )
+        untried.retryable = error.retryable
+        return untried
 
     def _damaged(self) -> list[str]:
         return damaged(self.context, self.repository, self.entry.snapshot, self.manifest)

@@ -16,7 +16,8 @@ class DrillOptions:
     machine. Otherwise it runs in a pod in `namespace`, with `image` (default: the cluster's image), and its
     data on a volume of `storage_class` (default: the default class).
 
-    `as_superuser` is as in `RestoreOptions`.
+    `as_superuser` is as in `RestoreOptions`. `settings` are pairs of name and value for the server. They are
+    the user's own, and override what the manifest recorded of the source.
     """
 
     namespace: str = ""
@@ -24,6 +25,7 @@ class DrillOptions:
     storage_class: str = ""
     programs: str = ""
     as_superuser: bool = False
+    settings: tuple[tuple[str, str], ...] = ()
 
 
 class Inventory(Protocol):
@@ -45,7 +47,12 @@ class ScratchServer(Protocol):
     """An empty, isolated server."""
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
-        """Load everything that the snapshot holds, as the hook `restore` would."""
+        """Load everything that the snapshot holds, as the hook `restore` would.
+
+        An error means that the backup could not be tried, and its hint SHOULD say what to provide. Only if
+        the content is at fault, so that no server would load it, raise Unproven with the code
+        ``verify.unloadable``: that is a verdict.
+        """
 
     def dump(self, sink: DumpSink) -> DumpProof | None:
         """Dump the server, as the hook `dump` would. Return None if reading the content needs a key that was

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.cli.commands.restore import AS_SUPERUSER
 from hasteward.cli.shared import SNAPSHOT
 from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.app.verify import VerifyData
@@ -35,6 +36,14 @@ SCRATCH_STORAGE_CLASS = Setting(
     "Storage class of the scratch server's volume.",
     env=("HASTEWARD_SCRATCH_STORAGE_CLASS",),
     metavar="NAME",
+)
+SCRATCH_SETTING = Setting(
+    "scratch_setting",
+    Kind.LIST,
+    "Setting of the scratch server, beside those that the backup recorded of its source; may be repeated.",
+    env=("HASTEWARD_SCRATCH_SETTING",),
+    default=(),
+    metavar="NAME=VALUE",
 )
 PROGRAMS = Setting(
     "programs",
@@ -65,6 +74,13 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
             yield from (f"  {text}" for text in data.differences)
 
 
+def _pair(text: str) -> tuple[str, str]:
+    found = re.fullmatch(r"([A-Za-z][\w.-]*)=([^\x00-\x1f]*)", text, re.ASCII)
+    if found is None:
+        raise InvalidInput(f"--scratch-setting: {text!r} is not NAME=VALUE", code="setting.invalid")
+    return found[1], found[2]
+
+
 def _run(session: Session) -> Answer:
     from hasteward.app.verify import VerifyRequest
     from hasteward.ports.drill import DrillOptions
@@ -76,6 +92,7 @@ def _run(session: Session) -> Answer:
         storage_class=chosen.text("scratch_storage_class"),
         programs=chosen.text("programs"),
         as_superuser=chosen.flag("as_superuser"),
+        settings=tuple(map(_pair, chosen.items("scratch_setting"))),
     )
     snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
     request = VerifyRequest(session.cluster(), session.repository(), snapshot, instance, options)
@@ -91,12 +108,17 @@ VERB = Verb(
         SCRATCH_NAMESPACE,
         SCRATCH_IMAGE,
         SCRATCH_STORAGE_CLASS,
+        SCRATCH_SETTING,
         PROGRAMS,
         AS_SUPERUSER,
         *CLUSTER,
         *REPOSITORY,
     ),
-    exit_codes={**WORK_CODES, ExitCode.UNPROVEN: "the restored data differs from what was dumped"},
+    exit_codes={
+        **WORK_CODES,
+        ExitCode.DEPENDENCY: "it could not be tried, and there is no verdict: the error says what to provide",
+        ExitCode.UNPROVEN: "the backup does not load, or the restored data differs from what was dumped",
+    },
     notes={"instance": "Verify the diverged dump of this member."},
     data="hasteward.app.verify:VerifyData",
 )
