@@ -138,7 +138,8 @@ def test_if_nobody_serves_and_all_have_diverged_the_refusal_shows_how_to_choose(
     refusal = decide(stopped(Authority.DIVERGED, SOME, UNCOUNTED, newest=()), RepairRequest())
 
     assert isinstance(refusal, Refusal)
-    assert refusal.hint.endswith(" --promote 1 --force --dry-run")
+    assert [one.request.promote for one in refusal.choices] == [1, 2]
+    assert refusal.hint.startswith("either keep the data of box-1, which gives up the branch of box-2, ")
 
 
 def _states() -> Iterator[tuple[TriageReport, int, dict[str, Any]]]:

@@ -161,7 +161,7 @@ def test_a_closed_gate_touches_nothing(world: Any, cluster: Any, state: str, cod
         run(world, cluster)
 
     assert refusal.value.code == code
-    assert refusal.value.hint.startswith("hasteward ")
+    assert "hasteward " in refusal.value.hint
     assert world.essence() == before
     assert world.kubernetes.writes == []
 

@@ -229,7 +229,7 @@ def test_op1905_a_higher_seqno_of_another_history_does_not_win(stage: Stage) -> 
 
     with pytest.raises(Refused, match="db-2 has another history") as caught:
         plan(stage)
-    assert caught.value.hint == f"{REPAIR} --promote 1 --force --dry-run"
+    assert f"{REPAIR} --promote 1 --force" in caught.value.hint
     with pytest.raises(Refused, match="promoting db-1 gives up the branch of db-2"):
         plan(stage, promote=1)
     with pytest.raises(Refused, match="always captured"):

@@ -67,6 +67,7 @@ class TriageData(Shape):
     `newest` are the members that are proven to have the latest data, `donors` are those that others can be
     rebuilt from. `plan` shows which servers ``--deep=stop`` would stop; it is null without a dry run.
     `maintenance` says how a user has disabled the automation around the cluster, "" if nobody has.
+    `illegible` are stopped members whose files give no position, if that is all that is unknown.
     """
 
     cluster: ClusterData
@@ -81,6 +82,7 @@ class TriageData(Shape):
     donors: tuple[str, ...]
     plan: PlanData | None
     maintenance: str
+    illegible: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -145,4 +147,5 @@ def data_of(report: TriageReport) -> TriageData:
         donors=report.donors,
         plan=None,
         maintenance=report.maintenance,
+        illegible=report.illegible,
     )

@@ -114,6 +114,7 @@ class Assessment:
 
     `ordinal` is the number that ``-i`` takes. `remediation` is the least that would make the member healthy,
     for the given `reason`. `branch` is the data that only this member has, None if it is proven to have none.
+    `blank` is set if it is proven to have no files, so that there is nothing to capture.
     """
 
     member: str
@@ -126,6 +127,7 @@ class Assessment:
     remediation: Remediation = Remediation.NONE
     reason: str = ""
     branch: Branch | None = None
+    blank: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +146,8 @@ class TriageReport:
 
     `illegible` are stopped members whose files could be read, but do not tell how their data relates to that
     of the others. It is set only if the verdict is undeterminable for no other reason: a read that failed is
-    not illegible. Then a person may decide with ``--force``, and the files are captured first.
+    not illegible. Then a person may decide with ``--force``, and the files are captured first. All that
+    the report says of the other members holds as if the illegible ones did not exist.
     """
 
     cluster: ClusterRef

@@ -35,7 +35,7 @@ def triage_started(
     deadline = context.clock.monotonic() + _STARTING_SECONDS
     report = triage_once(engine, context, cluster)
     while report.authority is Authority.UNDETERMINABLE and context.clock.monotonic() < deadline:
-        if enough(report):
+        if report.illegible or enough(report):
             break
         again = "a server may still be starting; trying again"
         context.reporter.emit(StepDone("triage", f"{report.authority_reason}; {again}"))

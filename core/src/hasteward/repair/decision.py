@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward.domain.repair import Target
+from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, TriageReport
 
 
@@ -28,12 +28,25 @@ class Rule(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Choice:
+    """A request that only a person may make. `text` says what it does to `target`, and what it gives up."""
+
+    request: RepairRequest
+    target: Target
+    text: str
+    command: str
+
+
+@dataclass(frozen=True, slots=True)
 class Refusal:
-    """A refusal: the evidence, and the command that helps."""
+    """A refusal: the evidence, and the command that helps. Where a person must decide, the hint names all
+    `choices`.
+    """
 
     rule: Rule
     message: str
     hint: str
+    choices: tuple[Choice, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +70,13 @@ def holdings(member: Assessment) -> str:
     if member.branch is None:
         return f"the data of {member.member}"
     return f"the branch of {member.member}, {member.branch.text}"
+
+
+def at_stake(report: TriageReport, member: Assessment) -> str:
+    """The same as `holdings`, for a report that may have illegible members."""
+    if member.member in report.illegible:
+        return f"whatever only {member.member} has (its files give no position)"
+    return holdings(member)
 
 
 def listed(members: list[Assessment]) -> str:

@@ -1,29 +1,35 @@
 """Decide which members a repair may touch. Pure: a report and a request in, targets or a refusal out.
 
 The rules are in docs/explanation/promises.md. In short: data that may be the latest is never overwritten, and
-if that cannot be determined, the repair refuses, even with --force.
+if that cannot be determined, the repair refuses, even with --force. The one exception is that of
+`TriageReport.illegible`: a person may decide, and all files that are overwritten are captured.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, TriageReport
+from hasteward.repair.choices import candidates, choice, offered
 from hasteward.repair.decision import (
     Decision,
     Refusal,
     Rule,
+    at_stake,
     find_member,
     has_branch,
     holdings,
     listed,
 )
-from hasteward.repair.promotion import decide_promotion
+from hasteward.repair.promotion import decide_blind_promotion, decide_promotion
 
 
 def decide(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
     """Which members the request may touch, given the report."""
+    if report.authority is Authority.UNDETERMINABLE and report.illegible:
+        return _with_illegible(report, request)
     closed = _cluster_gate(report, request)
     if closed is not None:
         return closed
@@ -49,19 +55,13 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | Non
                 " --force does not override this",
                 f"hasteward repair {names}" if all_recovering(report) else f"hasteward triage {names} --deep",
             )
-        case Authority.DIVERGED if not named and not report.primaries:
-            return Refusal(
-                Rule.DIVERGED,
-                f"the members have diverged, and none accepts writes: {report.authority_reason}; choose the"
-                " member whose data stays; that of the others is captured first",
-                _choice_command(report),
-            )
         case Authority.DIVERGED if not named:
-            return Refusal(
+            idle = "" if report.primaries else ", and none accepts writes"
+            return _for_a_person(
+                report,
                 Rule.DIVERGED,
-                f"the members have diverged: {report.authority_reason}; name the member whose branch is to be"
-                " overwritten, one at a time, or with --promote the one whose data stays",
-                _overwrite_command(report),
+                f"the members have diverged{idle}: {report.authority_reason}; choose whose data stays;"
+                " that of the others is captured first",
             )
         case Authority.LEADER_NOT_PRIMARY if not named:
             return Refusal(
@@ -103,24 +103,14 @@ def _waits(report: TriageReport) -> str:
     return f"{'; '.join(waits)}; until then, "
 
 
-def _overwrite_command(report: TriageReport) -> str:
-    """The command that overwrites a branch other than the primary's; a deep triage if there is none."""
-    names = report.cluster.flags
-    for one in report.assessments:
-        if one.branch is not None and not one.branch.empty and one.member not in report.primaries:
-            return f"hasteward repair {names} -i {one.ordinal} --force"
-    return f"hasteward triage {names} --deep"
-
-
-def _choice_command(report: TriageReport) -> str:
-    """The command that shows what it means to keep the data of a member."""
-    names = report.cluster.flags
-    found = [one for one in report.assessments if has_branch(one)]
-    return (
-        f"hasteward repair {names} --promote {found[0].ordinal} --force --dry-run"
-        if found
-        else f"hasteward triage {names} --deep"
+def _for_a_person(report: TriageReport, rule: Rule, message: str) -> Refusal:
+    """A refusal that names every choice that the gates allow, and prefers none."""
+    decided = [(request, decide(report, request)) for request in candidates(report)]
+    choices = tuple(
+        choice(report, request, found.targets[0]) for request, found in decided if isinstance(found, Decision)
     )
+    hint = offered(choices) or f"hasteward triage {report.cluster.flags} --deep"
+    return Refusal(rule, message, hint, choices)
 
 
 def _promote_command(report: TriageReport) -> str:
@@ -224,6 +214,47 @@ def _starter(report: TriageReport, request: RepairRequest, member: Assessment) -
         gives_up="; ".join(f"{holdings(one)}; captured first" for one in others),
         captures=tuple(one.member for one in others),
     )
+
+
+# --- files that give no position --------------------------------------------------------------------------
+
+
+def _with_illegible(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+    """No further reading would help, so a person may decide. Nothing is overwritten without a capture."""
+    ordinal = request.instance if request.promote is None else request.promote
+    if ordinal is None or not request.force:
+        return _for_a_person(
+            report,
+            Rule.UNDETERMINABLE,
+            f"cannot tell which member has the latest data: {report.authority_reason}; the files of"
+            f" {', '.join(report.illegible)} give no position, so only you can decide, with --force; files"
+            " are captured before they are overwritten",
+        )
+    member = find_member(report, ordinal)
+    if isinstance(member, Refusal):
+        return member
+    if not request.escrow or request.discard_branch is not None:
+        return Refusal(
+            Rule.UNCAPTURED,
+            f"nobody can tell what the files of {', '.join(report.illegible)} hold, so nothing is overwritten"
+            " without a capture",
+            "omit --no-escrow and --discard-branch",
+        )
+    if request.promote is not None:
+        return decide_blind_promotion(report, member)
+    found = _blind_target(report, request, member)
+    return found if isinstance(found, Refusal) else Decision((found,))
+
+
+def _blind_target(report: TriageReport, request: RepairRequest, member: Assessment) -> Target | Refusal:
+    legible = member.member not in report.illegible
+    if legible and member.remediation is Remediation.RELIEF:
+        return _unchanged(member)
+    gentle = legible and member.remediation in {Remediation.RESTART, Remediation.REWIND}
+    found = _target(report, request, member, member.remediation if gentle else Remediation.RESEED)
+    if isinstance(found, Refusal) or not found.remediation.overwrites or (legible and member.blank):
+        return found
+    return replace(found, capture=True, gives_up=f"{at_stake(report, member)}; captured first")
 
 
 # --- one member -------------------------------------------------------------------------------------------
@@ -365,15 +396,23 @@ def _authority_gate(
     """
     alone = report.newest == (member.member,)
     own = member.branch is not None and not member.branch.empty
-    lacked = report.authority is Authority.LEADER_NOT_PRIMARY and (own or member.member in report.newest)
+    lacked = _primary_lacks_data(report, member) and (own or member.member in report.newest)
     if not remediation.overwrites or not (alone or lacked):
         return None
     held = "is the only member with the latest data" if alone else "has data that the primary lacks"
     return Refusal(
         Rule.AUTHORITY,
         f"{member.member} {held}, so it is never overwritten, even with --force; promote it instead",
-        f"hasteward repair {report.cluster.flags} --promote {member.ordinal}",
+        f"hasteward repair {report.cluster.flags} --promote {member.ordinal}"
+        + (" --force" if report.illegible else ""),
     )
+
+
+def _primary_lacks_data(report: TriageReport, member: Assessment) -> bool:
+    """With illegible members, the verdict does not say it, but it is still known of the others."""
+    if report.authority is Authority.UNDETERMINABLE and member.member not in report.illegible:
+        return bool(report.newest) and not set(report.newest) & set(report.primaries)
+    return report.authority is Authority.LEADER_NOT_PRIMARY
 
 
 def _donor_gate(

@@ -8,7 +8,16 @@ from __future__ import annotations
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Remediation, TriageReport
-from hasteward.repair.decision import Decision, Refusal, Rule, find_member, has_branch, holdings, listed
+from hasteward.repair.decision import (
+    Decision,
+    Refusal,
+    Rule,
+    at_stake,
+    find_member,
+    has_branch,
+    holdings,
+    listed,
+)
 
 
 def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int) -> Decision | Refusal:
@@ -36,6 +45,33 @@ def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int)
     return Decision((target,))
 
 
+def decide_blind_promotion(report: TriageReport, member: Assessment) -> Decision | Refusal:
+    """A promotion with --force although members are illegible. Only those that are proven to be able to
+    follow the member are not captured.
+    """
+    legible = member.member not in report.illegible
+    leads = legible and member.member in report.newest
+    if legible and not leads and (member.blank or (report.newest and not has_branch(member))):
+        return _not_newest(report, member)
+    others = [
+        one
+        for one in report.assessments
+        if one is not member
+        and (one.member in report.illegible or has_branch(one) or not (leads or one.blank))
+    ]
+    lost = "; ".join(at_stake(report, one) for one in others)
+    target = Target(
+        member=member.member,
+        ordinal=-1 if member.ordinal is None else member.ordinal,
+        remediation=Remediation.PROMOTE,
+        reason=f"its data was chosen with --promote {member.ordinal}",
+        capture=has_branch(member) or not legible,
+        gives_up=f"{lost}; captured first" if lost else "",
+        captures=tuple(one.member for one in others),
+    )
+    return Decision((target,))
+
+
 def _branches(report: TriageReport, member: Assessment) -> list[Assessment]:
     """The others with data that the member lacks."""
     if report.authority is Authority.LEADER_NOT_PRIMARY:
@@ -52,13 +88,20 @@ def _newest_gate(
     """Where it is known who has the latest data, nobody else is promoted, even with --force."""
     if report.authority is Authority.DIVERGED or member.member in report.newest:
         return None
+    return _not_newest(report, member)
+
+
+def _not_newest(report: TriageReport, member: Assessment) -> Refusal:
     fit = [one for one in report.assessments if one.member in report.newest]
     names = report.cluster.flags
+    force = " --force" if report.illegible else ""
     return Refusal(
         Rule.NOT_NEWEST,
         f"{member.member} does not have the latest data, so it is never promoted, even with --force;"
         f" these have it: {listed(fit)}",
-        f"hasteward repair {names} --promote {fit[0].ordinal}" if fit else f"hasteward triage {names} --deep",
+        f"hasteward repair {names} --promote {fit[0].ordinal}{force}"
+        if fit
+        else f"hasteward triage {names} --deep",
     )
 
 

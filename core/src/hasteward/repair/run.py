@@ -48,6 +48,7 @@ from hasteward.repair.executor import (
     treat_member,
     undo_all,
 )
+from hasteward.repair.feasible import feasible
 from hasteward.repair.gates import all_recovering, decide
 from hasteward.repair.stopped import (
     Stopped,
@@ -197,12 +198,14 @@ def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless:
     seen = held.report
     records = held.journal.records
     # `harmless`: they would not serve if they were started again, so nothing more can be found out
-    unclear = seen.authority is Authority.UNDETERMINABLE and not harmless
+    unclear = seen.authority is Authority.UNDETERMINABLE and not harmless and not seen.illegible
     if seen.primaries or unclear or len(records) > 1:
         return None
     decision = decide(seen, run.request)
     if isinstance(decision, Refusal):
-        raise refused(replace(decision, hint=_with_stop(decision.hint, harmless=harmless)))
+        decision = feasible(run.engine, run.context, seen, decision)
+        hints = (_with_stop(line, harmless=harmless) for line in decision.hint.splitlines())
+        raise refused(replace(decision, hint="\n".join(hints)))
     starts = {Remediation.BOOTSTRAP, Remediation.PROMOTE}
     if [target.remediation in starts for target in decision.targets] != [True]:
         return None
@@ -220,10 +223,8 @@ def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless:
 
 def _with_stop(hint: str, *, harmless: bool) -> str:
     """The command, for members that can be read only while they are stopped."""
-    if not hint.startswith("hasteward "):
+    if "hasteward " not in hint or (harmless and "hasteward repair " in hint):
         return hint
-    if harmless and hint.startswith("hasteward repair "):
-        return hint.removesuffix(" --dry-run")  # a dry run stops nobody, so it could not show the plan
     return f"{hint.removesuffix(' --deep')} --deep=stop"
 
 
@@ -238,7 +239,7 @@ def _plan_and_run(
         before = seen or (_triage_started(run) if settled else _triage(run))
         decision = decide(before, run.request)
         if isinstance(decision, Refusal):
-            raise refused(decision)
+            raise refused(feasible(run.engine, run.context, before, decision))
         result = RepairResult(before, None, skipped=decision.skipped, waiting=decision.waiting)
         left = left_helpers(run.context, run.cluster)
         if not decision.targets and carried is None:
@@ -361,8 +362,8 @@ def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ..
 
 
 def _backup_source(report: TriageReport, targets: tuple[Target, ...]) -> int | None:
-    """The member to back up if the cluster has diverged: one whose branch the user keeps."""
-    if report.authority is not Authority.DIVERGED:
+    """The member to back up if the cluster has diverged, or may have: one whose branch the user keeps."""
+    if report.authority is not Authority.DIVERGED and not report.illegible:
         return None
     given_up = {target.member for target in targets}
     kept = [name for name in report.donors if name not in given_up]

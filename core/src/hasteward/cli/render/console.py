@@ -213,7 +213,7 @@ class Console:
         if hint:
             lines += [
                 f"  {mark}: {self.complete(text) if mark == 'next' else text}"
-                for mark, text in hint_lines(one_line(hint))
+                for mark, text in hint_lines(hint)
             ]
         self.note(lines)
 

@@ -62,6 +62,10 @@ def verb_of(words: list[str]) -> tuple[str, list[str]]:
 
 def hint_lines(text: str) -> list[tuple[str, str]]:
     """The lines of a hint, each with its label: ``next`` for a command, ``hint`` for everything else."""
+    return [line for part in text.split("\n") for line in _lines(part)]
+
+
+def _lines(text: str) -> list[tuple[str, str]]:
     remark = _REMARK.search(text)
     text = _REMARK.sub("", text)
     lines: list[tuple[str, str]] = []

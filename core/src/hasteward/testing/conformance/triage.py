@@ -86,7 +86,7 @@ class TriageConformance(Conformance):
 
     def test_no_read_that_fails_makes_the_verdict_bolder(self) -> None:
         """Every read fails once in every way. The report then says the same as with all evidence, or that it
-        cannot be determined.
+        cannot be determined; and never that a member is illegible, which a person could override.
         """
         engine = self.addressed(Capability.TRIAGE)
         wrong: list[str] = []
@@ -112,11 +112,17 @@ def _bolder(each: Attempt, full: TriageReport) -> list[str]:
     ]
     if report.authority not in {Authority.UNDETERMINABLE, full.authority}:
         said.append(str(report.authority))
+    if report.illegible and (report.illegible, _missing(report)) != (full.illegible, _missing(full)):
+        said.append("a read that failed is called illegible, so --force would override it")
     if report.healthy and not full.healthy:
         said.append("healthy")
     if report.authority is full.authority and len(report.assessments) < len(full.assessments):
         said.append("a member is missing and the verdict stands")
     return said
+
+
+def _missing(report: TriageReport) -> list[str]:
+    return [each.member for each in report.assessments if each.missing]
 
 
 def _health(report: TriageReport, member: str) -> Health | None:

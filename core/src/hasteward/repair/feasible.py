@@ -1,0 +1,38 @@
+"""Offer a person only the choices that the engine can carry out."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import HastewardError, Refused
+from hasteward.domain.report import TriageReport
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.repair.choices import offered
+from hasteward.repair.decision import Choice, Refusal
+
+
+def feasible(engine: Engine, context: EngineContext, report: TriageReport, refusal: Refusal) -> Refusal:
+    """The refusal without the choices whose plan the engine refuses. If none is left, the hint is that of the
+    engine, which names what is in the way.
+    """
+    if not refusal.choices:
+        return refusal
+    objections = [_objection(engine, context, report, one) for one in refusal.choices]
+    left = tuple(one for one, why in zip(refusal.choices, objections, strict=True) if why is None)
+    first = objections[0]
+    if left or first is None:
+        return replace(refusal, hint=offered(left), choices=left)
+    return Refusal(refusal.rule, f"{refusal.message}; {first.message}", first.hint or refusal.hint)
+
+
+def _objection(engine: Engine, context: EngineContext, report: TriageReport, one: Choice) -> Refused | None:
+    spec = engine.require(Capability.PLAN)
+    try:
+        spec.plan(context=context, cluster=report.cluster, report=report, targets=(one.target,))
+    except Refused as error:
+        return error
+    except HastewardError:  # a failed read says nothing against the choice
+        return None
+    return None
