@@ -54,6 +54,11 @@ class CopyData(Shape):
         """PARTIAL if one of them has not received everything."""
         return ExitCode.PARTIAL if any(one.error for one in self.targets) else ExitCode.OK
 
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """Those of the targets."""
+        return tuple(one.error for one in self.targets if one.error)
+
 
 @dataclass(slots=True)
 class _Target:

@@ -7,9 +7,12 @@ import io
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.app.results import ErrorData
 
 
 def camel(name: str) -> str:
@@ -31,6 +34,13 @@ class Shape:
     def status(self) -> ExitCode:
         """The exit status of a run with this result. It is not part of the JSON."""
         return ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """The errors of the parts that failed, if `status` is not OK. They become the `errors` of the answer,
+        where hooks, notices and the operator look for the reason.
+        """
+        return ()
 
 
 def stamp(moment: datetime) -> str:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.app import output_file
 from hasteward.app.recorder import Recorder
-from hasteward.app.report import envelope, known, report
+from hasteward.app.report import envelope, errors_of, known, report
 from hasteward.app.request import (
     Access,
     ClusterRequest,
@@ -309,7 +309,7 @@ class Execution:
 
     def _end(self, finished: Finished) -> None:
         """Inform the observers, then write the report file. Does not change the result."""
-        error = finished.error
+        error = next(iter(errors_of(finished.error, finished.data)), None)
         try:
             if self._observers is not None:
                 outcome = RunOutcome(

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.stores.s3 import Bucket, ObjectLock, is_s3
+from hasteward.app.report import error_data
 from hasteward.domain.errors import HastewardError
 
 if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
     from hasteward.app.request import RepositoryRequest
+    from hasteward.app.results import ErrorData
     from hasteward.domain.versions import FileVersion
 
 #: the oldest files are checked, because their locks expire first
@@ -27,6 +31,15 @@ def extend_locks(request: RepositoryRequest, now: datetime) -> int:
     bucket = Bucket(request.location, request.credentials)
     lock = bucket.lock()
     return 0 if lock is None else bucket.extend_locks(bucket.files(), lock, now)
+
+
+def keep_locked(request: RepositoryRequest, run: Execution) -> tuple[int, ErrorData | None]:
+    """Extend the locks after a prune. Returns their number, and the error if some were not extended."""
+    try:
+        return extend_locks(request, run.clock.now()), None
+    except HastewardError as error:
+        text = f"the object locks were not extended, so the backups lose their protection: {error.message}"
+        return 0, replace(error_data(error), code="prune.locks", message=text)
 
 
 def protection(request: RepositoryRequest, now: datetime) -> Iterator[tuple[bool, str, str]]:

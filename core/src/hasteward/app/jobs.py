@@ -8,10 +8,11 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app.document import Shape
+from hasteward.app.report import error_data
 from hasteward.app.request import Confirmation
-from hasteward.app.results import Envelope
+from hasteward.app.results import Envelope, ErrorData
 from hasteward.app.run import Request, run
-from hasteward.domain.errors import ExitCode, HastewardError, Refused
+from hasteward.domain.errors import ExitCode, HastewardError, Refused, RunFailed
 from hasteward.domain.events import Event, PhaseStarted, Warned
 from hasteward.ports.host import HostRef
 
@@ -38,9 +39,7 @@ class Job:
     plans: bool = True
 
     def __str__(self) -> str:
-        name = self.name if self.name == self.command else f"{self.name} ({self.command})"
-        store = f"repository {self.repository_name}" if self.repository_name else ""
-        return f"{name}: {', '.join(filter(None, (self.cluster_name, store)))}"
+        return _title(self.name, self.command, self.cluster_name, self.repository_name)
 
     @property
     def cluster(self) -> Any:
@@ -81,6 +80,26 @@ class JobsData(Shape):
         if ExitCode.INTERRUPTED in codes:
             return ExitCode.INTERRUPTED
         return ExitCode.PARTIAL if codes - {ExitCode.OK} else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """At least one for each job that did not end with 0. Each message begins with the job."""
+        return tuple(error for one in self.jobs for error in _errors(one))
+
+
+def _errors(job: JobData) -> Iterator[ErrorData]:
+    if job.answer is None or job.answer.success:
+        return
+    title = _title(job.name, job.command, job.cluster, job.repository)
+    unnamed = RunFailed(f"it ended with exit code {job.answer.exit_code}", code="job.failed")
+    for error in job.answer.errors or (error_data(unnamed),):
+        yield replace(error, message=f"{title}: {error.message}")
+
+
+def _title(name: str, command: str, cluster: str, repository: str) -> str:
+    name = name if name == command else f"{name} ({command})"
+    store = f"repository {repository}" if repository else ""
+    return f"{name}: {', '.join(filter(None, (cluster, store)))}"
 
 
 @dataclass(frozen=True, slots=True)

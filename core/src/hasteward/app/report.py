@@ -65,6 +65,11 @@ def error_data(error: HastewardError) -> ErrorData:
     return ErrorData(error.code, category(error), error.message, error.hint, error.retryable)
 
 
+def errors_of(error: HastewardError | None, data: Any) -> tuple[ErrorData, ...]:
+    """The error that has ended a run, or else those within its result."""
+    return (error_data(error),) if error else tuple(getattr(data, "errors_within", ()))
+
+
 def envelope(
     *,
     command: str,
@@ -77,7 +82,6 @@ def envelope(
     data: Any,
 ) -> Envelope:
     """The envelope of a JSON answer."""
-    errors = (error,) if error else ()
     return Envelope(
         schema_version=SCHEMA_VERSION,
         command=command,
@@ -87,7 +91,7 @@ def envelope(
         timestamp=begun,
         duration_ms=duration_ms,
         warnings=tuple(warnings),
-        errors=tuple(map(error_data, errors)),
+        errors=errors_of(error, data),
         data=data,
     )
 

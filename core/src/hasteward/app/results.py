@@ -41,7 +41,8 @@ class ErrorData(Shape):
 class Envelope(Shape):
     """The document of ``--output json``, and the last line of ``--output jsonl``.
 
-    `success` is ``exitCode == 0``. `data` is null if there is no answer.
+    `success` is ``exitCode == 0``. `data` is null if there is no answer. If a part of the work has failed,
+    there are both `errors` and `data`.
     """
 
     schema_version: str

@@ -29,4 +29,5 @@ def summarized(made: Envelope, console: Console) -> int:
             file.write(text_of(summary_of(made, console.clean)))
     except OSError as error:
         console.warning(f"no summary could be written to {name}: {error.strerror}")
-    return AGAIN if any(one.retryable or one.code in _BUSY for one in made.errors) else made.exit_code
+    again = made.data is None and any(one.retryable or one.code in _BUSY for one in made.errors)
+    return AGAIN if again else made.exit_code

@@ -47,7 +47,9 @@ def _told(entry: Entry, done: JobData, paint: Paint) -> Iterable[str]:
     """The text output of the job's command."""
     assert done.answer  # noqa: S101  (only called for a job that was started)
     if done.answer.data is not None:
+        # the text of a result includes the errors within it
         yield from entry.text(done.answer.data, paint)
+        return
     for error in done.answer.errors:
         yield f"{paint.bad('error:')} {error.message}"
         yield from (f"  {mark}: {text}" for mark, text in hint_lines(error.hint) if text)
