@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.units import duration, size
+from hasteward.domain.units import counted, duration, size
 
 
 @pytest.mark.parametrize(
@@ -35,3 +35,7 @@ def test_a_size_is_said_in_the_largest_unit_that_it_fills(count: int | None, sai
 )
 def test_a_duration_is_said_in_two_units_at_most(seconds: float, said: str) -> None:
     assert duration(seconds) == said
+
+
+def test_one_is_singular_and_all_other_numbers_are_plural() -> None:
+    assert [counted(number, "backup") for number in range(3)] == ["0 backups", "1 backup", "2 backups"]

@@ -1,12 +1,16 @@
-"""The system clock, and protection against core dumps."""
+"""The system clock and its time zone, and protection against core dumps."""
 
 from __future__ import annotations
 
 import contextlib
+import os
 import threading
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
+from pathlib import Path
+
+from hasteward.domain import zone
 
 #: from linux/prctl.h
 _PR_SET_DUMPABLE = 4
@@ -43,6 +47,16 @@ class SystemClock:
             thread.join()
 
         return end
+
+
+def zone_tag(moment: datetime, name: str = "") -> str:
+    """The time zone `name`, or else that of this machine, as a backup of `moment` records it."""
+    given = name or os.environ.get("TZ", "/etc/localtime").removeprefix(":")
+    if given.startswith("/"):
+        given = str(Path(given).resolve()).rpartition("/zoneinfo/")[2]
+    # a container may have the file of its host mounted over that of UTC, so this name says nothing
+    found = None if not name and given.endswith("UTC") else zone.named(given)
+    return zone.to_tag(moment.astimezone(found), given if found else "")
 
 
 def leave_no_core_dump() -> None:

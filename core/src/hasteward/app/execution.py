@@ -14,6 +14,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from hasteward.adapters.system import zone_tag
 from hasteward.app import output_file
 from hasteward.app.recorder import Recorder
 from hasteward.app.report import envelope, errors_of, known, report
@@ -209,7 +210,8 @@ class Execution:
     def context(self, request: ClusterRequest, depth: Depth = Depth.PLAIN) -> EngineContext:
         """The context for hooks that work on one cluster."""
         context = self.reading(request.access, request.options)
-        return replace(context, tuning=request.tuning, depth=depth, via=request.via)
+        run = replace(self.run, zone=zone_tag(self.run.started, request.time_zone))
+        return replace(context, run=run, tuning=request.tuning, depth=depth, via=request.via)
 
     def reading(self, access: Access, options: Mapping[str, Value]) -> EngineContext:
         """The context for hooks that look for clusters."""

@@ -27,6 +27,7 @@ class ClusterRequest:
 
     `options` are the engine's own options. `flags` are the command-line flags that lead to the same cluster,
     in addition to its engine, namespace and name. They are added to the commands that messages suggest.
+    `time_zone` is the zone of the cluster's policy, which backups record; by default this machine's.
     """
 
     cluster: ClusterRef
@@ -35,6 +36,7 @@ class ClusterRequest:
     options: Mapping[str, Value] = field(default_factory=dict)
     tuning: Tuning = field(default_factory=Tuning)
     flags: tuple[str, ...] = ()
+    time_zone: str = ""
 
     def command(self, *verb: str, flags: tuple[str, ...] | None = None) -> str:
         """A command line for the same cluster."""

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from hasteward.domain.manifest import Manifest
 
 
 class Capability(StrEnum):
@@ -61,10 +65,16 @@ class Right:
 
 @dataclass(frozen=True, slots=True)
 class DumpLayout:
-    """The last part of a dump's path in the repository, and a stable name for its format."""
+    """The last part of a dump's path in the repository, and a stable name for its format.
+
+    `selection` names what the dump holds if that is not the whole cluster, such as directories. One thing
+    MUST always have the same name. Retention counts the backups of each selection separately, and ``latest``
+    is the newest backup that holds all that is selected.
+    """
 
     file: str
     format: str
+    selection: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +87,8 @@ class EngineInfo:
     restore without Kubernetes, on a host (``--via``); a repair always needs the cluster, because its journal
     is stored there. `capture` is the layout of a member's captured files, if the engine captures them.
     `ignores` names settings of core that have no meaning for the engine (``as_superuser``): such an option is
-    refused on the command line.
+    refused on the command line. `selections` is for backups from before the engine gave a selection: by
+    format, a function that finds it in the manifest.
     """
 
     name: str
@@ -89,6 +100,7 @@ class EngineInfo:
     via: bool = False
     capture: DumpLayout | None = None
     ignores: frozenset[str] = frozenset()
+    selections: Mapping[str, Callable[[Manifest], tuple[str, ...]]] = field(default_factory=dict)
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """Whether the engine supports `wanted`. One that it does not declare is unsupported."""

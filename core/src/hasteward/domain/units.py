@@ -1,9 +1,14 @@
-"""Format sizes and durations."""
+"""Format counts, sizes and durations."""
 
 from __future__ import annotations
 
 _STEP = 1024
 _SIXTY = 60
+
+
+def counted(number: int, noun: str) -> str:
+    """``1 backup``, ``2 backups``."""
+    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def size(count: int | None) -> str:

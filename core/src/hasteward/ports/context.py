@@ -55,10 +55,11 @@ class Approve(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One invocation of hasteward."""
+    """One invocation of hasteward. `zone` is the time zone that its backups record; empty for UTC."""
 
     id: str
     started: datetime
+    zone: str = ""
 
     @property
     def job(self) -> str:
