@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from hasteward.domain.errors import PermissionDenied as PermissionDenied
     from hasteward.domain.errors import Refused as Refused
     from hasteward.domain.errors import RunFailed as RunFailed
+    from hasteward.domain.errors import SourceLost as SourceLost
     from hasteward.domain.errors import Unproven as Unproven
     from hasteward.domain.errors import Untried as Untried
     from hasteward.domain.events import PhaseStarted as PhaseStarted
@@ -208,7 +209,7 @@ _HOMES = {
     "domain.events": "PhaseStarted Progress StepDone Warned",
     "domain.errors": (
         "DependencyError ExitCode HastewardError InvalidInput PermissionDenied Refused RunFailed Unproven"
-        " Untried"
+        " SourceLost Untried"
     ),
     "kit.notes": "noted",
     "domain.saved": "NotText text_of",

@@ -246,7 +246,8 @@ class EngineSpec(PluginSpec):
         MUST call ``context.approve(plan)`` before the first byte, and return a proof with
         ``planned_only=True`` if the answer is False. MUST NOT write to any file system in the pod. Every
         section MUST be proven before the hook returns (digest computed next to the database, exit status, end
-        marker); if one is not, the hook raises.
+        marker); if one is not, the hook raises. After SourceLost, core drops what was written and calls the
+        hook again with a new sink, unless the user has named the member.
         """
         raise NotImplementedError
 

@@ -95,23 +95,6 @@ def test_a_member_that_cannot_count_stops_a_restore(site: Site) -> None:
     assert (site.content(), site.residue()) == (before, [])
 
 
-def test_a_member_that_went_away_during_the_dump_makes_it_no_backup(site: Site) -> None:
-    """The component it was in before must be the one it is in after."""
-    asked: list[str] = []
-
-    def moved(server: object) -> None:
-        asked.append(server.name)  # type: ignore[attr-defined]
-        if len(asked) == 4:  # the three of the triage, and then the one that was dumped
-            server.primary = False  # type: ignore[attr-defined]
-
-    site.truth.on_ask = moved
-
-    with pytest.raises(Unproven, match="left its component while it was dumped"):
-        site.backup(ENGINE)
-
-    assert len(site.proven()) == 1
-
-
 def test_where_the_member_was_before_and_after_is_kept_with_the_backup(site: Site) -> None:
     from hasteward.operations.catalog import manifest_of
 

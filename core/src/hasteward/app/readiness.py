@@ -28,7 +28,8 @@ def check_engines(run: Execution, search: Search) -> Iterator[tuple[ClusterRef |
     engines = [engine for _, engine in sorted(run.plugins.engines.items())]
     finding = [engine for engine in engines if _offers(engine, Capability.DISCOVER)]
     found, unread = search.all(run, finding)
-    idle = {one.info.name for one in finding} - {one.info.name for one, _ in (*found, *unread)}
+    own = [one for one in found if not one[1].foreign]
+    idle = {one.info.name for one in finding} - {one.info.name for one, _ in (*own, *unread)}
     for engine in engines:
         if _offers(engine, Capability.DUMP):
             needed = engine.info.name not in idle
@@ -97,7 +98,7 @@ def _verbs(info: EngineInfo) -> dict[str, tuple[Capability, ...]]:
 
 def _ask(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> Sequence[Check]:
     if found.problem:
-        return (Check("cluster", found.problem, Verdict.PROBLEM),)
+        return (Check("cluster", found.problem, Verdict.SKIPPED if found.foreign else Verdict.PROBLEM),)
     context = run.context(search.request(engine, found))
     try:
         return engine.require(Capability.CHECKS).checks(context=context, cluster=found.cluster)

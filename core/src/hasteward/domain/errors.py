@@ -13,6 +13,7 @@ The tree:
       WrongPassword          12
       Refused                21    a safety gate stopped the run; nothing was changed
       Unproven               22    data could not be proven complete; nothing was saved
+      SourceLost             22    the member that was dumped has left its cluster; nothing was saved
       Interrupted           130    Ctrl-C or SIGTERM
 
 A message is one sentence about what is wrong; `hint` is the next command or setting. A message must not
@@ -136,6 +137,12 @@ class Unproven(HastewardError):
 
     exit_code = ExitCode.UNPROVEN
     code = "proof.failed"
+
+
+class SourceLost(Unproven):
+    """The member that was dumped has left its cluster. Another member may still give a backup."""
+
+    code = "dump.moved"
 
 
 class Interrupted(HastewardError):

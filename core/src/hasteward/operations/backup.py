@@ -14,7 +14,7 @@ from datetime import datetime
 from hasteward import __version__
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, Unproven
+from hasteward.domain.errors import HastewardError, SourceLost, Unproven
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.identity import from_tag, to_tag
 from hasteward.domain.manifest import Manifest, covers
@@ -37,6 +37,8 @@ from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineCont
 from hasteward.ports.repository import Repository, Saved, SaveStream
 
 _PROGRESS_SECONDS = 0.2
+#: how often a dump begins again because its member has left the cluster
+_RESTARTS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,13 +157,16 @@ def save_dump(
     )
     spec = engine.require(Capability.DUMP)
     member = options.source if options.instance is None else options.instance
-    return save(
-        context,
-        repository,
-        path,
-        tags,
-        lambda sink: spec.dump(context=context, cluster=cluster, sink=sink, options=DumpOptions(member)),
-    )
+
+    def produce(sink: DumpSink) -> DumpProof:
+        return spec.dump(context=context, cluster=cluster, sink=sink, options=DumpOptions(member))
+
+    for _ in range(_RESTARTS if member is None else 0):
+        try:
+            return save(context, repository, path, tags, produce)
+        except SourceLost as error:
+            context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
+    return save(context, repository, path, tags, produce)
 
 
 def save(

@@ -26,6 +26,8 @@ class _LeaseOnApproval:
     def approve(self, plan: Plan) -> bool:
         if not self._context.approve(plan):
             return False
+        if self._locked or self._lease is not None:
+            return True
         if self._context.via is not None:
             self._stack.enter_context(self._context.host.lock(self._context.via))
             self._locked = True

@@ -31,13 +31,15 @@ class FoundCluster:
 
     `declared_by` is None if no object declares it. `options` are values for the engine's own options that
     follow from the object; every run on the cluster uses them. `problem` is the reason why hasteward cannot
-    work on it, "" if it can.
+    work on it, "" if it can. `foreign` is set if that is no fault: the object is of the engine's kind, but
+    another engine backs its database up, and `problem` says how.
     """
 
     cluster: ClusterRef
     declared_by: ClusterObject | None = None
     options: Mapping[str, Value] = field(default_factory=dict)
     problem: str = ""
+    foreign: bool = False
 
     @classmethod
     def of(cls, engine: str, resource: Resource, body: Json) -> FoundCluster:

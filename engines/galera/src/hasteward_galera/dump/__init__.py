@@ -15,16 +15,23 @@ from hasteward import (
     DumpSink,
     EngineContext,
     Known,
+    RunFailed,
+    SourceLost,
     Unproven,
+    Warned,
     noted,
+    why_not,
 )
 from hasteward_galera.analyse import analyse
 from hasteward_galera.collect import collect, read_server
 from hasteward_galera.collect.login import require_password
-from hasteward_galera.dump.choose import choose_member
+from hasteward_galera.dump.choose import Chosen, choose_member
 from hasteward_galera.evidence import ServerFacts
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
+
+#: a server answers so while it is outside of the Primary component
+_NOT_READY = "WSREP has not yet prepared node"
 
 
 def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions) -> DumpProof:
@@ -32,35 +39,54 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     evidence = collect(context, cluster)
     chosen = choose_member(cluster, evidence, analyse(evidence), options.instance)
     root_password = require_password(context, cluster, evidence.cluster)
-    server = mysql.connect(context, pod_of(cluster, chosen.member), user="root", password=root_password)
-    proof = mysql.dump(noted(context, chosen.notes), cluster, server, sink)
+    if chosen.doubt:
+        context.reporter.emit(Warned("dump.uncompared", chosen.doubt))
+    try:
+        server = mysql.connect(context, pod_of(cluster, chosen.member), user="root", password=root_password)
+        proof = mysql.dump(noted(context, chosen.notes), cluster, server, sink)
+    except (RunFailed, Unproven) as error:
+        # a member that leaves ends the dump with any error, which is then not the cause
+        now = read_server(context, cluster, chosen.member, root_password)
+        refused = "it refused queries" if _NOT_READY in error.message else ""
+        if isinstance(now, Known):
+            how = _change(chosen.server, now.value) or refused
+        else:
+            how = "its server no longer answers"
+        if not how:
+            raise
+        raise _left(cluster, chosen.member, how) from error
     proof = replace(proof, member=chosen.member)
     if proof.planned_only:
         return proof
-    before = chosen.server
-    after = _after(context, cluster, chosen.member, root_password, before)
+    before, after = chosen.server, _after(context, cluster, chosen, root_password)
     positions = {"uuid": before.uuid, "first": before.seqno, "last": after.seqno}
     return replace(proof, catalog=proof.catalog | {"wsrep": positions})
 
 
-def _after(
-    context: EngineContext, cluster: ClusterRef, member: str, root_password: str, before: ServerFacts
-) -> ServerFacts:
-    """The server after the dump. Raises Unproven if it left its component or joined another."""
-    found = read_server(context, cluster, member, root_password)
+def _after(context: EngineContext, cluster: ClusterRef, chosen: Chosen, root_password: str) -> ServerFacts:
+    """The server after the dump. Raises SourceLost if it left its component or joined another."""
+    found = read_server(context, cluster, chosen.member, root_password)
     if not isinstance(found, Known):
-        raise Unproven(
-            f"the position of {member} after the dump could not be read: {found}",
+        raise SourceLost(
+            f"the position of {chosen.member} after the dump could not be read: {why_not(found)}",
             hint="nothing was saved; run the same command again",
             code="dump.position",
         )
-    after = found.value
-    same = after.uuid == before.uuid and after.node == before.node and after.seqno >= before.seqno
-    if not same or after.primary != before.primary:
-        raise Unproven(
-            f"{member} left its component while it was dumped ({before.uuid[:8]}:{before.seqno} before,"
-            f" {after.uuid[:8]}:{after.seqno} after)",
-            hint=f"hasteward triage {cluster.flags}",
-            code="dump.moved",
-        )
-    return after
+    if how := _change(chosen.server, found.value):
+        raise _left(cluster, chosen.member, how)
+    return found.value
+
+
+def _change(before: ServerFacts, after: ServerFacts) -> str:
+    """What shows that a server is no longer where it was; "" if nothing does."""
+    if after.primary != before.primary:
+        return f"it is {'Primary' if after.primary else 'non-Primary'} now"
+    if after.uuid != before.uuid or after.seqno < before.seqno:
+        return f"{before.uuid[:8]}:{before.seqno} before, {after.uuid[:8]}:{after.seqno} after"
+    return "its server has joined anew" if after.node != before.node else ""
+
+
+def _left(cluster: ClusterRef, member: str, how: str) -> SourceLost:
+    return SourceLost(
+        f"{member} left its component while it was dumped ({how})", hint=f"hasteward triage {cluster.flags}"
+    )

@@ -224,7 +224,7 @@ def _plan(
         gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {kept})")
     if not options.keep_old:
         steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
-    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.finished} into {cluster}"
+    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}"
     return Plan(title, tuple(steps), tuple(gives_up), tuple(notes))
 
 
