@@ -53,6 +53,16 @@ def test_an_object_is_created_once_and_read_back(side: Any, named: Any) -> None:
     assert again.value.code == "kubernetes.already_exists"
 
 
+def test_a_trial_creates_nothing_and_fails_as_the_creation_would(side: Any, named: Any) -> None:
+    body = named("tried")
+
+    side.api.try_create(CONFIG_MAPS, "db", body)
+
+    side.api.create(CONFIG_MAPS, "db", body)
+    with pytest.raises(ApiConflict):
+        side.api.try_create(CONFIG_MAPS, "db", body)
+
+
 def test_an_object_that_is_not_there_is_proven_not_to_be(side: Any, named: Any) -> None:
     body = named("gone")
     name = body["metadata"]["name"]

@@ -12,6 +12,9 @@ from typing import Any
 
 import pytest
 
+from hasteward.adapters.kubernetes.configuration import load
+from hasteward.adapters.kubernetes.rest import KubernetesApi
+from hasteward.ports.kubernetes import EVENTS, PODS, ApiForbidden
 from hasteward_lab.kubelet.network import GATEWAY, GATEWAY_MAC
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
@@ -268,3 +271,43 @@ def test_the_gateway_has_an_address_of_its_own_that_no_pod_takes_with_it(lab: La
     neighbours = lab.exec("pg-1", ["cat", "/proc/net/arp"]).stdout.decode().splitlines()
 
     assert [line.split()[3] for line in neighbours if line.startswith(f"{GATEWAY} ")] == [GATEWAY_MAC]
+
+
+def job(name: str, pod: dict[str, Any]) -> dict[str, Any]:
+    return {"metadata": {"name": name}, "spec": {"template": {"spec": pod["spec"]}}}
+
+
+def test_a_quota_refuses_pods_in_a_dry_run_and_those_of_a_job_with_an_event(lab: Lab) -> None:
+    lab.client.call("POST", "/api/v1/namespaces", {"metadata": {"name": "tight"}})
+    quota = {"metadata": {"name": "q"}, "spec": {"hard": {"limits.memory": "1Gi"}}}
+    lab.client.call("POST", "/api/v1/namespaces/tight/resourcequotas", quota)
+    api, pod = KubernetesApi(load(lab.kubeconfig).configuration), helper("h", "none")
+
+    with pytest.raises(ApiForbidden, match=r"failed quota: q: must specify limits\.memory for: h"):
+        api.try_create(PODS, "tight", pod)
+    pod["spec"]["containers"][0]["resources"] = {"limits": {"memory": "1Gi"}}
+    api.try_create(PODS, "tight", pod)
+    pod["spec"]["containers"][0]["resources"] = {"limits": {"memory": "1536Mi"}}
+    lab.client.call("POST", "/apis/batch/v1/namespaces/tight/jobs", job("greedy", pod))
+
+    (event,) = eventually(lambda: api.list(EVENTS, "tight"))[:1]
+    assert event["reason"] == "FailedCreate"
+    assert event["message"].endswith(
+        "requested: limits.memory=1536Mi, used: limits.memory=0, limited: limits.memory=1Gi"
+    )
+    assert api.list(PODS, "tight") == []
+    api.close()
+    lab.client.call("DELETE", "/api/v1/namespaces/tight")
+
+
+def test_the_pod_of_a_job_with_a_missing_claim_stays_pending_and_the_job_says_nothing(lab: Lab) -> None:
+    path = f"/apis/batch/v1/namespaces/{lab.namespace}/jobs"
+    lab.client.call("POST", path, job("waits", helper("", "missing")))
+
+    (name,) = eventually(lambda: [one["metadata"]["name"] for one in lab.get("pods") if "waits" in str(one)])
+    eventually(lambda: 'persistentvolumeclaim "missing" not found' in said(lab, name))
+
+    assert phase(lab.pod(name)) == "Pending"
+    assert not lab.client.call("GET", f"{path}/waits")["status"].get("conditions")
+    lab.client.call("DELETE", f"{path}/waits?propagationPolicy=Background")
+    eventually(lambda: name not in [one["metadata"]["name"] for one in lab.get("pods")])

@@ -20,6 +20,9 @@ CAPTURE = "capture"
 #: Stops a member whose data would be overwritten if its server started again. It destroys nothing, but from
 #: here on the treatment can only be finished, so this is the only forward-only act allowed before a capture.
 HOLD = "hold"
+#: The argument of an act with the JSON of a pod or a claim that it creates; ``manifest NAME`` for several.
+#: Each is tried before the first change of the repair.
+MANIFEST = "manifest"
 
 
 @dataclass(frozen=True, slots=True)

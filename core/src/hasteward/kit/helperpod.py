@@ -17,6 +17,7 @@ from typing import Any
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.events import PhaseStarted, Warned
+from hasteward.kit.admission import Provisions, create_pod
 from hasteward.kit.lease import holder_of, is_dead_here
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
@@ -104,6 +105,9 @@ class Helper:
     `labels` are for network policies and MUST NOT match a selector of the database's Services. `cluster` is
     recorded in labels, so that a later run finds the pod if this one dies. `scratch` are the only writable
     directories, apart from writable mounts. `environment` MUST NOT hold a secret.
+
+    `provisions` are those of the member. A pod with a writable mount takes the member's place and has its
+    resources; any other has its limits, requests little, and makes do with what a quota has left.
     """
 
     name: str
@@ -125,6 +129,7 @@ class Helper:
     idle: int = 0
     fs_group: int | None = None
     environment: Mapping[str, str] = field(default_factory=dict)
+    provisions: Provisions = field(default_factory=Provisions)
 
 
 def _volumes(helper: Helper) -> tuple[list[Json], list[Json]]:
@@ -147,6 +152,9 @@ def _volumes(helper: Helper) -> tuple[list[Json], list[Json]]:
         )
         volumes.append({"name": f"e{number}", **source})
         mounts.append({"name": f"e{number}", "mountPath": one.path})
+    for number, (image, mounted) in enumerate(helper.provisions.images):
+        volumes.append({"name": f"i{number}", "image": dict(image)})
+        mounts.append({**mounted, "name": f"i{number}"})
     return volumes, mounts
 
 
@@ -186,12 +194,16 @@ def _container(helper: Helper, mounts: list[Json]) -> Json:
         },
         "volumeMounts": mounts,
     }
-    if helper.environment:
-        container["env"] = [{"name": name, "value": value} for name, value in helper.environment.items()]
+    libraries = helper.provisions.library_path
+    if environment := {**({"LD_LIBRARY_PATH": libraries} if libraries else {}), **helper.environment}:
+        container["env"] = [{"name": name, "value": value} for name, value in environment.items()]
+    resources = helper.provisions.resources(beside=all(mount.read_only for mount in helper.mounts))
     if on_node := [one.size for one in helper.scratch if not one.claim]:
         # with a request, the scheduler picks a node with enough space or reports that there is none
-        room = {"ephemeral-storage": str(sum(on_node))}
-        container["resources"] = {"requests": room, "limits": room}
+        for side in ("requests", "limits"):
+            resources.setdefault(side, {})["ephemeral-storage"] = str(sum(on_node))
+    if resources:
+        container["resources"] = resources
     return container
 
 
@@ -245,14 +257,13 @@ def manifest(namespace: str, helper: Helper, run: str) -> Json:
 @contextlib.contextmanager
 def helper_pod(context: EngineContext, namespace: str, helper: Helper) -> Iterator[PodRef]:
     """Run a helper pod for the duration of the block. Raises RunFailed with the scheduler's or kubelet's
-    message if it cannot start.
+    message if it cannot start, and Refused if it is not admitted.
     """
-    api = context.kubernetes
     doing = helper.purpose or f"reading the files of {helper.mounts[0].claim} by a helper pod"
     context.reporter.emit(PhaseStarted("triage", doing))
     try:
         _IN_USE.add(helper.name)
-        api.create(PODS, namespace, manifest(namespace, helper, context.run.id))
+        create_pod(context, namespace, manifest(namespace, helper, context.run.id))
         _wait_until_running(context, namespace, helper.name)
         yield PodRef(namespace, helper.name, _CONTAINER)
     finally:
@@ -271,7 +282,7 @@ def start_helper(context: EngineContext, namespace: str, body: Json) -> PodRef:
         end_helper(context, namespace, name)
         phase = None
     if phase is None:
-        context.kubernetes.create(PODS, namespace, body)
+        create_pod(context, namespace, body)
     _wait_until_running(context, namespace, name)
     return PodRef(namespace, name, _CONTAINER)
 

@@ -116,6 +116,10 @@ class CachedClient:
         """Create an object; ApiConflict if it exists."""
         return self._api.create(resource, namespace, body)
 
+    def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
+        """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
+        self._api.try_create(resource, namespace, body)
+
     def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Replace an object; ApiConflict if the resourceVersion in `body` is not the current one."""
         return self._api.replace(resource, namespace, name, body)

@@ -164,6 +164,9 @@ class Kubernetes(Protocol):
     def create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> Json:
         """Create an object; ApiConflict if it exists."""
 
+    def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
+        """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
+
     def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Replace an object; ApiConflict if the resourceVersion in `body` is not the current one."""
 

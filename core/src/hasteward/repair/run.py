@@ -50,6 +50,7 @@ from hasteward.repair.executor import (
 )
 from hasteward.repair.feasible import feasible
 from hasteward.repair.gates import all_recovering, decide
+from hasteward.repair.needs import try_needs
 from hasteward.repair.stopped import (
     Stopped,
     continuation,
@@ -178,6 +179,7 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
     plan = (plan_stop if asked else plan_harmless_stop)(run.engine, context, run.cluster, before)
     if not plan.treatments:
         return _plan_and_run(run, None, seen=before)
+    try_needs(context, run.cluster, plan)
     last = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
     with contextlib.ExitStack() as stack:
         run.under(leased_on_approval(context, run.cluster, stack))
@@ -291,6 +293,7 @@ def _plan(run: RepairRun, before: TriageReport, targets: tuple[Target, ...]) -> 
         context=run.context, cluster=run.cluster, report=before, targets=targets
     )
     _check_plan(plan, targets)
+    try_needs(run.context, run.cluster, plan)
     return plan
 
 

@@ -20,6 +20,7 @@ from hasteward.operations.triage import triage_once, triage_started
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, Direction, EngineContext
 from hasteward.repair.executor import RepairRun, heal, new_record, undo_all
+from hasteward.repair.needs import try_needs
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +50,7 @@ def triage_stopped(
     plan = plan_stop(engine, context, cluster, before)
     if not plan.treatments:
         return OfflineTriage(before)
+    try_needs(context, cluster, plan)
     with contextlib.ExitStack() as stack:
         run = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
         run.under(leased_on_approval(context, cluster, stack))

@@ -78,7 +78,7 @@ class FakeKubernetes:
     `denied` is a set of (verb, plural) that are forbidden. Once a pod was added, an exec in an unknown pod
     raises ApiNotFound, and one in an unknown container is refused; without any pods, every exec works. A
     watch lasts for the requested time on `clock`; without a clock it ends after the last event. With
-    `kubelet`, new pods are running at once.
+    `kubelet`, new pods are running at once. `admission` says why a new object is forbidden, "" if it is not.
     """
 
     program: Program = _nobody
@@ -94,6 +94,7 @@ class FakeKubernetes:
     forgotten: int = 0
     execs: int = 0
     kubelet: bool = False
+    admission: Callable[[Resource, Mapping[str, Any]], str] = lambda _resource, _body: ""
 
     # -- changes by other clients ------------------------------------------------------------------------
 
@@ -134,15 +135,22 @@ class FakeKubernetes:
 
     def create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> Json:
         """Create an object; ApiConflict if it exists."""
-        self._call("create", resource)
+        FakeKubernetes.try_create(self, resource, namespace, body)
         name = body["metadata"]["name"]
         key = (resource.title, namespace, name)
-        if key in self.objects:
-            raise ApiConflict(f"{resource.plural} {name} exists", code="kubernetes.already_exists")
         self.writes.append(f"create {resource.plural} {name}")
         if self.kubelet and resource == PODS:
             body = {**body, "status": {"phase": "Running"}}
         return self._store(key, body)
+
+    def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
+        """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
+        self._call("create", resource)
+        name = body["metadata"]["name"]
+        if (resource.title, namespace, name) in self.objects:
+            raise ApiConflict(f"{resource.plural} {name} exists", code="kubernetes.already_exists")
+        if objection := self.admission(resource, body):
+            raise ApiForbidden(f"the API server's policy does not allow to create {name}: {objection}")
 
     def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Replace an object; ApiConflict if the resourceVersion is not the current one."""

@@ -48,7 +48,7 @@ class RestoreFacts:
     """What a restore plan shows. `kept` is the file that will keep the live data; empty for none."""
 
     snapshot: str
-    finished: str
+    taken: str
     index: int
     live_index: int | None
     leader: str
@@ -82,7 +82,7 @@ def restore_plan(cluster: ClusterRef, words: RestoreFacts) -> Plan:
     return Plan(
         title=(
             f"restore {cluster.namespace}/{cluster.name} from snapshot {words.snapshot[:8]}"
-            f" (Raft entry {words.index}, finished {words.finished})"
+            f" (Raft entry {words.index}, taken {words.taken})"
         ),
         steps=tuple(steps),
         gives_up=(f"all data of {words.leader}, up to {live}; {fate}",),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import socket
 import ssl
 from collections.abc import Iterator
@@ -84,7 +85,8 @@ def _words(request: Request, status: dict[str, Any], body: bytes | None) -> str:
     if request.resource.group == SECRETS.group and request.resource.plural == SECRETS.plural:
         return str(status.get("reason") or "")
     text = status.get("message") if status else (body or b"").decode("utf-8", "replace")
-    return clip(str(text or ""))
+    # the figures of a quota are at the end of its message
+    return str(text) if ": exceeded quota: " in str(text) else clip(str(text or ""))
 
 
 def retry_after(header: str | None) -> float:
@@ -144,7 +146,7 @@ def _conflict(request: Request, status: dict[str, Any], code: int) -> ApiConflic
 def _forbidden(request: Request, status: dict[str, Any], said: str) -> ApiForbidden:
     """Distinguish a missing right from a policy (admission, quota), which no RBAC rule would change."""
     message = str(status.get("message") or "")
-    if message and "cannot " not in message:
+    if message and not re.search(r"cannot \w+ (?:resource|path)", message):
         return ApiForbidden(f"the API server's policy does not allow to {request}{said}")
     return ApiForbidden(f"not allowed to {request}", hint=request.rule)
 

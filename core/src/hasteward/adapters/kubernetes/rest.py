@@ -138,6 +138,11 @@ class KubernetesApi:
         request = Request(("create",), resource, namespace, name)
         return self._send(request, "POST", path_of(resource, namespace), body)
 
+    def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
+        """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
+        request = Request(("create",), resource, namespace, str(body["metadata"]["name"]))
+        self._send(request, "POST", f"{path_of(resource, namespace)}?dryRun=All", body)
+
     def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Replace an object; ApiConflict if the resourceVersion in `body` is not the current one."""
         request = Request(("update",), resource, namespace, name)

@@ -63,7 +63,7 @@ def prepare(
     if found and not options.force:
         raise Refused(
             f"the snapshot does not match this cluster: {'; '.join(found)}",
-            hint=f"--force installs it anyway; afterwards only the unseal keys of {manifest.finished}"
+            hint=f"--force installs it anyway; afterwards only the unseal keys of {manifest.started}"
             " unseal the cluster",
             code="restore.other_cluster",
         )
@@ -75,7 +75,7 @@ def prepare(
     index = int(manifest.catalog.get("index") or 0)
     words = RestoreFacts(
         snapshot=source.snapshot_id,
-        finished=manifest.finished,
+        taken=manifest.started,
         index=index,
         live_index=status.committed,
         leader=leader.name,

@@ -54,6 +54,7 @@ VOLUMES = Resource(
     "", "v1", "persistentvolumes", "PersistentVolume", namespaced=False, short_names=("pv",), has_status=True
 )
 CONFIG_MAPS = Resource("", "v1", "configmaps", "ConfigMap", short_names=("cm",))
+QUOTAS = Resource("", "v1", "resourcequotas", "ResourceQuota", short_names=("quota",), has_status=True)
 EVENTS = Resource("", "v1", "events", "Event", short_names=("ev",))
 NAMESPACES = Resource(
     "", "v1", "namespaces", "Namespace", namespaced=False, short_names=("ns",), has_status=True
@@ -156,6 +157,7 @@ TABLE = (
     CLAIMS,
     VOLUMES,
     CONFIG_MAPS,
+    QUOTAS,
     EVENTS,
     NAMESPACES,
     SERVICES,

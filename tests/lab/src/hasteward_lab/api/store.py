@@ -12,8 +12,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from hasteward_lab.api import quota
 from hasteward_lab.api.errors import already_exists, conflict, expired, not_found, too_large, unnamed
-from hasteward_lab.api.resources import Resource
+from hasteward_lab.api.resources import CLAIMS, PODS, QUOTAS, Resource
 
 Object = dict[str, Any]
 Key = tuple[str, str]
@@ -121,6 +122,8 @@ class Store:
         key = (meta.get("namespace", "") if resource.namespaced else "", meta["name"])
         if key in self._objects.get(resource, {}):
             raise already_exists(resource.plural, resource.group, key[1])
+        if resource in {PODS, CLAIMS} and (quotas := self.listing(QUOTAS, key[0])):
+            quota.admit(resource.plural, item, quotas, self.listing(resource, key[0]))
         item["apiVersion"], item["kind"] = resource.api_version, resource.kind
         meta.update({"uid": str(uuid.uuid4()), "creationTimestamp": now()})
         for field in ("resourceVersion", "deletionTimestamp", "deletionGracePeriodSeconds", "generation"):

@@ -7,7 +7,9 @@ import traceback
 from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING, Any
 
+from hasteward_lab.api import automount, events
 from hasteward_lab.api.errors import ApiError
+from hasteward_lab.api.resources import PODS
 from hasteward_lab.waking import woken
 
 if TYPE_CHECKING:
@@ -41,6 +43,18 @@ class Controller(ABC):
     @abstractmethod
     def reconcile(self) -> None:
         """Look at everything and take the next steps; never wait."""
+
+    def create_pod(self, owner: Object, pod: Object, component: str) -> bool:
+        """Create a pod. If a quota refuses it, an Event of its owner is all that says so."""
+        try:
+            self.store.create(PODS, automount.mounted(self.store, pod))
+        except ApiError as error:
+            if error.reason != "Forbidden":
+                raise
+            said = f"Error creating: {error.message}"
+            events.record(self.store, owner, "Warning", "FailedCreate", said, component=component)
+            return False
+        return True
 
     async def run(self) -> None:
         """Work till the lab ends."""

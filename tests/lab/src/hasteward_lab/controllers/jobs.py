@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 from typing import TYPE_CHECKING, Any
 
-from hasteward_lab.api import automount, events
+from hasteward_lab.api import events
 from hasteward_lab.api.resources import JOBS, PODS
 from hasteward_lab.api.store import generated, now
 from hasteward_lab.controllers.base import Controller, owned_by, reference
@@ -61,8 +61,7 @@ class Jobs(Controller):
         elif self._may_start(by_phase["Failed"]):
             missing = spec.get("completions", 1) - succeeded - len(active)
             for _ in range(min(missing, spec.get("parallelism", 1) - len(active))):
-                self._start(job)
-                counts["active"] += 1
+                counts["active"] += self._start(job)
         self._publish(job, counts, end)
 
     def _end(self, job: Object, succeeded: int, failed: int, begun: str) -> tuple[str, str, str] | None:
@@ -83,7 +82,7 @@ class Jobs(Controller):
         wait = min(_BACK_OFF * 2 ** (len(failed) - 1), _BACK_OFF_MOST) * self._scale
         return bool(min(_since(_ended_at(pod)) for pod in failed) >= wait)
 
-    def _start(self, job: Object) -> None:
+    def _start(self, job: Object) -> bool:
         meta, template = job["metadata"], job["spec"]["template"]
         labels = {
             **(template.get("metadata", {}).get("labels") or {}),
@@ -97,10 +96,12 @@ class Jobs(Controller):
         pod_meta["annotations"] = dict(template.get("metadata", {}).get("annotations") or {})
         pod_meta["ownerReferences"] = reference(job)
         pod = {"metadata": pod_meta, "spec": template["spec"]}
-        self.store.create(PODS, automount.mounted(self.store, pod))
+        if not self.create_pod(job, pod, "job-controller"):
+            return False
         events.record(
             self.store, job, "Normal", "SuccessfulCreate", f"Created pod: {name}", component="job-controller"
         )
+        return True
 
     def _publish(self, job: Object, counts: Object, end: tuple[str, str, str] | None) -> None:
         meta = job["metadata"]
