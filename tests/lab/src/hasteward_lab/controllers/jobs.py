@@ -9,6 +9,7 @@ from hasteward_lab.api import events
 from hasteward_lab.api.resources import JOBS, PODS
 from hasteward_lab.api.store import generated, now
 from hasteward_lab.controllers.base import Controller, owned_by, reference
+from hasteward_lab.kubelet.status import is_ready
 
 if TYPE_CHECKING:
     from hasteward_lab.api.store import Store
@@ -62,6 +63,7 @@ class Jobs(Controller):
             missing = spec.get("completions", 1) - succeeded - len(active)
             for _ in range(min(missing, spec.get("parallelism", 1) - len(active))):
                 counts["active"] += self._start(job)
+        counts["ready"] = 0 if end else sum(map(is_ready, active))
         self._publish(job, counts, end)
 
     def _end(self, job: Object, succeeded: int, failed: int, begun: str) -> tuple[str, str, str] | None:
@@ -109,7 +111,6 @@ class Jobs(Controller):
         def change(item: Object) -> None:
             status = item.setdefault("status", {})
             status.update(counts)
-            status["ready"] = 0 if end else counts["active"]
             status["uncountedTerminatedPods"] = {}
             if end is None:
                 return
