@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from hasteward.domain.reading import why_not as why_not
     from hasteward.domain.repair import CAPTURE as CAPTURE
     from hasteward.domain.repair import HOLD as HOLD
+    from hasteward.domain.repair import MANIFEST as MANIFEST
     from hasteward.domain.repair import RELEASE as RELEASE
     from hasteward.domain.repair import Act as Act
     from hasteward.domain.repair import ActState as ActState
@@ -79,6 +80,7 @@ if TYPE_CHECKING:
     from hasteward.hookspecs import ObserverSpec as ObserverSpec
     from hasteward.hookspecs import PluginSpec as PluginSpec
     from hasteward.hookspecs import hookimpl as hookimpl
+    from hasteward.kit.admission import Provisions as Provisions
     from hasteward.kit.answers import Answer as Answer
     from hasteward.kit.answers import split_answers as split_answers
     from hasteward.kit.clusters import list_clusters as list_clusters
@@ -191,10 +193,11 @@ _HOMES = {
     # plans, and the execution of a repair
     "domain.plan": "Plan Reversal Step",
     "domain.repair": (
-        "Act ActState CAPTURE Entry HOLD RELEASE Record RepairPlan RepairRequest Target Treatment"
+        "Act ActState CAPTURE Entry HOLD MANIFEST RELEASE Record RepairPlan RepairRequest Target Treatment"
     ),
     "kit.steps": "Memo StepHandler walk",
     "kit.undo": "KeptBy last_restore",
+    "kit.admission": "Provisions",
     "kit.helperpod": (
         "Helper Mount Scratch SecretMount end_helper helper_pod is_helper manifest start_helper"
     ),
