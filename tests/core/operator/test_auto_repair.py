@@ -78,7 +78,7 @@ def test_a_member_is_repaired_after_three_triages_in_five_minutes() -> None:
         decisions.append((minute, decision.repair, decision.reason))
         minute = (decision.next_triage - NOW) / MINUTE
 
-    waits = "pg-2 needs a restart, unless it recovers within 5 minutes"
+    waits = "pg-2 needs a restart; a repair starts if that lasts for 5 minutes"
     assert decisions == [(0, False, waits), (2.5, False, waits), (5, True, "pg-2 needs a restart")]
 
 
@@ -99,7 +99,7 @@ def test_while_another_member_recovers_a_repair_waits_for_an_hour() -> None:
     both = triage(RESTART, WAITS)
 
     assert decided(observed((0, both), (30, both), (59, both))).reason == (
-        "pg-2 needs a restart, unless it recovers within 60 minutes"
+        "pg-2 needs a restart; a repair starts if that lasts for 60 minutes"
     )
     assert decided(observed((0, both), (30, both), (60, both))).repair
     assert decided(observed((0, triage(WAITS)), (99, triage(WAITS)), (200, triage(WAITS)))) == Decision(
@@ -117,7 +117,7 @@ def test_a_member_that_lags_or_is_briefly_unhealthy_does_not_delay_the_repair_of
 def test_the_count_begins_again_if_the_remediation_changes() -> None:
     history = observed((0, triage(RESTART)), (3, triage(RESTART)), (6, triage(RESEED)))
 
-    assert decided(history).reason == "pg-2 needs a reseed, unless it recovers within 5 minutes"
+    assert decided(history).reason == "pg-2 needs a reseed; a repair starts if that lasts for 5 minutes"
 
 
 def test_the_count_continues_for_a_server_that_restarts_repeatedly() -> None:
@@ -172,8 +172,8 @@ def test_during_another_run_nothing_is_repaired_and_triages_do_not_count() -> No
     broken, history = triage(RESTART), observed((0, triage(RESTART)), (3, triage(RESTART)))
     for minute, busy, reason in (
         (6, "run=ab12", "another run is working on the cluster: run=ab12"),
-        (9, "", "pg-2 needs a restart, unless it recovers within 5 minutes"),
-        (12, "", "pg-2 needs a restart, unless it recovers within 5 minutes"),
+        (9, "", "pg-2 needs a restart; a repair starts if that lasts for 5 minutes"),
+        (12, "", "pg-2 needs a restart; a repair starts if that lasts for 5 minutes"),
         (15, "", "pg-2 needs a restart"),
     ):
         history = History.after(history, Observation.of(broken, NOW + minute * MINUTE, holder=busy))
@@ -208,23 +208,21 @@ def test_a_repair_reads_the_data_of_a_server_that_stays_down() -> None:
 
     assert not decided(observed((0, unread), (3, unread))).repair
     assert decided(observed((0, unread), (3, unread), (6, unread))) == Decision(
-        repair=True, reason="pg-2 stays down", next_triage=NOW + 9 * MINUTE
+        repair=True, reason="pg-2 is down", next_triage=NOW + 9 * MINUTE
     )
 
 
 def test_other_members_are_repaired_together_with_a_server_that_is_read() -> None:
     found = triage(UNREAD, ("pg-3", Health.DOWN, Remediation.RESEED), authority=Authority.UNDETERMINABLE)
 
-    assert (
-        decided(observed((0, found), (3, found), (6, found))).reason == "pg-2 stays down, pg-3 needs a reseed"
-    )
+    assert decided(observed((0, found), (3, found), (6, found))).reason == "pg-2 is down, pg-3 needs a reseed"
 
 
 def test_a_server_that_should_recover_and_stays_down_is_also_read() -> None:
     """It may restart repeatedly, which a plain triage cannot detect."""
     waits = triage(WAITS, authority=Authority.UNDETERMINABLE)
 
-    assert decided(observed((0, waits), (3, waits), (6, waits))).reason == "pg-3 stays down"
+    assert decided(observed((0, waits), (3, waits), (6, waits))).reason == "pg-3 is down"
 
 
 @pytest.mark.parametrize("member", [("pg-3", Health.UNDETERMINABLE, Remediation.WAIT), None])
@@ -258,7 +256,7 @@ def test_the_delay_grows_after_each_failure() -> None:
     assert [(end - NOW) / MINUTE for end in ends] == [609, 620, 641]
     assert decided(history, failed[0]) == Decision(
         repair=False,
-        reason="the last repair did not help; the next one starts after 2026-03-01 12:09 UTC",
+        reason="the last repair did not succeed; the next one starts after 2026-03-01 12:09 UTC",
         next_triage=NOW + 609 * MINUTE,
     )
     assert decided(observed(*((minute, broken) for minute in (0, 3, 609))), failed[0]).repair
@@ -272,6 +270,30 @@ def test_a_repair_has_failed_if_the_cluster_soon_becomes_unhealthy_again() -> No
     assert not decided(history, repaired(-40, -30), repaired(-12, -10)).repair
     assert decided(history, repaired(-12, -10)).repair
     assert decided(history, repaired(-99, -90), repaired(-70, -65)).repair
+
+
+def test_a_repair_that_helped_is_not_said_to_have_failed() -> None:
+    history = observed(*((minute, triage(RESTART)) for minute in (0, 3, 6)))
+
+    assert decided(history, repaired(-9, -3)).reason == (
+        "the cluster is unhealthy again soon after a repair; the next one starts after 2026-03-01 02:07 UTC"
+    )
+
+
+def test_only_a_member_that_is_down_is_said_to_be() -> None:
+    unasked = ("pg-3", Health.UNDETERMINABLE, Remediation.NONE)
+
+    assert decided(observed((0, triage(UNREAD, unasked, authority=Authority.UNDETERMINABLE)))).reason == (
+        "pg-2 is down, pg-3 cannot be assessed; a repair starts if that lasts for 5 minutes"
+    )
+
+
+def test_files_that_give_no_position_are_left_to_a_person() -> None:
+    found = replace(triage(UNREAD, authority=Authority.UNDETERMINABLE), illegible=("pg-2",))
+    decision = decided(observed((0, found), (30, found), (99, found)))
+
+    assert not decision.repair
+    assert decision.reason.startswith("this needs your decision: ")
 
 
 def test_the_time_between_two_triages_is_never_longer_than_the_schedule() -> None:

@@ -41,9 +41,10 @@ _PRELIMINARY = frozenset({Remediation.NONE, Remediation.WAIT})
 class Observation:
     """The parts of a triage that matter for a repair.
 
-    `unhealthy` are the members that do not serve, with their remediations. `treated` are those that a repair
-    would treat, or whose data it would read. `refusal` is the reason why a repair would refuse. `busy` says
-    who is working on the cluster. `unfinished` is set if an interrupted repair must be finished.
+    `unhealthy` are the members that do not serve, with their remediations; `health` is the state of each.
+    `treated` are those that a repair would treat, or whose data it would read. `refusal` is the reason why a
+    repair would refuse. `busy` says who is working on the cluster. `unfinished` is set if an interrupted
+    repair must be finished.
     """
 
     time: datetime
@@ -53,6 +54,7 @@ class Observation:
     refusal: str = ""
     busy: str = ""
     unfinished: bool = False
+    health: Mapping[str, Health] = field(default_factory=dict)
 
     @classmethod
     def of(
@@ -81,13 +83,13 @@ class Observation:
             # an interrupted repair has itself paused the database's operator
             busy = "" if unfinished else found.maintenance
         healthy = found.healthy and not unfinished
-        observation = cls(time, healthy, unhealthy, busy=busy, unfinished=unfinished)
+        health = {one.member: one.health for one in report.assessments}
+        observation = cls(time, healthy, unhealthy, busy=busy, unfinished=unfinished, health=health)
         if not isinstance(decision, Refusal):
             return replace(observation, treated=tuple(target.member for target in decision.targets))
         readable = [one for one in report.assessments if one.member in unhealthy and _is_readable(one)]
-        if report.authority is Authority.UNDETERMINABLE and any(
-            one.remediation in _PRELIMINARY for one in readable
-        ):
+        unread = report.authority is Authority.UNDETERMINABLE and not report.illegible
+        if unread and any(one.remediation in _PRELIMINARY for one in readable):
             return replace(observation, treated=tuple(one.member for one in readable))
         return replace(observation, refusal=decision.message)
 
@@ -171,7 +173,12 @@ def decide_repair(
     reason = _objection(history)
     allowed = _allowed_from(history.since, repairs)
     if not reason and allowed and now < allowed:
-        reason = f"the last repair did not help; the next one starts after {allowed:%Y-%m-%d %H:%M} UTC"
+        last = (
+            "the cluster is unhealthy again soon after a repair"
+            if repairs[-1].succeeded
+            else "the last repair did not succeed"
+        )
+        reason = f"{last}; the next one starts after {allowed:%Y-%m-%d %H:%M} UTC"
         soon = min(soon, allowed)
     return Decision(not reason, reason or _remediations(history), soon)
 
@@ -195,7 +202,8 @@ def _objection(history: History) -> str:
     time = _UNHEALTHY_FOR_WHILE_RECOVERING if recovering else _UNHEALTHY_FOR
     members = [history.members[name] for name in last.treated]
     if not all(one.triages >= _TRIAGES and last.time - one.since >= time for one in members):
-        return f"{_remediations(history)}, unless it recovers within {time // timedelta(minutes=1)} minutes"
+        minutes = time // timedelta(minutes=1)
+        return f"{_remediations(history)}; a repair starts if that lasts for {minutes} minutes"
     return ""
 
 
@@ -203,11 +211,20 @@ def _remediations(history: History) -> str:
     last = history.last
     if last.unfinished:
         return "an interrupted repair must be finished"
-    remediations = {member: last.unhealthy[member] for member in last.treated}
-    return ", ".join(
-        f"{member} {'stays down' if remediation in _PRELIMINARY else f'needs a {remediation}'}"
-        for member, remediation in remediations.items()
-    )
+    return ", ".join(f"{member} {_state(last, member)}" for member in last.treated)
+
+
+def _state(last: Observation, member: str) -> str:
+    """What is known of a member: one that could not be asked may well be running."""
+    if last.unhealthy[member] not in _PRELIMINARY:
+        return f"needs a {last.unhealthy[member]}"
+    match last.health.get(member):
+        case Health.DOWN:
+            return "is down"
+        case Health.NOT_STREAMING:
+            return "does not replicate"
+        case _:
+            return "cannot be assessed"
 
 
 def _allowed_from(unhealthy: datetime, repairs: Sequence[Outcome]) -> datetime | None:
@@ -244,4 +261,5 @@ def _report(found: TriageData) -> TriageReport:
         newest=found.newest,
         primaries=found.primaries,
         donors=found.donors,
+        illegible=found.illegible,
     )
