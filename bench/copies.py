@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
-from measure import hasteward, machine, page_of, pipe, run
+from measure import RATIO, hasteward, machine, page_of, pipe, run
 
 PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance-copy.md"
 #: what a backup of ours is called; base64 compresses to three quarters
@@ -62,7 +62,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         yield f"Medians of {rounds} copies in turn: a backup of {megabytes} MB, from directory to directory."
         yield ""
         for line in (
-            "|  | raw | hasteward | ratio |",
+            f"|  | raw | hasteward | {RATIO} |",
             "| --- | --- | --- | --- |",
             f"| copy, raw: restic copy | {quick:.2f} s | {slow:.2f} s | {quick / slow:.2f} |",
         ):

@@ -16,7 +16,7 @@ from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
 
-from measure import hasteward, machine, page_of, pipe
+from measure import RATIO, hasteward, machine, page_of, pipe
 from run import Bench, Row, ourselves, row, store, table
 
 from hasteward_lab.lab import Lab
@@ -129,8 +129,8 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         yield f"Measured {datetime.now(UTC).date()} on {machine()}; {versions(bench)}."
         yield f"Medians of {rounds} runs in turn; three members share the cores; one API server for both."
         yield f"Load of the machine before it began: {load:.1f}."
-        yield from table(("", "raw", "hasteward", "ratio"), chain(backups(bench), restores(bench)))
-        yield from table(("hasteward itself", "", "promised at most"), ourselves(bench))
+        yield from table(("", "raw", "hasteward", RATIO), chain(backups(bench), restores(bench)))
+        yield from table(("hasteward itself", "", "goal, at most"), ourselves(bench))
 
 
 if __name__ == "__main__":

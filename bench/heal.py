@@ -24,7 +24,7 @@ from pathlib import Path
 from typing import Any
 
 import galera
-from measure import machine, page_of, versions
+from measure import against, machine, page_of, versions
 from run import FILL, ROW_BYTES, table
 
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
@@ -34,7 +34,7 @@ from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.run import reach, start
 
 PAGE = Path(__file__).parents[1] / "docs" / "reference" / "time-to-healthy.md"
-#: what is promised of our own share: so many seconds, and this part of the data movement
+#: the goal for our own share: so many seconds, and this part of the data movement
 SECONDS, PART = 3.0, 0.05
 #: at most so much at a time, for some scenarios allow a slot little log
 STEP_MEGABYTES = 8
@@ -79,7 +79,7 @@ class Split:
         return self.total - self.data - self.waits
 
     @property
-    def promised(self) -> float:
+    def goal(self) -> float:
         """The most that ours may be."""
         return SECONDS + PART * self.data
 
@@ -183,8 +183,8 @@ def row(way: str, splits: list[Split]) -> tuple[str, ...]:
     middle = sorted(splits, key=lambda one: one.ours)[len(splits) // 2]
     for text, seconds in middle.acts:
         print(f"    {seconds:6.2f} s  {text}", file=sys.stderr)
-    numbers = (middle.total, middle.ours, middle.promised, middle.data, middle.waits)
-    return (way, *(f"{number:.2f} s" for number in numbers))
+    ours = against(middle.ours, middle.goal, "s")
+    return way, f"{middle.total:.2f} s", *ours, f"{middle.data:.2f} s", f"{middle.waits:.2f} s"
 
 
 def page(megabytes: int, rounds: int) -> Iterator[str]:
@@ -206,7 +206,7 @@ def page(megabytes: int, rounds: int) -> Iterator[str]:
     yield "Waits are for the operator, the kubelet and the server; they are shorter in the lab."
     yield "Galera moves its data itself: that time is from the creation of the pod until it is Synced."
     yield "Ours includes 7 s in which triage watches a standby that stands still for no logged reason."
-    heads = ("repair by", "until healthy", "ours", "promised at most", "data movement", "waits")
+    heads = ("repair by", "until healthy", "ours", "goal, at most", "data movement", "waits")
     yield from table(heads, (row(name, found) for name, found in splits.items()))
 
 

@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+#: the head of the column that compares
+RATIO = "raw / hasteward; above 1, hasteward is faster"
 #: the command line with a note, at its end, of what its process took; restic's share is not in it
 NOTED = """
 import json, os, resource, sys
@@ -74,6 +76,12 @@ def hasteward(*argv: str, **environment: str) -> Taken:
             sys.exit(f"hasteward {' '.join(argv)}: exit status {done.returncode}\n{done.stderr}")
         noted = json.load(note)
     return Taken(wall, noted["cpu"], noted["kib"] / 1024, json.loads(done.stdout)["data"])
+
+
+def against(figure: float, goal: float, unit: str, digits: int = 2) -> tuple[str, str]:
+    """A figure, and the most that we aim at; it says so where that is missed."""
+    missed = ": missed" if figure > goal else ""
+    return f"{figure:.{digits}f} {unit}", f"{goal:.{digits}f} {unit}{missed}"
 
 
 def median_of(rounds: int, once: Callable[[], float]) -> float:

@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
 
-from measure import Taken, hasteward, machine, median_of, page_of, pipe, run, versions
+from measure import RATIO, Taken, against, hasteward, machine, median_of, page_of, pipe, run, versions
 
 from hasteward_lab.lab import Lab
 
@@ -154,13 +154,9 @@ def ourselves(bench: Bench) -> Iterator[Row]:
     triage = [hasteward("triage", *bench.where, **bench.environment) for _ in range(bench.rounds * 3)]
     idle = statistics.median(taken.cpu for taken in triage)
     cpu = (statistics.median(taken.cpu for taken in bench.ours) - idle) / size * 1e9
-    yield "own processor time of a backup", f"{cpu:.2f} s/GB", "2.50 s/GB"
-    yield "memory of a backup, at most", f"{max(taken.mib for taken in bench.ours):.0f} MiB", "100 MB"
-    yield (
-        "triage of three members, wall",
-        f"{statistics.median(taken.wall for taken in triage):.2f} s",
-        "1.50 s",
-    )
+    yield "own processor time of a backup", *against(cpu, 2.5, "s/GB")
+    yield "memory of a backup, at most", *against(max(taken.mib for taken in bench.ours), 100, "MiB", 0)
+    yield "triage of three members, wall", *against(statistics.median(one.wall for one in triage), 1.5, "s")
     yield "triage, own processor time", f"{idle:.2f} s", ""
 
 
@@ -214,9 +210,9 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
             "The images of the lab have perl, as every Debian has. Without it a copy of each byte is made in"
             " the pod, and on two cores a backup takes an eighth longer."
         )
-        yield from table(("", "raw", "hasteward", "ratio"), chain(backups(bench), restores(bench)))
+        yield from table(("", "raw", "hasteward", RATIO), chain(backups(bench), restores(bench)))
         settled(lab)
-        yield from table(("hasteward itself", "", "promised at most"), ourselves(bench))
+        yield from table(("hasteward itself", "", "goal, at most"), ourselves(bench))
         yield from table(("start-up", "", "times bare Python"), startup())
 
 

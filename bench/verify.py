@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 
-from measure import hasteward, machine, page_of, pipe, run
+from measure import RATIO, hasteward, machine, page_of, pipe, run
 
 from hasteward_lab.programs import postgres_bin
 
@@ -88,7 +88,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         yield ""
         took = f"{quick:.2f} s | {slow:.2f} s | {quick / slow:.2f}"
         for line in (
-            "|  | raw | hasteward | ratio |",
+            f"|  | raw | hasteward | {RATIO} |",
             "| --- | --- | --- | --- |",
             f"| verify, raw: restic dump \\| psql, then pg_dumpall | {took} |",
         ):

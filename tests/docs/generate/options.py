@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from pieces import anchor, code, table
 
-from hasteward.cli.jobs import CLUSTER_SETTINGS, COMMANDS, REPOSITORY_SETTINGS
+from hasteward.cli.jobs import CLUSTER_SETTINGS, COMMANDS, REPOSITORY_SETTINGS, job_settings
 from hasteward.cli.parser import VerbCommand
 from hasteward.cli.settings import SETTINGS
 from hasteward.cli.verb import BASIC, VERBS, Kind, Setting, load_verb, settings_of
@@ -187,7 +187,7 @@ def configuration() -> Iterator[str]:
             code(one.name),
             ", ".join(map(code, filter(None, (one.flag, one.short)))) or "none",
             env_cell(one),
-            "yes" if one.in_file else "no",
+            _place(one),
             ", ".join(map(code, one.choices)) or one.kind.value,
             default_cell(one),
         )
@@ -195,3 +195,13 @@ def configuration() -> Iterator[str]:
     ]
     yield from table(("setting", "flag", "environment", "in the file", "value", "default"), rows)
     yield from (f"* `{one.name}`: {one.help}" for one in SETTINGS)
+
+
+def _place(setting: Setting) -> str:
+    """Where in the file a setting may stand."""
+    if setting.in_file:
+        return "yes"
+    if setting.name in CLUSTER_SETTINGS:
+        return "only in `[clusters.NAME]`"
+    of_jobs = any(setting.name in job_settings(load_verb(command)) for command in COMMANDS)
+    return "only in `[jobs.NAME]`" if of_jobs else "no"

@@ -50,6 +50,11 @@ _NOT_IN_JOBS = {one.name for one in (*CLUSTER, *REPOSITORY, YES)}
 _ANY_CLUSTER = {one.name: Resolved(one, "", Origin.TABLE) for one in (ENGINE, NAME, NAMESPACE)}
 
 
+def job_settings(verb: Verb) -> dict[str, Setting]:
+    """The settings of a command that may stand in the table of a job."""
+    return {one.name: one for one in verb.settings if one.name not in _NOT_IN_JOBS}
+
+
 @dataclass(frozen=True, slots=True)
 class _Job:
     """A job of the file, with its values for the settings of its command."""
@@ -145,8 +150,7 @@ class Jobs:
             )
         verb = load_verb(command)
         referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
-        own = {one.name: one for one in verb.settings if one.name not in _NOT_IN_JOBS}
-        job = _Job(table.name, command, verb, table.resolved(own, referring))
+        job = _Job(table.name, command, verb, table.resolved(job_settings(verb), referring))
         clusters = self._clusters_of(table) if NAME in verb.settings else []
         groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
         chosen = resolve_job(settings_of(verb), job.options, os.environ, self._file)
