@@ -31,7 +31,7 @@ def lab() -> Iterator[Lab]:
         running.psql("pg-1", "CREATE TABLE ledger (mark text, n int)", "app")
         write(running, "pg-1", "before", 10)
         running.psql("pg-1", "CHECKPOINT")
-        running.operator_down()
+        running.operator_idle()
         running.chaos.isolate("pg-2")
         running.chaos.isolate("pg-3")
         write(running, "pg-1", "lost", 5000)

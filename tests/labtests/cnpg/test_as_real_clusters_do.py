@@ -194,3 +194,36 @@ def test_logs_tell_of_streaming_and_of_receivers_that_ended(site: Any) -> None:
     receiver = [row["error_severity"] for row in told if row.get("backend_type") == "walreceiver"]
     assert "FATAL" in receiver
     site.healthy()
+
+
+def test_while_the_operator_is_down_no_annotation_can_be_written(site: Any) -> None:
+    """internal/webhook/v1: failurePolicy=fail, for Clusters but not for their status."""
+    site.lab.operator_down()
+    try:
+        with pytest.raises(LabError, match=r'failed calling webhook "mcluster\.cnpg\.io"'):
+            site.lab.annotate(note="1")
+        site.lab.client.call("PATCH", f"{site.lab.cluster_path}/status", {"status": {"phaseReason": "x"}})
+        site.lab.operator_idle()
+        site.lab.annotate(note=None)
+    finally:
+        site.lab.operator_up()
+
+
+def test_a_slot_of_a_user_is_copied_to_the_standbys_and_dropped_with_the_original(site: Any) -> None:
+    """IMC/slots/runner: synchronizeReplicas is on by default."""
+    there = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'mine' AND restart_lsn IS NOT NULL"
+    site.lab.psql(site.lab.primary, "SELECT pg_create_physical_replication_slot('mine', true)")
+    site.until(lambda: all(answers(site, name, there, "1") for name in replicas(site)))
+    site.lab.psql(site.lab.primary, "SELECT pg_drop_replication_slot('mine')")
+    site.until(lambda: all(answers(site, name, there, "0") for name in replicas(site)))
+
+
+def test_a_switchover_from_a_fenced_primary_hangs_until_the_fence_is_lifted(site: Any) -> None:
+    """CMD/instance/run/lease: a fenced primary goes on renewing its Lease."""
+    old, new = site.lab.primary, replicas(site)[0]
+    site.lab.fence(old)
+    site.until(lambda: not site.server_runs(old))
+    site.lab.promote(new)
+    site.stays(lambda: site.status["currentPrimary"] == old, 5.0)
+    site.lab.unfence(old)
+    site.until(lambda: site.status["currentPrimary"] == new, 60)

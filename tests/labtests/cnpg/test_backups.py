@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from typing import Any
 
 import pytest
@@ -91,3 +92,28 @@ def scheduled(site: Any, plugin: dict[str, Any]) -> str:
     status = site.lab.client.call("GET", f"{SCHEDULES}/each")["status"]
     assert set(status) == {"lastCheckTime", "lastScheduleTime", "nextScheduleTime"}
     return str(metadata["name"])
+
+
+@pytest.mark.long
+def test_a_backup_that_met_a_failing_archive_blocks_the_next_until_it_is_deleted(site_of: Any) -> None:
+    """pkg/management/postgres/backup.go: nothing takes a Backup out of walArchivingFailing."""
+    spec = {"backup": {"barmanObjectStore": {"destinationPath": "s3://backups/"}}}
+    with Lab.up(members=1, volume_size="192Mi", time_scale=0.03, spec=spec) as lab:
+        site = site_of(lab)
+
+        def archive(state: str | None, condition: str) -> None:
+            change = {"metadata": {"annotations": {"lab.hasteward/archive": state}}}
+            lab.client.call("PATCH", lab.cluster_path, change)
+            time.sleep(1.0)  # the instance manager sees the annotation
+            site.churn(1)
+            site.until(lambda: site.condition("ContinuousArchiving") == condition, 90)
+
+        archive("failing", "False")
+        make(site, "first")
+        site.until(lambda: found(site, "first").get("phase") == "walArchivingFailing", 90)
+        archive(None, "True")
+        make(site, "second")
+        site.until(lambda: found(site, "second").get("phase") == "pending")
+        site.stays(lambda: found(site, "first")["phase"] == "walArchivingFailing", 2.0)
+        lab.client.call("DELETE", f"/apis/{GROUP}/namespaces/db/backups/first")
+        site.until(lambda: found(site, "second").get("phase") == "completed")

@@ -221,7 +221,7 @@ def test_the_operator_switched_off_by_annotation_or_down(site: Any) -> None:
         on()
         site.until(lambda: victim in site.lab.pods)
         site.healthy()
-    site.lab.operator_down()
+    site.lab.operator_idle()
     site.lab.fence(victim)
     site.until(lambda: not site.server_runs(victim))
     site.lab.unfence(victim)

@@ -211,8 +211,12 @@ class Lab:
             time.sleep(0.05)
 
     def operator_down(self) -> None:
-        """Take the operator down: nothing heals, instance managers and Kubernetes go on."""
+        """Take the operator down: nothing heals, and CloudNativePG's webhooks refuse every write."""
         self.client.lab("POST", "operator", {"up": False})
+
+    def operator_idle(self) -> None:
+        """Let the operator reconcile nothing while its webhooks answer, as when it is not the leader."""
+        self.client.lab("POST", "operator", {"up": False, "webhooks": True})
 
     def operator_up(self) -> None:
         """Let the operator run again."""

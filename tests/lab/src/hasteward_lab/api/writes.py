@@ -130,9 +130,10 @@ class Write:
         version = self.context.catalog.version_of(resource)
         if version is not None:
             item = structural.admit(resource, version, item, strict=self.strict)
-            webhook = self.context.webhooks.get(resource)
-            if webhook is not None and not self.target.subresource:
-                webhook(item, old)
+        webhook = self.context.webhooks.get(resource)
+        if webhook is not None and not self.target.subresource:
+            webhook(item, old)
+        if version is not None:
             return item
         item = admission.defaulted(resource, item)
         admission.check(resource, item, old)

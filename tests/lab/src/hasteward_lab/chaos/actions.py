@@ -182,6 +182,12 @@ ACTIONS = (
         lambda lab, _given: lab.operator_down(),
         undo="operator-up",
     ),
+    Action(
+        "operator-idle",
+        "let the database operator reconcile nothing, while its webhooks answer",
+        lambda lab, _given: lab.operator_idle(),
+        undo="operator-up",
+    ),
     Action("operator-up", "let the database operator run again", lambda lab, _given: lab.operator_up()),
     Action("promote", "switch over to a pod as `kubectl cnpg promote` does", _move("promote"), (POD,)),
     Action("fence", "fence an instance, or all with *", _move("fence"), (POD,), "unfence"),

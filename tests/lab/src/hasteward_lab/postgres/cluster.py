@@ -25,6 +25,7 @@ from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.postgres import config, level, objects, package
 from hasteward_lab.postgres.door import Door
 from hasteward_lab.postgres.instance.settings import REPLICATION_USER
+from hasteward_lab.postgres.operator.admission import Admission
 from hasteward_lab.postgres.operator.backups import Backups
 from hasteward_lab.postgres.operator.desk import Desk
 from hasteward_lab.postgres.operator.failover import Failover, role_of, set_role
@@ -79,6 +80,7 @@ class PostgresCluster:
         self._instances = Instances(self._desk, self._level, self.maker, self._provision)
         self._poller = Poller(self._certificates)
         self._owned_objects = OwnedObjects(self._desk, self.maker)
+        self._admission = Admission()
         self._loop = self._operator()
         self._backups = Backups(self._desk, self._loop, lab.time_scale)
         self._schedules = Scheduler(self._desk, self._loop)
@@ -87,6 +89,7 @@ class PostgresCluster:
         """What a test may ask of the operator, by path below `/lab/`."""
 
         async def operator(body: Object) -> Object:
+            self._admission.up = bool(body.get("up", True) or body.get("webhooks"))
             if body.get("up", True):
                 self._loop.up()
             else:
@@ -96,8 +99,8 @@ class PostgresCluster:
         return {"operator": operator}
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """Nobody has a say in its writes."""
-        return {}
+        """Those of the operator."""
+        return self._admission.webhooks()
 
     async def create(self, say: Say) -> None:
         """Stand the whole cluster up; returns when every member is ready and the status says so."""

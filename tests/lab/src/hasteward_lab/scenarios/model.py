@@ -177,7 +177,7 @@ class Step(_OneOf):
     annotate: dict[str, dict[str, str | None]] | None = None
     patch: Patch | None = None
     create: Create | None = None
-    operator: Literal["up", "down"] | None = None
+    operator: Literal["up", "down", "idle"] | None = None
     switchover: str | None = None
     pause: float | None = None
     shut_down: str | None = Field(None, description="end a server politely and hold its container down")

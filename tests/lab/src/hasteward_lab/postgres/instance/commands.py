@@ -17,6 +17,8 @@ from .settings import LOCAL_PORT, WAL_VOLUME, Settings, conninfo, read
 
 #: an annotation of the Cluster that only the lab knows: real clones take minutes, and people look meanwhile
 CLONE_RATE = "lab.hasteward/clone-rate"
+#: another one: with the value `failing`, the WAL archive cannot be reached
+ARCHIVE = "lab.hasteward/archive"
 # Then all is there, and pg_basebackup waits for the disk: half a gigabyte on a busy one.
 _SYNCS = 8.0
 
@@ -104,8 +106,9 @@ def wal_archive(argv: list[str]) -> int:
         for row in cluster.get("spec", {}).get("plugins", [])
         if row.get("enabled", True) and row.get("isWALArchiver")
     ]
-    if archivers:
-        message = f"requested plugin {archivers[0]} is not available"
+    if archivers or cluster.get("metadata", {}).get("annotations", {}).get(ARCHIVE) == "failing":
+        message = "unexpected failure invoking barman-cloud-wal-archive: exit status 4"
+        message = f"requested plugin {archivers[0]} is not available" if archivers else message
         logs.emit("wal-archive", message, "error")
         _condition(holds=False, message=message)
         return 1

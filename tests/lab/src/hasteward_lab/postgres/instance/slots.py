@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from . import logs, wire
@@ -10,10 +11,11 @@ from .settings import Settings, slot_name
 
 _LOCAL = (
     "SELECT slot_name, active, restart_lsn, xmin IS NOT NULL FROM pg_replication_slots "
-    "WHERE slot_type = 'physical'"
+    "WHERE slot_type = 'physical' AND NOT temporary"
 )
 _REMOTE = (
-    "SELECT slot_name, restart_lsn, xmin IS NOT NULL FROM pg_replication_slots WHERE slot_type = 'physical'"
+    "SELECT slot_name, restart_lsn, xmin IS NOT NULL FROM pg_replication_slots "
+    "WHERE slot_type = 'physical' AND NOT temporary"
 )
 
 
@@ -47,10 +49,16 @@ def on_primary(server: Server, settings: Settings, cluster: dict[str, Any]) -> N
 
 
 def on_standby(settings: Settings, cluster: dict[str, Any]) -> None:
-    """Keep the others' slots as far as the primary's, so that they are of use after a failover."""
+    """Copy the primary's physical slots, those of users too, so that they are of use after a failover."""
     enabled, prefix, _ = wish(cluster)
-    if not enabled:
-        return
+    users = cluster.get("spec", {}).get("replicationSlots", {}).get("synchronizeReplicas", {})
+
+    def copied(name: str) -> bool:
+        if name.startswith(prefix):
+            return enabled
+        excluded = any(re.search(pattern, name) for pattern in users.get("excludePatterns", []))
+        return users.get("enabled", True) and not excluded
+
     own = slot_name(prefix, settings.pod)
     with wire.Connection(settings.service) as primary:
         remote = {str(row[0]): (row[1], row[2] == "t") for row in primary.query(_REMOTE)}
@@ -58,11 +66,11 @@ def on_standby(settings: Settings, cluster: dict[str, Any]) -> None:
         for row in local.query(_LOCAL):
             name = str(row[0])
             stale = name == own or name not in remote or row[3] == "t"
-            if name.startswith(prefix) and stale and row[1] != "t":
+            if copied(name) and stale and row[1] != "t":
                 local.query(f"SELECT pg_drop_replication_slot('{name}')")
         there = {str(row[0]): row[2] for row in local.query(_LOCAL)}
         for name, (position, holds_xmin) in remote.items():
-            if not name.startswith(prefix) or name == own or holds_xmin:
+            if not copied(name) or name == own or holds_xmin:
                 continue
             if name not in there:
                 reserve = "true" if position else "false"

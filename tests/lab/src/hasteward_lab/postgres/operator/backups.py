@@ -18,6 +18,10 @@ if TYPE_CHECKING:
     from hasteward_lab.postgres.operator.loop import Loop
 
 _RETRY, _TAKES = 30.0, 5.0
+#: how long a backup to an object store waits for a failing WAL archive, and how often it looks
+_ARCHIVE_PATIENCE, _ARCHIVE_LOOK = 540.0, 5.0
+#: a Backup never leaves this phase, and keeps its place as the oldest until it is deleted
+_STUCK = "walArchivingFailing"
 _FINAL = {"completed", "failed"}
 
 
@@ -32,7 +36,7 @@ class Backups:
         desk.store.on_change(self._changed)
 
     def _changed(self, event: Event) -> None:
-        if event.resource == BACKUPS and event.before is None:
+        if event.resource == BACKUPS and (event.before is None or event.after is None):
             self._wake.set()
 
     async def run(self) -> None:
@@ -40,21 +44,24 @@ class Backups:
         while True:
             await self._wake.wait()
             self._wake.clear()
-            while (backup := self._oldest()) is not None:
-                if self._loop.is_up:
-                    await self._take(backup)
-                else:
+            while rows := self._unfinished():
+                if not self._loop.is_up:
                     await asyncio.sleep(_RETRY * self._scale)
+                elif rows[0].get("status", {}).get("phase") == _STUCK:
+                    for backup in rows[1:]:
+                        self._write(backup, {"phase": "pending"})
+                    break
+                else:
+                    await self._take(rows[0])
 
-    def _oldest(self) -> Object | None:
+    def _unfinished(self) -> list[Object]:
         rows = [
             row
             for row in self._desk.store.listing(BACKUPS, self._desk.namespace)
             if row["spec"].get("cluster", {}).get("name") == self._desk.name
             and row.get("status", {}).get("phase") not in _FINAL
         ]
-        rows.sort(key=lambda row: (row["metadata"]["creationTimestamp"], name_of(row)))
-        return rows[0] if rows else None
+        return sorted(rows, key=lambda row: (row["metadata"]["creationTimestamp"], name_of(row)))
 
     async def _take(self, backup: Object) -> None:
         view = self._desk.look()
@@ -84,6 +91,9 @@ class Backups:
         # A plugin's backup is never `running`; an object store's is.
         if method == "barmanObjectStore":
             self._write(backup, {"phase": "running"})
+            if not await self._archive_works():
+                self._write(backup, {"phase": _STUCK})
+                return
         await asyncio.sleep(_TAKES * self._scale)
         there = (self._desk.look() or View({}, (), (), ())).pod(name_of(pod))
         rows = (there or {}).get("status", {}).get("containerStatuses", [])
@@ -96,6 +106,15 @@ class Backups:
         self._write(backup, await self._done(backup, method))
         self._desk.event(backup, "Completed", "Backup completed")
         self._condition("True", "LastBackupSucceeded", "Backup was successful")
+
+    async def _archive_works(self) -> bool:
+        for _ in range(int(_ARCHIVE_PATIENCE / _ARCHIVE_LOOK)):
+            view = self._desk.look()
+            rows = view.status.get("conditions", []) if view else []
+            if not any(row["type"] == "ContinuousArchiving" and row["status"] == "False" for row in rows):
+                return True
+            await asyncio.sleep(_ARCHIVE_LOOK * self._scale)
+        return False
 
     async def _done(self, backup: Object, method: str) -> Object:
         """What a completed status tells. Snapshots are made first, and are then waited for to be ready."""

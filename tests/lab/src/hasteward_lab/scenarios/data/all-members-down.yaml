@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-3}
   - write: {pod: pg-1, mark: after}
   - wait: {until: {caught: {pod: pg-2, up: pg-1}}}

@@ -5,7 +5,7 @@ steps:
   - write: {pod: pg-1, mark: before}
   - checkpoint: pg-1
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: isolate, pod: pg-2}
   - do: {action: isolate, pod: pg-3}
   - write: {pod: pg-1, mark: lost, rows: 5000}

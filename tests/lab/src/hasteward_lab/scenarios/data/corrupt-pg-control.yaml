@@ -5,7 +5,7 @@ members: 2
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-2}
   - do: {action: corrupt, pod: pg-2, path: global/pg_control, offset: 16, length: 64, how: flip}
   - do: {action: start, pod: pg-2}

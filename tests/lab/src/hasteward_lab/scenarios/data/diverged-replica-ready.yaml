@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: partition, source: pg-3, target: pg-1}
   - do: {action: partition, source: pg-3, target: pg-2}
   - promote: pg-3

@@ -5,7 +5,7 @@ members: 2
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-2}
   - do: {action: lose, pod: pg-2, pattern: ./}
   - do: {action: start, pod: pg-2}

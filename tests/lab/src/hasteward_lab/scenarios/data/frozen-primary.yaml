@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: freeze, pod: pg-1}
   - wait: {until: {not_ready: [pg-1]}, within: 30}
 expect:

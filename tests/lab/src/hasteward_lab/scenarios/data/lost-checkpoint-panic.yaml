@@ -6,7 +6,7 @@ steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
   - checkpoint: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-1}
   - do: {action: lose, pod: pg-1, pattern: pg_wal/0000*}
   - do: {action: start, pod: pg-1}

@@ -4,7 +4,7 @@ long: false
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-1}
   - run: {pod: pg-3, script: 'sed -i "s/host=pg-rw/host=${pg-2}/" $PGDATA/override.conf'}
   - promote: pg-2

@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: partition, source: pg-3, target: pg-1, one_way: true}
   - wait: {until: {not_streaming: [pg-3]}, within: 30}
   - write: {pod: pg-1, mark: after}

@@ -5,7 +5,7 @@ members: 2
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - run: {pod: pg-2, script: 'chmod 0770 $PGDATA'}
   - do: {action: kill, pod: pg-2}
   - wait: {until: {says: {pod: pg-2, match: has invalid permissions}}}

@@ -6,7 +6,7 @@ steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
   - checkpoint: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: fill, pod: pg-1, leave: 50331648}
   - write: {pod: pg-1, mark: during, rows: 1000}
   - settle: pg-1

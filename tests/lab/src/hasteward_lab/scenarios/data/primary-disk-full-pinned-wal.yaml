@@ -6,7 +6,7 @@ volume_size: 256Mi
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-3}
   - switch_wal: {pod: pg-1, times: 6}
   - write: {pod: pg-1, mark: after}

@@ -4,7 +4,7 @@ long: false
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: partition, source: pg-1, target: pg-2}
   - promote: pg-2
   - write: {pod: pg-1, mark: only-old}

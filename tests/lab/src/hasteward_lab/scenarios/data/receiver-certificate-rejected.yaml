@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - run: {pod: pg-3, script: 'cd /controller/certificates && cp server.crt /controller/tmp/x.crt && cat /controller/tmp/x.crt > streaming_replica.crt && cat server.key > streaming_replica.key'}
   - sql: {pod: pg-1, run: "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = 'pg-3'"}
   - wait: {until: {says: {pod: pg-3, match: 'SSL error: .* certificate|certificate authentication failed'}}}

@@ -5,7 +5,7 @@ volume_size: 256Mi
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: fill, pod: pg-3, leave: 0}
   - switch_wal: {pod: pg-1, times: 4}
   - write: {pod: pg-1, mark: after, rows: 20000}

@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - run: {pod: pg-3, script: "chmod u+w $PGDATA/postgresql.auto.conf; echo \"primary_conninfo = 'host=pg-rw user=streaming_replica sslmode=verify-ca sslkey=/tmp/certs/tls.key sslcert=/tmp/certs/tls.crt sslrootcert=/tmp/certs/ca.crt'\" >> $PGDATA/postgresql.auto.conf"}
   - do: {action: kill, pod: pg-3}
   - wait: {until: {says: {pod: pg-3, match: 'root certificate file .*/tmp/certs/ca.crt.* does not exist'}}}

@@ -5,7 +5,7 @@ spec: {postgresql: {parameters: {max_slot_wal_keep_size: 16MB, wal_keep_size: 16
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-3}
   - switch_wal: {pod: pg-1, times: 6}
   - checkpoint: pg-1

@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-2}
   - wait: {until: {answer: {pod: pg-1, query: "SELECT active FROM pg_replication_slots WHERE slot_name = '_cnpg_pg_2'", equals: f}}}
   - sql: {pod: pg-1, run: "SELECT pg_drop_replication_slot('_cnpg_pg_2')"}

@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-3}
   - sql: {pod: pg-1, run: "SELECT pg_drop_replication_slot('_cnpg_pg_3')"}
   - switch_wal: {pod: pg-1, times: 8}

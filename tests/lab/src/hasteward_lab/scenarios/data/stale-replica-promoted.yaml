@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: isolate, pod: pg-2}
   - write: {pod: pg-1, mark: lost, rows: 500}
   - wait: {until: {caught: {pod: pg-3, up: pg-1}}}

@@ -4,7 +4,7 @@ long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: isolate, pod: pg-2}
   - do: {action: isolate, pod: pg-3}
   - write: {pod: pg-1, mark: unsent, rows: 2000}

@@ -4,7 +4,7 @@ long: false
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
-  - operator: down
+  - operator: idle
   - do: {action: stop, pod: pg-3}
   - wait: {until: {answer: {pod: pg-1, query: SELECT count(*) FROM pg_stat_replication, equals: "1"}}}
   - sql: {pod: pg-1, run: "SELECT pg_drop_replication_slot('_cnpg_pg_3')"}
