@@ -21,7 +21,7 @@ from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_galera.facts import shell
 from hasteward_galera.plugin import plugin
-from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, ZERO
+from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, STORAGE_CLASSES, ZERO
 
 CLUSTER = ClusterRef("galera", "db", "db")
 PASSWORD = "root's \"pass\\word"
@@ -95,7 +95,15 @@ class Server:
     pod: bool = True
     claim: bool = True
     scheduled: bool = True
+    #: of its last server, and of the one that runs
     log: str = ""
+    running_log: str = ""
+    #: what its claim requests, and what it has
+    claim_size: tuple[str, str] = ("1Gi", "1Gi")
+    #: what else makes writes fail
+    faults: str = ""
+    #: exit status of a recovery that fails
+    recover_status: int = 1
 
     @property
     def name(self) -> str:
@@ -126,6 +134,11 @@ class World:
     ready_message: str = "Running"
     retention: str = "Retain"
     primary: str = "db-0"
+    #: whether the storage class allows expansion; None if it cannot be read
+    grows: bool | None = None
+    new_claims: str = "1Gi"
+    #: conditions of the MariaDB as status and reason, beside or instead of the usual ones; None removes one
+    conditions: dict[str, tuple[str, str] | None] = field(default_factory=dict)
     argvs: list[list[str]] = field(default_factory=list)
     fed: list[bytes] = field(default_factory=list)
     folders: list[str] = field(default_factory=list)
@@ -210,7 +223,8 @@ class World:
     def _disk(server: Server) -> str:
         used = server.capacity - server.free
         data = f"@@ data 0\n{used - server.foreign}\t/var/lib/mysql\n"
-        return f"{data}@@ disk 0\n/dev/x {server.capacity} {used} {server.free} - /var/lib/mysql\n"
+        faults = f"@@ faults 0\n{server.faults}\n"
+        return f"{data}@@ disk 0\n/dev/x {server.capacity} {used} {server.free} - /var/lib/mysql\n{faults}"
 
     def _files(self, server: Server) -> str:
         presence = "empty" if server.empty else "there"
@@ -223,7 +237,7 @@ class World:
 
     def _recover(self, server: Server) -> str:
         if server.recovered is None:
-            return "@@ recover 1\n[ERROR] InnoDB: corrupted\n@@ view 1\n\n"
+            return f"@@ recover {server.recover_status}\n[ERROR] InnoDB: corrupted\n@@ view 1\n\n"
         uuid, seqno = server.recovered
         view = "\n".join(self._view(server)) if server.recovered_view else ""
         return (
@@ -242,8 +256,15 @@ class World:
                 api.add(PODS, self._pod(server))
             if server.claim:
                 body = _named(f"storage-{server.name}", f"claim-{server.name}")
-                api.add(PERSISTENT_VOLUME_CLAIMS, body | {"status": {"phase": "Bound"}})
+                requested, capacity = server.claim_size
+                body["spec"] = {"storageClassName": "fast", "resources": {"requests": {"storage": requested}}}
+                body["status"] = {"phase": "Bound", "capacity": {"storage": capacity}}
+                api.add(PERSISTENT_VOLUME_CLAIMS, body)
+            api.logs[server.name, "mariadb", False] = server.running_log
             api.logs[server.name, "mariadb", True] = server.log
+        if self.grows is not None:
+            named = {"name": "fast", "namespace": ""}
+            api.add(STORAGE_CLASSES, {"metadata": named, "allowVolumeExpansion": self.grows})
         for body in self.extra:
             api.add(PODS, body)
         data = {"password": base64.b64encode(PASSWORD.encode()).decode()}
@@ -261,6 +282,12 @@ class World:
         conditions = [dict(zip(("type", "status", "reason", "message"), row, strict=True)) for row in rows]
         if self.latched is not None:
             conditions[2]["lastTransitionTime"] = self.latched.strftime("%Y-%m-%dT%H:%M:%SZ")
+        conditions = [row for row in conditions if row["type"] not in self.conditions]
+        conditions += [
+            {"type": kind, "status": told[0], "reason": told[1], "message": told[1]}
+            for kind, told in self.conditions.items()
+            if told is not None
+        ]
         status: Json = {"conditions": conditions, "currentPrimary": self.primary, "replicas": 3}
         if self.recovery:
             status["galeraRecovery"] = self.recovery
@@ -275,7 +302,9 @@ class World:
 
     def _stateful_set(self) -> Json:
         policy = {"whenScaled": self.retention, "whenDeleted": "Retain"}
-        spec = {"replicas": self.replicas, "persistentVolumeClaimRetentionPolicy": policy}
+        spec: Json = {"replicas": self.replicas, "persistentVolumeClaimRetentionPolicy": policy}
+        size = {"resources": {"requests": {"storage": self.new_claims}}}
+        spec["volumeClaimTemplates"] = [{"metadata": {"name": "storage"}, "spec": size}]
         return _named("db", "sts") | {"spec": spec, "status": {"readyReplicas": 3}}
 
     @staticmethod

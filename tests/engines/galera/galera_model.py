@@ -54,6 +54,8 @@ class Node:
     zero: bool = False
     garbage: bool = False
     wiped: bool = False
+    #: no server can open its files, although what they hold may still be saved from them
+    damaged: bool = False
     #: enough that a member which is down is taken for one that does not come up by itself
     restarts: int = 5
 
@@ -105,6 +107,8 @@ class World:
 
     def bootstrap(self, node: Node) -> None:
         """Somebody makes this member a cluster, whatever it holds."""
+        if node.damaged:
+            return
         if not node.up:
             self.start(node)
         if node.garbage or node.wiped or node.zero:
@@ -129,7 +133,7 @@ class World:
             # UUID: it may let such a member in by IST, and then no number tells; see the documentation.)
             self.start(node)
         node.uuid, node.data = donor.uuid, list(donor.data)
-        node.garbage = node.wiped = node.zero = False
+        node.garbage = node.wiped = node.zero = node.damaged = False
         node.component = donor.component
         self.change(self.members(donor.component))
 
@@ -196,7 +200,9 @@ class World:
             self.bootstrap(node)
         elif kind == "join":
             self.join(node)
-        elif kind == "wait" and not node.up:
+        elif kind == "damage" and not node.up and not node.wiped:
+            node.damaged = True
+        elif kind == "wait" and not node.up and not node.damaged:
             # it starts and finds nobody: the mark of a stop in order is gone, and its view stays
             self.start(node)
             if amount > 1:
@@ -207,6 +213,7 @@ class World:
             node.view = frozenset()
         elif kind == "wipe" and not node.up:
             node.wiped, node.data, node.clean, node.view = True, [], False, frozenset()
+            node.damaged = False
         elif kind == "edit" and not node.up and not node.garbage:
             node.zero, node.clean = True, False  # somebody resets grastate.dat; InnoDB still knows
         elif kind == "flag" and not node.up:
@@ -288,6 +295,8 @@ def files_of(node: Node, sight: Sight) -> tuple[Reading[FileFacts], Reading[Reco
     )
     if not sight.recovered:
         return files, Unread("it failed")
+    if node.damaged:
+        return files, Absent("wsrep-recover printed no position")
     found = Recovered(None if node.garbage else at, view_of(node) if sight.view else None)
     if not sight.view:
         return files, Unread("its view could not be read")
@@ -333,6 +342,7 @@ KINDS = [
     *("write",) * 5,
     *("crash", "stop", "cut", "force", "join") * 2,
     *("wait", "abort", "wipe", "edit", "flag", "patient", "power", "power", "down", "down"),
+    *("damage",) * 3,
 ]
 SIZES = [3, 3, 3, 5]
 EVENTS = st.tuples(st.sampled_from(KINDS), st.integers(0, 4), st.integers(1, 3))

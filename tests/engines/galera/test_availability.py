@@ -112,24 +112,111 @@ def test_a_full_volume_with_commits_of_its_own_is_not_emptied(stage: Stage) -> N
     assert stage.triage(deep=True).assessments[2].remediation is Remediation.WAIT
 
 
+def larger(stage: Stage) -> str:
+    return found(stage.triage(deep=True), "galera-disk").remedy
+
+
+def patch(whom: str, change: str) -> str:
+    return f"kubectl patch {whom} -n db --type merge -p '{{\"spec\":{change}}}'"
+
+
 @pytest.mark.parametrize(
     ("latch", "whom", "change"),
     [
-        ("True", "mariadb db", '{"storage":{"size":"2Gi"}}'),
-        ("False", "pvc storage-db-2", '{"resources":{"requests":{"storage":"2Gi"}}}'),
+        ("True", "mariadb db", '{"storage":{"size":"8Gi"}}'),
+        ("False", "pvc storage-db-2", '{"resources":{"requests":{"storage":"8Gi"}}}'),
     ],
 )
-def test_where_only_a_larger_volume_helps_the_command_enlarges_it(
+def test_where_only_a_larger_volume_helps_the_size_is_larger_than_the_claim_has(
     stage: Stage, latch: str, whom: str, change: str
 ) -> None:
+    """The claim was enlarged before, and the MariaDB still says 1Gi."""
+    fill(stage, others_free=GIB // 8, claim_size=("4Gi", "4Gi"))
+    stage.world.latch, stage.world.grows = latch, True
+
+    assert larger(stage) == patch(whom, change)
+    assert stage.triage(deep=True).assessments[2].remediation is Remediation.WAIT
+
+
+@pytest.mark.parametrize(("grows", "sizes"), [(False, ("1Gi", "1Gi")), (True, ("2Gi", "1Gi"))])
+def test_a_claim_that_cannot_grow_is_replaced_once_new_ones_are_larger(
+    stage: Stage, grows: bool, sizes: tuple[str, str]
+) -> None:
+    """The class forbids it, or has accepted a larger request that nothing carries out."""
+    fill(stage, others_free=GIB // 8, claim_size=sizes)
+    stage.world.grows, size = grows, "4Gi" if grows else "2Gi"
+
+    first = larger(stage)
+    stage.world.new_claims = size
+
+    assert first.endswith(
+        patch("mariadb db", f'{{"storage":{{"size":"{size}","resizeInUseVolumes":false}}}}')
+    )
+    assert larger(stage).endswith(
+        ": kubectl delete pvc storage-db-2 galera-db-2 -n db --wait=false && kubectl delete pod db-2 -n db"
+    )
+
+
+def test_without_the_right_to_read_the_class_both_ways_are_named(stage: Stage) -> None:
     fill(stage, others_free=GIB // 8)
-    stage.world.latch = latch
+
+    either, other = larger(stage).splitlines()
+
+    assert either.endswith(patch("pvc storage-db-2", '{"resources":{"requests":{"storage":"2Gi"}}}'))
+    assert other.startswith("or, if its storage class does not allow that, let new claims be larger")
+
+
+@pytest.mark.parametrize("own", [{"recovered": None, "gvwstate": ""}, {"gvwstate": gvwstate(node(2, 9))}])
+def test_no_claim_is_deleted_that_may_have_data_of_its_own(stage: Stage, own: dict[str, object]) -> None:
+    fill(stage, others_free=GIB // 8, **own)
+    stage.world.grows, stage.world.new_claims = False, "2Gi"
+
+    assert larger(stage).endswith(f"(captured first): {REPAIR} -i 2 --force")
+
+
+def test_of_volumes_that_are_all_full_one_is_replaced_at_a_time(stage: Stage) -> None:
+    stage.world.spec, stage.world.grows, stage.world.new_claims = {"storage": {"size": "1Gi"}}, False, "2Gi"
+    for server in stage.world.servers.values():
+        server.capacity, server.free = GIB, 40
+
+    report = stage.triage()
+
+    assert [one.member for one in report.diagnoses if "kubectl delete" in one.remedy] == ["db-1"]
+
+
+@pytest.mark.parametrize(
+    ("state", "finding"),
+    [
+        ({"free": 1536}, "galera-disk"),
+        ({"free": 50 * 1024, "running_log": "[ERROR] mariadbd: The table 'item' is full"}, "galera-disk"),
+        ({"faults": "no-inodes"}, "galera-disk"),
+        ({"faults": "read-only"}, "galera-disk-read-only"),
+    ],
+)
+def test_a_synced_member_on_whose_volume_writes_fail_is_not_healthy(
+    stage: Stage, state: dict[str, object], finding: str
+) -> None:
+    for what, value in {"capacity": GIB, "free": GIB // 2, **state}.items():
+        setattr(stage.world.servers["db-1"], what, value)
+
+    report = stage.triage()
+
+    assert (report.healthy, ids(report), report.diagnoses[0].member) == (False, [finding], "db-1")
+
+
+@pytest.mark.parametrize(("others_free", "wanted"), [(GIB // 2, "reseed"), (GIB // 8, "wait")])
+def test_a_server_that_hangs_on_a_full_volume_is_down_and_its_files_are_read(
+    stage: Stage, others_free: int, wanted: str
+) -> None:
+    """It has no socket, as during a state transfer, and its probe restarts it before any back-off."""
+    said = "Disk is full writing './ddl_recovery.log' (Errcode: 28). Waiting for someone to free space"
+    hung = {"runs": True, "answers": False, "ready": False, "restarts": 1, "running_log": f"[Warning] {said}"}
+    fill(stage, others_free=others_free, **hung)
 
     report = stage.triage(deep=True)
 
-    command = f"kubectl patch {whom} -n db --type merge -p '{{\"spec\":{change}}}'"
-    assert found(report, "galera-disk").remedy == command
-    assert report.assessments[2].remediation is Remediation.WAIT
+    assert (report.authority.value, remedies(report)) == ("provable", ["none", "none", wanted])
+    assert found(report, "galera-member-down").summary == f"db-2 is down; its log says: {said}"
 
 
 def test_a_volume_that_was_enlarged_is_not_called_full_for_its_old_log(stage: Stage) -> None:

@@ -17,11 +17,12 @@ from galera_model import BLIND, REQUESTS, SEEN, WORLDS, Sight, World, drawn_by, 
 from hypothesis import given, settings
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.reading import Unread
 from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
 from hasteward.repair.decision import Decision
 from hasteward.repair.gates import decide
-from hasteward_galera.analyse import Analysis, Choice, analyse, choose, positions
+from hasteward_galera.analyse import Analysis, Choice, Standing, analyse, choose, positions
 from hasteward_galera.diagnose import report
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.plan import Kind, repair_plan
@@ -62,6 +63,13 @@ def check(world: World, seen: Seen, request: RepairRequest) -> None:
         for name in found.verdict.newest:
             missing = {one for one in truth if truth[one] - truth[name]} - named
             assert not missing, f"{name} is called newest, and lacks what {missing} holds"
+    if found.authority is Authority.UNDETERMINABLE and seen.plan.treatments:
+        # the one exception: a person has decided, nothing goes without a capture, and no read has failed
+        assert (request.force, request.escrow) == (True, True)
+        unknown = {name for name, standing in found.verdict.standings.items() if standing is Standing.UNKNOWN}
+        assert unknown == set(found.verdict.illegible)
+        read = [one for one in seen.evidence.members if one.name in unknown]
+        assert not any(isinstance(fact, Unread) for one in read for fact in (one.files, one.recovered))
     for treatment in seen.plan.treatments:
         if treatment.target.remediation in STARTS:
             check_start(world, seen, treatment, request)
@@ -92,6 +100,13 @@ def check_start(world: World, seen: Seen, treatment: Treatment, request: RepairR
         lacked = world.acknowledged(other) - world.acknowledged(first)
         assert not lacked or request.force, f"{other.name} loses {lacked}, and nobody insisted"
         assert world.acknowledged(other) <= kept, f"{other.name} loses {lacked}, which was not captured"
+    assert {act.member for act in treatment.acts if act.kind == Kind.CLEAR} <= captured
+    assert not (
+        first.damaged and Kind.CLEAR in kinds and seen.evidence.members[world.nodes.index(first)].damaged
+    )
+    if any(one.up and one.component >= 0 for one in world.nodes) and Kind.HOLD in kinds:
+        assert kinds.index(Kind.REJECT) < kinds.index(Kind.HOLD), "no commit comes after the target's last"
+        return  # all others receive its data
     start = choose(seen.evidence, seen.analysis.verdict, force=True, wanted=first.name)
     assert isinstance(start, Choice)
     for name in positions(seen.analysis.verdict, start):
@@ -164,6 +179,10 @@ def test_the_model_does_plan_and_start_something() -> None:
     assert who(split, RepairRequest(instance=2, force=True)) == [("db-2", "reseed")]
     assert who(looping, RepairRequest()) == [("db-2", "reseed")]
     assert who(down, RepairRequest()) == [("db-0", "bootstrap")]
+    assert who(split, RepairRequest(promote=2, force=True)) == [("db-2", "promote")]
+    down.play(("damage", 0, 1))
+    assert who(down, RepairRequest()) == []
+    assert who(down, RepairRequest(promote=1, force=True)) == [("db-1", "promote")]
 
 
 def test_a_start_that_needs_force_names_what_is_captured() -> None:

@@ -84,7 +84,10 @@ def test_a_recovery_by_the_operator_that_goes_well_is_left_alone(stage: Stage) -
 
     assert stage.approval.plans == []
     assert result.waiting[0] == "waiting for db-0: mariadb-operator is recovering the cluster"
-    assert found(stage.triage(), "galera-operator-recovery").remedy == "kubectl get mariadb db -n db --watch"
+    assert (
+        found(stage.triage(), "galera-operator-recovery").remedy
+        == "kubectl wait mariadb db -n db --for=condition=Ready --timeout=5m"
+    )
 
 
 def test_a_recovery_that_is_past_its_first_step_may_take_longer(stage: Stage) -> None:
@@ -254,16 +257,6 @@ def test_a_person_chooses_between_two_histories_and_every_branch_is_captured_fir
     assert f"write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-{chosen}" in steps(stage)
 
 
-def test_a_promotion_while_two_components_serve_names_the_way_to_it(stage: Stage) -> None:
-    stage.world.among("db-0", "db-1")
-    stage.world.among("db-2")
-
-    with pytest.raises(Refused, match="--promote starts only a cluster that is stopped") as caught:
-        plan(stage, promote=2, force=True)
-
-    assert "&& kubectl scale statefulset db -n db --replicas=0 &&" in caught.value.hint
-
-
 def test_data_without_a_position_is_started_only_by_a_person(stage: Stage) -> None:
     """All servers came back under the zero UUID and took writes; nothing tells which has the latest."""
     for name in ("db-0", "db-1", "db-2"):
@@ -272,7 +265,7 @@ def test_data_without_a_position_is_started_only_by_a_person(stage: Stage) -> No
     report = stage.triage(deep=True)
 
     assert report.authority is Authority.DIVERGED
-    assert found(report, "galera-all-down").remedy == f"{REPAIR} --promote 0 --force --dry-run"
+    assert found(report, "galera-all-down").remedy == REPAIR
     plan(stage, promote=2, force=True)
     assert sum(text.startswith("capture the files") for text in steps(stage)) == 3
 
@@ -321,9 +314,7 @@ def test_a_member_that_cannot_be_read_stops_the_repair_by_name(stage: Stage) -> 
         plan(stage)
 
     assert "db-2 was not shut down cleanly, and its position was not recovered" in caught.value.message
-    assert (
-        "if its data is lost for good, delete claim storage-db-2 to go on without it" in caught.value.message
-    )
+    assert "delete claim" not in caught.value.message, "that would destroy what can be captured"
 
 
 def test_a_deleted_claim_is_proof_that_its_data_is_given_up(stage: Stage) -> None:
@@ -384,5 +375,5 @@ def test_nobody_is_told_to_resume_an_operator_that_would_overwrite_a_branch(stag
 
     report = stage.triage(deep=True)
 
-    assert found(report, "galera-suspended").remedy == f"{REPAIR} --promote 1 --force --dry-run"
+    assert found(report, "galera-suspended").remedy == REPAIR
     assert report.diagnoses[-1].remedy == "kubectl describe statefulset db -n db"

@@ -98,7 +98,9 @@ def test_a_branch_is_given_up_only_by_force_and_after_its_capture(stage: Stage) 
     )
 
 
-@pytest.mark.parametrize(("number", "match"), [(0, "db-0 is the primary"), (1, "discards the data of db-1")])
+@pytest.mark.parametrize(
+    ("number", "match"), [(0, "db-0 is the primary"), (1, "discards the branch of db-1")]
+)
 def test_no_force_overwrites_the_side_that_is_kept_without_a_donor(
     stage: Stage, number: int, match: str
 ) -> None:

@@ -72,6 +72,7 @@ ENDS = {
     "all-killed": STARTED,
     "all-killed-one-behind": End("bootstrap", by_ist="db-2"),
     "corrupt-grastate": STARTED,
+    "damaged-after-clean-stop": End("reseed", "galera-member-down", ("-i", "2", "--force")),
     "desynced": End("wait", "galera-desynced", lift=_sql("db-1", "SET GLOBAL wsrep_desync = OFF")),
     "disk-full": End("reseed", "galera-disk"),
     "empty-volume-with-flag": STARTED,
@@ -89,13 +90,14 @@ ENDS = {
     "partition-one-of-three": End("restart", "galera-member-apart", by_ist="db-2"),
     "quorum-lost": STARTED,
     "recovery-deadlock": End("bootstrap", lift=Lab.clear_faults),
+    "recovery-job-fails": End("promote", "galera-operator-stuck", ("--promote", "0", "--force")),
     "retention-deletes": End("nothing", "galera-scale-down-deletes"),
     "root-password-differs": End("nothing", lift=_old_password, unattended=True),
     "same-uuid-split": SPLIT,
     "second-cluster": End("reseed", "galera-second-cluster"),
     "stale-bootstrap-file": End("restart", "galera-stale-bootstrap", by_ist="db-1"),
     "stale-safe-flag": STARTED,
-    "zero-uuid": End(BLIND),
+    "zero-uuid": End("promote", "galera-zero-history", ("--promote", "0", "--force")),
 }
 
 
@@ -153,7 +155,7 @@ def test_a_scenario_ends_as_it_must(name: str, tmp_path: Path) -> None:
             assert outcome(answer) == end.outcome, (said, answer)
             assert not end.told or end.told in {one["id"] for one in answer["data"]["before"]["diagnoses"]}
             assert site.declared() == declared
-            if end.outcome != "bootstrap":
+            if end.outcome not in {"bootstrap", "promote"}:
                 treated = {one["member"] for one in (answer["data"] or {}).get("treated", ())}
                 assert {pod for pod, uid in site.pods().items() if pods[pod] != uid} <= treated
             end.lift(lab)

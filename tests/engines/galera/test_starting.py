@@ -277,7 +277,7 @@ def test_what_could_not_be_read_although_all_were_stopped_is_named() -> None:
     with pytest.raises(Refused, match="its position was not recovered") as caught:
         repair_now(world)
 
-    assert caught.value.hint == "hasteward triage -e galera -c db -n db --deep=stop"
+    assert caught.value.hint.endswith(": hasteward repair -e galera -c db -n db --promote 1 --force")
     assert world.essence() == before
 
 
@@ -289,7 +289,10 @@ def test_two_histories_that_show_once_all_are_stopped_are_named_and_everything_i
     with pytest.raises(Refused, match="db-2 has another history") as caught:
         repair_now(world)
 
-    assert caught.value.hint == "hasteward repair -e galera -c db -n db --promote 1 --force"
+    assert [line.rpartition("-n db ")[2] for line in caught.value.hint.splitlines()] == [
+        "--promote 1 --force",
+        "--promote 2 --force",
+    ]
     assert world.essence() == before
     assert repair_now(world, RepairRequest(promote=1, force=True)).well
 

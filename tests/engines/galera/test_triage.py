@@ -154,9 +154,7 @@ def test_a_split_with_one_uuid_and_the_same_seqno_is_seen(stage: Stage) -> None:
         " and db-2 (1 member, at 67a44ea9:100)"
     )
     assert ids(report) == ["galera-two-components", "galera-member-apart"]
-    assert {one.remedy for one in report.diagnoses} == {
-        "hasteward repair -e galera -c db -n db -i 2 --force --dry-run"
-    }
+    assert {one.remedy for one in report.diagnoses} == {"hasteward repair -e galera -c db -n db"}
     assert "Galera overwrites the data of db-2 when it restarts" in report.diagnoses[0].evidence[-1]
     assert (report.primaries, report.donors) == (("db-0",), ("db-0", "db-1"))
     branch = report.assessments[2].branch
@@ -174,7 +172,7 @@ def test_another_history_is_one_by_what_servers_and_files_say(stage: Stage) -> N
     assert report.authority is Authority.DIVERGED
     assert ids(report)[0] == "galera-other-history"
     remedy = found(report, "galera-other-history").remedy
-    assert remedy == "hasteward repair -e galera -c db -n db -i 2 --force --dry-run"
+    assert remedy == "hasteward repair -e galera -c db -n db"
 
 
 @pytest.mark.parametrize("key", ["state", "recovered"])
@@ -236,7 +234,7 @@ def test_the_member_that_could_not_be_recovered_may_be_the_newest(stage: Stage) 
 
     assert report.authority is Authority.UNDETERMINABLE
     assert "db-2 was not shut down cleanly, and its position was not recovered" in report.authority_reason
-    assert (report.newest, report.details["startFrom"]) == ((), None)
+    assert (report.illegible, report.details["startFrom"]) == (("db-2",), None)
 
 
 def test_op1701_an_empty_member_with_the_safe_flag_is_not_started_from(stage: Stage) -> None:

@@ -83,9 +83,7 @@ def test_a_member_that_began_a_second_empty_cluster_is_no_split(stage: Stage) ->
     assert [one.health.value for one in report.assessments] == ["healthy", "healthy", "not_streaming"]
     assert report.assessments[2].remediation is Remediation.RESEED
     assert report.assessments[2].branch is None
-    assert found(report, "galera-second-cluster").remedy == (
-        "hasteward repair -e galera -c db -n db -i 2 --dry-run"
-    )
+    assert found(report, "galera-second-cluster").remedy == ("hasteward repair -e galera -c db -n db")
 
 
 @pytest.mark.parametrize("changes", [{"schemas": ("shop",)}, {"size": 2}, {"uuid": U}])
@@ -169,7 +167,10 @@ def test_a_recovery_that_has_read_no_position_yet_is_under_way(stage: Stage) -> 
         stage.world.stop(name)
     stage.world.recovery = {"state": {f"db-{n}": {"uuid": U, "seqno": -1} for n in range(3)}}
 
-    assert found(stage.triage(), "galera-operator-recovery").remedy == "kubectl get mariadb db -n db --watch"
+    assert (
+        found(stage.triage(), "galera-operator-recovery").remedy
+        == "kubectl wait mariadb db -n db --for=condition=Ready --timeout=5m"
+    )
 
     stage.world.spec = {"suspend": True}
     finding = found(stage.triage(), "galera-operator-recovery")

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from hasteward import Reading
+from hasteward import Absent, Known, Provisions, Reading
 
 #: why the files of a stopped member were not read by a plain triage
 BY_HELPER: Final = "--deep reads them through a helper pod"
 #: why they could not be read, or do not count: the kubelet may start its server at any time
 BY_STOP: Final = "they can only be read while its server is kept stopped"
+#: a container that is down after this many restarts will not recover by itself
+CRASHES: Final = 3
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -93,6 +96,9 @@ class ClusterFacts:
     `template` is what the StatefulSet makes pods of, for members that have none.
     `secret` is the Secret and key of the root password, empty if root has none.
     `storage` is the declared size of each volume, "" if there is none.
+    `bootstrap_seconds` is how long ago the operator's recovery chose `bootstrap_pod`.
+    `creating` is set until the cluster was complete once, `updating` while the operator replaces its pods.
+    `switches` is not set if the operator ignores the choice of a primary.
     """
 
     replicas: int
@@ -112,26 +118,39 @@ class ClusterFacts:
     template: PodFacts | None = None
     held: bool = False
     storage: str = ""
+    bootstrap_seconds: float = math.inf
+    creating: bool = False
+    updating: bool = False
+    switches: bool = True
 
     @property
     def latched(self) -> bool:
         """Whether GaleraReady is False: the operator recovers the cluster at its next reconciliation."""
         return "GaleraReady" in self.conditions and self.conditions["GaleraReady"].status == "False"
 
+    @property
+    def would_switch(self) -> bool:
+        """Whether the operator would make another member the primary now."""
+        return self.switches and not self.suspended and not self.latched
+
 
 @dataclass(frozen=True, slots=True)
 class SetFacts:
-    """The StatefulSet. `deletes_claims` is set if scaling down deletes volumes."""
+    """The StatefulSet. `deletes_claims` is set if scaling down deletes volumes; new ones get `storage`."""
 
     replicas: int
     ready: int
     deletes_claims: bool
     template: PodFacts | None = None
+    storage: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class PodFacts:
-    """A member's pod as the API describes it; `reason` is that of the containerStatus."""
+    """A member's pod as the API describes it; `reason` is that of the containerStatus.
+
+    `out_of_memory` is set if its last server was killed for that.
+    """
 
     phase: str
     terminating: bool
@@ -147,6 +166,8 @@ class PodFacts:
     group: int = 0
     pull_secrets: tuple[str, ...] = ()
     tolerations: tuple[Mapping[str, object], ...] = ()
+    out_of_memory: bool = False
+    provisions: Provisions = field(default_factory=Provisions)
 
     @property
     def alive(self) -> bool:
@@ -155,12 +176,35 @@ class PodFacts:
 
 
 @dataclass(frozen=True, slots=True)
+class RecoveryJob:
+    """The pod in which the operator runs ``--wsrep-recover`` on a member's volume."""
+
+    name: str
+    pod: PodFacts
+
+    @property
+    def fails(self) -> bool:
+        """Whether it has failed more than once. The operator waits for it all the same."""
+        return self.pod.restarts > 1
+
+
+@dataclass(frozen=True, slots=True)
 class ClaimFacts:
-    """A member's volume claim. `users` are other pods that mount it."""
+    """A member's volume claim. `users` are other pods that mount it, among them that of `job`.
+
+    `requested` and `capacity` are quantities, "" if missing; `resizing` is set while Kubernetes works on the
+    difference. `grows` is whether its storage class allows that, None if unknown.
+    """
 
     phase: str
     uid: str
     users: tuple[str, ...] = ()
+    job: RecoveryJob | None = None
+    requested: str = ""
+    capacity: str = ""
+    resizing: bool = False
+    storage_class: str = ""
+    grows: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -238,11 +282,16 @@ class Recovered:
 
 @dataclass(frozen=True, slots=True)
 class Volume:
-    """The file system of the data, in bytes. `data` is the size of the data directory, if it was measured."""
+    """The file system of the data, in bytes. `data` is the size of the data directory, if it was measured.
+
+    `read_only` and `no_inodes` make writes fail although bytes are free.
+    """
 
     size: int
     free: int
     data: int | None = None
+    read_only: bool = False
+    no_inodes: bool = False
 
     @property
     def used(self) -> int:
@@ -252,7 +301,10 @@ class Volume:
 
 @dataclass(frozen=True, slots=True)
 class MemberEvidence:
-    """One member. `files` and `recovered` are only read if its server does not run.
+    """One member. `files` and `recovered` are only read if its server does not run, or hangs at its start.
+
+    `recovered` is Absent if a server was started on a copy of the files, and could not open them. `cause` is
+    the line of its log that says why it does not run.
 
     `stale_bootstrap` is set if a leftover ``1-bootstrap.cnf`` makes every start bootstrap a cluster: the file
     was found, or the stopped server has refused to bootstrap. `disk_full` is set if its log ends with that
@@ -271,6 +323,17 @@ class MemberEvidence:
     stale_bootstrap: bool = False
     disk_full: bool = False
     transfer_failed: bool = False
+    cause: str = ""
+
+    @property
+    def job(self) -> RecoveryJob | None:
+        """The operator's recovery Job on its volume."""
+        return self.claim.value.job if isinstance(self.claim, Known) else None
+
+    @property
+    def damaged(self) -> bool:
+        """Whether it has files that a server could not open."""
+        return isinstance(self.files, Known) and isinstance(self.recovered, Absent)
 
 
 @dataclass(frozen=True, slots=True)

@@ -146,9 +146,8 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.evidence import Evidence
         from hasteward_galera.plan import stop_outage
 
-        del context
         evidence = report.evidence_as(Evidence)
-        return stop_outage(cluster, evidence, analyse(evidence))
+        return stop_outage(cluster, evidence, analyse(evidence), context.run.id)
 
     @hookimpl
     def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:

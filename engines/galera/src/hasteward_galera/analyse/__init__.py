@@ -5,20 +5,23 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from hasteward import Assessment, Authority, Health, Remediation
-from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose, objection, positions
+from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose, confirm, confirm_chosen, positions
 from hasteward_galera.analyse.components import (
     Component,
     cannot_accept_writes,
     components,
     has_no_socket,
     server_of,
+    serves_by_probe,
+    serves_without_history,
     unasked,
 )
-from hasteward_galera.analyse.members import LAG_SETS, assess, find_conflict
-from hasteward_galera.analyse.outage import Course, Outage, Recovery, failed_recovery, outage_of, threat
+from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
+from hasteward_galera.analyse.members import LAG_SETS, assess, cause_of, find_conflict
+from hasteward_galera.analyse.outage import Course, Outage, Recovery, outage_of, threat
 from hasteward_galera.analyse.questions import OpenQuestion, Uncertainty
 from hasteward_galera.analyse.remedy import loops_in_transfer
-from hasteward_galera.analyse.space import fits, is_almost_full, is_full
+from hasteward_galera.analyse.space import fits, hangs, is_almost_full, is_full, would_fit
 from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.analyse.verdict import Verdict, judge
 from hasteward_galera.evidence import Evidence
@@ -36,20 +39,28 @@ __all__ = [
     "Standing",
     "Uncertainty",
     "Verdict",
+    "Work",
     "analyse",
     "cannot_accept_writes",
+    "cause_of",
     "choose",
     "components",
+    "confirm",
+    "confirm_chosen",
     "failed_recovery",
     "fits",
+    "hangs",
     "has_no_socket",
     "is_almost_full",
     "is_full",
     "loops_in_transfer",
-    "objection",
     "positions",
     "server_of",
+    "serves_by_probe",
+    "serves_without_history",
     "unasked",
+    "work_of",
+    "would_fit",
 ]
 
 

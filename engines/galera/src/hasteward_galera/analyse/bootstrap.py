@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Authority, Known, Remediation, Target
+from hasteward import Absent, Authority, Known, Reading, Remediation, Target, Unread
 from hasteward_galera.analyse.questions import Uncertainty
 from hasteward_galera.analyse.space import is_full
 from hasteward_galera.analyse.standing import Holding, Kind, Reference, Standing, compare_all
@@ -56,17 +56,17 @@ def choose(
     if verdict.components:
         running = " and ".join(str(one) for one in verdict.components)
         return NoChoice(f"a Primary component runs: {running}")
-    if verdict.authority is Authority.UNDETERMINABLE:
+    if verdict.authority is Authority.UNDETERMINABLE and not (verdict.illegible and wanted and force):
         return NoChoice(verdict.reason)
     if not wanted and any(question.kind is Uncertainty.OTHER_HISTORY for question in verdict.questions):
         return NoChoice(f"a person must decide which history to keep: {verdict.reason}")
     name = wanted or _first(evidence, verdict)
-    held = verdict.holdings.get(name)
-    if not isinstance(held, Known) or held.value.kind not in {Kind.DATA, Kind.UNJOINED}:
-        return NoChoice(f"{name} has no usable data of a Galera cluster")
-    at = held.value.position
+    held = _usable(evidence, verdict, name)
+    if isinstance(held, NoChoice):
+        return held
+    at = held.position
     standings = compare_all(
-        verdict.holdings, _reference(held.value, evidence.cluster.replicas), {name: Standing.IN}
+        verdict.holdings, _reference(held, evidence.cluster.replicas), {name: Standing.IN}
     )
     captures = tuple(one for one, standing in standings.items() if not standing.holds_nothing_else)
     contested = tuple(one for one in captures if standings[one] is not Standing.UNFINISHED)
@@ -75,6 +75,27 @@ def choose(
     if contested and not force:
         return NoChoice(f"{reason}, but {listed(contested)} may have data that it lacks")
     return Choice(name, at, captures, reason, contested)
+
+
+def _usable(evidence: Evidence, verdict: Verdict, name: str) -> Holding | NoChoice:
+    """The data of a member, if a server can be started on it.
+
+    If no server could open the files of any member, the reason may be ours: a helper pod has no keys.
+    """
+    member, held = evidence.member(name), verdict.holdings.get(name)
+    if member is not None and isinstance(member.recovered, Absent) and member.damaged:
+        others = (one for one in evidence.members if not one.damaged)
+        if any(_has_data(verdict.holdings[one.name]) or one.name in verdict.illegible for one in others):
+            return NoChoice(f"no server can start on the files of {name}: {member.recovered.proof}")
+    if isinstance(held, Known) and _has_data(held):
+        return held.value
+    if name in verdict.illegible:
+        return Holding(Kind.UNJOINED)
+    return NoChoice(f"{name} has no usable data of a Galera cluster")
+
+
+def _has_data(held: Reading[Holding]) -> bool:
+    return isinstance(held, Known) and held.value.kind in {Kind.DATA, Kind.UNJOINED}
 
 
 def _first(evidence: Evidence, verdict: Verdict) -> str:
@@ -92,8 +113,8 @@ def _reference(held: Holding, replicas: int) -> Reference:
     return Reference(at.uuid, at.seqno, held.view, running=False, replicas=replicas)
 
 
-def objection(evidence: Evidence, verdict: Verdict, target: Target) -> str:
-    """Why the cluster must not be started from the target; "" if it can.
+def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:
+    """The start from the target, or why the cluster must not be started from it.
 
     The target must have the data of all others. If a person has chosen it, what it may lack must be captured
     instead; a member whose data is contained in the most advanced one needs no capture if that one gets one.
@@ -101,9 +122,9 @@ def objection(evidence: Evidence, verdict: Verdict, target: Target) -> str:
     chosen = target.remediation is Remediation.PROMOTE
     start = choose(evidence, verdict, force=chosen, wanted=target.member)
     if isinstance(start, NoChoice):
-        return start.reason
+        return start
     if not chosen and target.member not in verdict.newest:
-        return f"{target.member} does not have the latest data"
+        return NoChoice(f"{target.member} does not have the latest data")
     standings = verdict.standings
     leaders = [one for one, standing in standings.items() if standing is Standing.IN]
     lost = [
@@ -112,7 +133,23 @@ def objection(evidence: Evidence, verdict: Verdict, target: Target) -> str:
         if one not in target.captures
         and not (standings[one] is Standing.CONTAINED and set(leaders) <= set(target.captures))
     ]
-    return f"{listed(lost)} may have data that it lacks and that would not be captured" if lost else ""
+    if lost:
+        return NoChoice(f"{listed(lost)} may have data that it lacks and that would not be captured")
+    return start
+
+
+def confirm_chosen(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:
+    """The start from a member that a person chose while servers accepted writes, now that all are stopped.
+
+    All that served are captured, and all others receive its data, so only its own position matters.
+    """
+    member, held = evidence.member(target.member), verdict.holdings.get(target.member)
+    if member is None or not isinstance(member.files, Known) or isinstance(member.recovered, Unread):
+        return NoChoice(f"its files could not be read: {verdict.reason}")
+    others = tuple(one.name for one in evidence.members if one is not member)
+    return Choice(
+        member.name, held.value.position if isinstance(held, Known) else None, others, target.reason
+    )
 
 
 def positions(verdict: Verdict, start: Choice) -> dict[str, Position]:

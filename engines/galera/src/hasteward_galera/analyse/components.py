@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Known, Unread
+from hasteward import Forbidden, Known, Unread
 from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts, View
 from hasteward_galera.facts.formatting import counted
+from hasteward_galera.resources import ZERO
 
 #: the client's error if the server has no socket
 NO_SOCKET = "ERROR 2002"
@@ -47,6 +48,23 @@ def has_no_socket(member: MemberEvidence) -> bool:
 def cannot_accept_writes(member: MemberEvidence) -> bool:
     """A server without a socket serves nobody. If its pod is ready, only the path of the socket differs."""
     return has_no_socket(member) and isinstance(member.pod, Known) and not member.pod.value.ready
+
+
+def serves_by_probe(member: MemberEvidence) -> bool:
+    """Whether we may not query its server, but its pod is ready: the probe demands Primary and Synced."""
+    pod = member.pod
+    return (
+        isinstance(member.server, Forbidden)
+        and isinstance(pod, Known)
+        and pod.value.alive
+        and pod.value.ready
+    )
+
+
+def serves_without_history(member: MemberEvidence) -> bool:
+    """Whether it is Primary under the zero UUID, as servers become that return without their positions."""
+    server = server_of(member)
+    return server is not None and server.primary and server.ready and server.uuid == ZERO
 
 
 def unasked(evidence: Evidence) -> tuple[str, ...]:

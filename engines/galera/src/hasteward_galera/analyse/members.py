@@ -14,9 +14,10 @@ from hasteward import (
     Known,
     Unread,
 )
-from hasteward_galera.analyse.components import server_of, unasked
+from hasteward_galera.analyse.components import server_of, serves_by_probe, unasked
 from hasteward_galera.analyse.outage import Outage
 from hasteward_galera.analyse.remedy import remedy_of
+from hasteward_galera.analyse.space import hangs
 from hasteward_galera.analyse.standing import Kind, Standing
 from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts
@@ -61,6 +62,7 @@ def assess(
     standing = verdict.standings[member.name]
     state = _state(member, standing, conflict)
     remedy = remedy_of(member, evidence, verdict, state.health, outage)
+    cause = cause_of(member) if state.health is not Health.HEALTHY else ""
     return Assessment(
         member=member.name,
         role=_role(member, verdict),
@@ -68,6 +70,7 @@ def assess(
         evidence=(
             *_pod_evidence(member),
             *state.evidence,
+            *filter(None, (cause,)),
             *_position_evidence(member, verdict),
             *_disk_evidence(member),
         ),
@@ -75,9 +78,21 @@ def assess(
         details=_details(member, verdict, standing),
         ordinal=member.ordinal,
         remediation=remedy.remediation,
-        reason=remedy.reason,
+        reason=f"{remedy.reason}; {cause}" if remedy.reason and cause else remedy.reason,
         branch=_branch(member, verdict, standing),
+        blank=standing is Standing.EMPTY
+        and not isinstance(member.files, Known)
+        and server_of(member) is None,
     )
+
+
+def cause_of(member: MemberEvidence) -> str:
+    """Why its server has ended or hangs, as far as its pod, its log or its files say it."""
+    if isinstance(member.pod, Known) and member.pod.value.out_of_memory and not member.pod.value.ready:
+        return "its server was killed at its memory limit (OOMKilled)"
+    if member.cause:
+        return f"its log says: {member.cause}"
+    return member.recovered.proof if member.damaged and isinstance(member.recovered, Absent) else ""
 
 
 def _role(member: MemberEvidence, verdict: Verdict) -> str:
@@ -86,6 +101,8 @@ def _role(member: MemberEvidence, verdict: Verdict) -> str:
         return "synced" if server.synced else server.state.lower() or "primary component"
     if server is not None:
         return "not primary"
+    if serves_by_probe(member):
+        return "synced"
     if member.name == verdict.leader:
         return "furthest"
     return "stopped" if isinstance(member.pod, Known) and not member.pod.value.alive else "unknown"
@@ -100,7 +117,7 @@ def _state(member: MemberEvidence, standing: Standing, conflict: str) -> State:
             return State(Health.DOWN)
         case Unread(why):
             return State(Health.UNDETERMINABLE, missing=(why,))
-        case Known(pod) if not pod.alive:
+        case Known(pod) if not pod.alive or hangs(member):
             return State(Health.DOWN, missing=_why_files(member, standing))
         case Known():
             return _running_state(member, standing, conflict)
@@ -110,6 +127,8 @@ def _running_state(member: MemberEvidence, standing: Standing, conflict: str) ->
     match member.server:
         case Known(server):
             return _server_state(server, standing, conflict)
+        case Unread(why) if serves_by_probe(member):
+            return State(Health.HEALTHY, ("Synced and Primary, by its readiness probe",), (why,))
         case Absent(why) | Unread(why):
             return State(Health.UNDETERMINABLE, missing=(why,))
 
@@ -138,10 +157,10 @@ def _server_state(server: ServerFacts, standing: Standing, conflict: str) -> Sta
 def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing) -> Branch | None:
     """What would be lost with its data. Galera has no commit count, so any such data counts.
 
-    If the members have diverged and none runs, any of them may be chosen, also instead of the reference.
+    If the members have diverged, any side may be chosen, also instead of the reference.
     """
-    chosen = not verdict.components and verdict.authority is Authority.DIVERGED and standing is Standing.IN
-    if standing.holds_nothing_else and not chosen:
+    open_ = verdict.authority is Authority.DIVERGED or (bool(verdict.illegible) and not verdict.newest)
+    if standing.holds_nothing_else and not (open_ and standing is Standing.IN):
         return None
     held = verdict.holdings[member.name]
     match held:
@@ -151,7 +170,12 @@ def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing) -> Bra
             return Branch("data without a history", None)
         case Known(found):
             at = str(found.position) if found.position is not None else f"{found.uuid[:8]}, position unknown"
-            last = f", last with {listed(found.view.names or found.view.nodes)}" if found.view else ""
+            last = ""
+            if found.view is not None:
+                whom = (
+                    listed(found.view.names) if found.view.names else counted(len(found.view.nodes), "member")
+                )
+                last = f", last with {whom}"
             return Branch(f"its data at {at}{last}", None)
         case Absent() | Unread():
             return Branch("its data, which could not be read", None)
@@ -163,7 +187,7 @@ def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing) -> Bra
 def _pod_evidence(member: MemberEvidence) -> tuple[str, ...]:
     match member.pod:
         case Known(pod):
-            state = "running" if pod.running else "not running"
+            state = "waiting for free space" if hangs(member) else "running" if pod.running else "not running"
             reason = f" ({pod.reason})" if pod.reason else ""
             text = f"pod {pod.phase}, server {state}{reason}, {counted(pod.restarts, 'restart')}"
             return (text, "the pod is being deleted") if pod.terminating else (text,)

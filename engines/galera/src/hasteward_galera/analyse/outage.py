@@ -12,19 +12,12 @@ from enum import StrEnum
 
 from hasteward import Authority, Known
 from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose
-from hasteward_galera.analyse.components import server_of
+from hasteward_galera.analyse.components import server_of, serves_by_probe
+from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
 from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.facts.formatting import listed
 
-#: messages of a recovery that will fail again
-_FAILED = (
-    "recovery status not completed",
-    "bootstrap source not found",
-    "error getting state",
-    "error performing recovery",
-    "error restarting Pods",
-)
 #: a recovery takes some three minutes, and each of its steps fails after five
 _PATIENCE_SECONDS = 15 * 60
 #: its first step, reading grastate.dat through each agent, takes seconds
@@ -64,6 +57,8 @@ def outage_of(evidence: Evidence, verdict: Verdict) -> Outage | None:
     servers = [server_of(member) for member in evidence.members]
     if verdict.components or any(server is not None and server.primary for server in servers):
         return None
+    if any(serves_by_probe(member) for member in evidence.members):
+        return None
     apart = [server is not None and server.size < len(servers) for server in servers]
     return Outage(choose(evidence, verdict), recovery_of(evidence, verdict), partitioned=all(apart))
 
@@ -71,6 +66,8 @@ def outage_of(evidence: Evidence, verdict: Verdict) -> Outage | None:
 def recovery_of(evidence: Evidence, verdict: Verdict) -> Recovery:
     """How the operator's recovery of a cluster without a Primary component goes."""
     facts = evidence.cluster
+    if work_of(evidence) is Work.CREATING:
+        return Recovery(Course.UNDER_WAY)
     if not facts.latched or facts.suspended:
         return Recovery(Course.IDLE)
     if why := _stuck(evidence):
@@ -84,6 +81,8 @@ def threat(evidence: Evidence) -> str:
     """What will stop or damage a cluster that serves: its operator, or its next restart; "" if nothing."""
     facts = evidence.cluster
     stale = [member.name for member in evidence.members if member.stale_bootstrap]
+    if facts.creating or work_of(evidence) is Work.RECOVERING:
+        return ""  # the operator removes 1-bootstrap.cnf, and sets GaleraReady, once all pods are ready
     if facts.latched:
         return "GaleraReady is False, so the operator would stop all members to recover them"
     if facts.forced_pod:
@@ -91,18 +90,17 @@ def threat(evidence: Evidence) -> str:
     return f"1-bootstrap.cnf is still on {listed(stale)}" if stale else ""
 
 
-def failed_recovery(facts: ClusterFacts) -> str:
-    """The operator's message if its recovery has failed and will fail again; "" otherwise. Missing positions
-    alone are normal at the start of a recovery.
-    """
-    ready = facts.conditions.get("Ready")
-    return ready.message if ready is not None and any(text in ready.message for text in _FAILED) else ""
+def fails_in_jobs(facts: ClusterFacts) -> bool:
+    """Whether the operator runs recovery Jobs again and again, because one of them has failed."""
+    return facts.latched and not facts.suspended and "error performing recovery" in failed_recovery(facts)
 
 
 def _stuck(evidence: Evidence) -> str:
     facts = evidence.cluster
     if not facts.recovery_enabled:
         return "its recovery is disabled (spec.galera.recovery)"
+    if failing := [member.name for member in evidence.members if member.job and member.job.fails]:
+        return f"it waits for the position of {listed(failing)}, which its Job fails to recover"
     if message := failed_recovery(facts):
         return f"its recovery has failed: {message}"
     pending = [m.name for m in evidence.members if isinstance(m.pod, Known) and not m.pod.value.scheduled]
@@ -128,6 +126,10 @@ def _unsafe(evidence: Evidence, verdict: Verdict) -> str:
     forced = evidence.cluster.forced_pod
     if forced and forced not in verdict.newest:
         return f"it would start from {forced} without a check (forceClusterBootstrapInPod)"
+    if verdict.illegible:
+        return (
+            f"it would wait for {listed(verdict.illegible)} for ever, or overwrite its files without a copy"
+        )
     if verdict.authority is Authority.DIVERGED:
         return "it would compare the seqnos of different histories"
     flagged = next((member.name for member in evidence.members if _is_flagged(evidence, member.name)), "")

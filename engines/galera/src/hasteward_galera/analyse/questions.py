@@ -60,6 +60,8 @@ def why_unknown(member: MemberEvidence, held: Reading[Holding]) -> str:
                     )
                 case Known():
                     return f"{member.name} was not shut down cleanly, and its position was not recovered"
+        case Known(found) if isinstance(member.recovered, Absent):
+            return f"grastate.dat of {member.name} says {found.position}, but {member.recovered.proof}"
         case Known(found):
             return (
                 f"{member.name} is at {found.position}, but its last component could not be read, and a seqno"
@@ -94,7 +96,8 @@ def unread(member: MemberEvidence, held: Reading[Holding]) -> OpenQuestion:
     )
     untried = (BY_HELPER, BY_STOP)
     tried = not (isinstance(member.files, Unread) and any(why in member.files.reason for why in untried))
-    if stopped and tried and isinstance(member.claim, Known) and not member.claim.value.users:
+    unused = isinstance(member.claim, Known) and not member.claim.value.users
+    if stopped and tried and unused and not isinstance(member.files, Known):  # else they can be captured
         text += f"; if its data is lost for good, delete claim {claim_of(member.name)} to go on without it"
     return OpenQuestion(Uncertainty.UNREAD, text, member.name)
 

@@ -6,16 +6,23 @@ from dataclasses import dataclass
 
 from hasteward import Absent, Authority, Health, Known, Remediation, Unread
 from hasteward_galera.analyse.bootstrap import Choice, NoChoice
-from hasteward_galera.analyse.components import has_no_socket, server_of
+from hasteward_galera.analyse.components import has_no_socket, server_of, serves_without_history
+from hasteward_galera.analyse.grace import work_of
 from hasteward_galera.analyse.outage import Course, Outage
-from hasteward_galera.analyse.space import fits, is_full
+from hasteward_galera.analyse.space import hangs, is_full, would_fit
 from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.analyse.verdict import Verdict
-from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, PodFacts, ServerFacts
+from hasteward_galera.evidence import (
+    BY_HELPER,
+    BY_STOP,
+    CRASHES,
+    Evidence,
+    MemberEvidence,
+    PodFacts,
+    ServerFacts,
+)
 from hasteward_galera.facts.formatting import counted
 
-#: a container that is down after this many restarts will not recover by itself
-_CRASHES = 3
 #: a smaller component loses its majority if one server has to be killed
 _LEAST_SIZE = 3
 
@@ -35,10 +42,19 @@ def remedy_of(
     standing = verdict.standings[member.name]
     if health is Health.HEALTHY:
         return Remedy(Remediation.NONE)
+    work = work_of(evidence)
+    if work is not None and standing is not Standing.OWN and not is_full(member):
+        return _wait(work)
     if outage is not None:
         return _without_primary(member, verdict, outage)
     if not verdict.components:
-        return Remedy(Remediation.NONE, "the servers are Primary, but under a zero UUID")
+        zero = any(serves_without_history(one) for one in evidence.members)
+        return Remedy(Remediation.NONE, "the servers are Primary, but under a zero UUID" if zero else "")
+    return _beside_component(member, evidence, verdict)
+
+
+def _beside_component(member: MemberEvidence, evidence: Evidence, verdict: Verdict) -> Remedy:
+    standing = verdict.standings[member.name]
     match member.pod:
         case Unread():
             return _wait("its pod could not be read")
@@ -47,12 +63,15 @@ def remedy_of(
         case Known(pod):
             inside = (one for one in evidence.members if verdict.standings[one.name] is Standing.IN)
             peers = [one for one in inside if one is not member]
-            return _alive(member, standing, peers) if pod.alive else _down(member, pod, standing, peers)
+            if member.name in verdict.illegible:
+                return Remedy(Remediation.RESEED, "its files give no position")
+            runs = pod.alive and not hangs(member)
+            return _alive(member, standing, peers) if runs else _down(member, pod, standing, peers)
 
 
 def loops_in_transfer(member: MemberEvidence) -> bool:
     """Whether its server is restarted again and again before its state transfer is complete."""
-    if not isinstance(member.pod, Known) or member.pod.value.restarts < _CRASHES:
+    if not isinstance(member.pod, Known) or member.pod.value.restarts < CRASHES:
         return False
     return member.transfer_failed and (not member.pod.value.alive or has_no_socket(member))
 
@@ -94,9 +113,8 @@ def _stalled(server: ServerFacts, peers: list[MemberEvidence]) -> Remedy:
 
 def _full(member: MemberEvidence, standing: Standing, peers: list[MemberEvidence]) -> Remedy:
     """Core dumps, binary logs or the remains of a transfer can fill one volume, while the data would fit."""
-    space = member.volume.value.used + member.volume.value.free if isinstance(member.volume, Known) else 0
     dispensable = standing.holds_nothing_else or standing is Standing.UNFINISHED
-    if dispensable and any(fits(one, space) for one in peers):
+    if dispensable and any(would_fit(member, one) for one in peers):
         return Remedy(Remediation.RESEED, "its volume is full, but large enough for the data of the others")
     return _wait("its disk is full: enlarge the volume")
 
@@ -112,7 +130,7 @@ def _down(member: MemberEvidence, pod: PodFacts, standing: Standing, peers: list
         return Remedy(
             Remediation.RESEED, "it has, or may have, commits of its own and cannot rejoin with them"
         )
-    if pod.restarts < _CRASHES or not pod.node:
+    if pod.restarts < CRASHES or not pod.node:
         return _wait(f"the kubelet restarts its container{f' ({pod.reason})' if pod.reason else ''}")
     return _crashing(counted(pod.restarts, "restart"), standing)
 

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from hasteward import Known
+from hasteward_galera.analyse.components import cannot_accept_writes
 from hasteward_galera.evidence import MemberEvidence, Volume
 
 #: a volume with a smaller share of free space is almost full
 _LEAST_FREE = 0.1
-#: a file system refuses writes before its last block is used, and InnoDB extends its files by megabytes
-_FULL_SHARE, _FULL_BYTES = 0.001, 4 * 1024 * 1024
+#: writes fail before the last block is used: InnoDB extends the file of a table by 4 MiB and more
+_FULL_SHARE, _FULL_BYTES = 0.05, 8 * 1024 * 1024
+#: no write of the server needs more at once, so with this much free its error is one of the past
+_ENOUGH_BYTES = 1024 * 1024 * 1024
 #: a volume needs this much more than the donor's data: the transfer writes its log beside them
 _SPARE_SHARE, _SPARE_BYTES = 1.1, 64 * 1024 * 1024
 
@@ -26,7 +29,20 @@ def is_full(member: MemberEvidence | None) -> bool:
         return member.disk_full
     volume = member.volume.value
     exhausted = volume.free < min(volume.size * _FULL_SHARE, _FULL_BYTES)
-    return exhausted or (member.disk_full and is_almost_full(volume))
+    failed = member.disk_full and is_almost_full(volume) and volume.free < _ENOUGH_BYTES
+    return exhausted or failed or volume.no_inodes
+
+
+def hangs(member: MemberEvidence) -> bool:
+    """Whether its server waits for space before it accepts connections. No state transfer fits there."""
+    alive = isinstance(member.pod, Known) and member.pod.value.alive
+    return alive and cannot_accept_writes(member) and is_full(member)
+
+
+def would_fit(member: MemberEvidence, donor: MemberEvidence | None) -> bool:
+    """Whether the data of `donor` is known to fit on the member's volume, once that is emptied."""
+    volume = member.volume
+    return isinstance(volume, Known) and fits(donor, volume.value.used + volume.value.free)
 
 
 def fits(donor: MemberEvidence | None, space: int) -> bool:

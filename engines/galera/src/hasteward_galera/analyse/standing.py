@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import Absent, Known, Reading, Unread
+from hasteward_galera.analyse.components import serves_without_history
 from hasteward_galera.evidence import (
     FileFacts,
     Grastate,
@@ -92,7 +93,9 @@ def holding(member: MemberEvidence) -> Reading[Holding]:
     match member.server:
         case Known(server):
             if server.position is None:
-                return Unread(f"{member.name} runs but has no position yet ({server.state})")
+                why = f"runs but has no position yet ({server.state})"
+                why = "serves under the zero UUID" if serves_without_history(member) else why
+                return Unread(f"{member.name} {why}")
             view, read = server.view, server.view is not None
             at = server.position
             return Known(Holding(Kind.DATA, at.uuid, at, Provenance.LIVE, view, read), member.server.source)

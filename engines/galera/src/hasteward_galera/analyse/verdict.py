@@ -4,10 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hasteward import Absent, Authority, Known, Reading, Unread
-from hasteward_galera.analyse.components import Component, components, new_and_empty, server_of
+from hasteward_galera.analyse.components import (
+    Component,
+    components,
+    new_and_empty,
+    server_of,
+    serves_without_history,
+)
 from hasteward_galera.analyse.questions import OpenQuestion, Uncertainty, ask, own, unread, without_position
 from hasteward_galera.analyse.standing import (
     Holding,
@@ -28,6 +34,9 @@ class Verdict:
 
     `components` are the Primary components with data; `component` is the only one, else None. `leader` is the
     most advanced member if there is no Primary component, else empty.
+
+    `illegible` are the members whose data was read, but gives no position, if nothing else is unknown. Then
+    `newest` is said of the others only.
     """
 
     authority: Authority
@@ -39,10 +48,45 @@ class Verdict:
     component: Component | None
     leader: str
     newest: tuple[str, ...]
+    illegible: tuple[str, ...] = ()
 
 
 def judge(evidence: Evidence) -> Verdict:
     """Compare every member with the running component, or with the most advanced member."""
+    verdict = _compare(evidence)
+    if verdict.authority is Authority.PROVABLE:
+        return verdict
+    illegible = _illegible(evidence, verdict) if verdict.authority is Authority.UNDETERMINABLE else ()
+    agreed = illegible and all(question.kind is Uncertainty.UNREAD for question in verdict.questions)
+    # those that serve under the zero UUID have gone on from any position that the others have
+    agreed = agreed and not any(serves_without_history(member) for member in evidence.members)
+    return (
+        replace(verdict, illegible=illegible)
+        if agreed
+        else replace(verdict, illegible=illegible, leader="", newest=())
+    )
+
+
+def _illegible(evidence: Evidence, verdict: Verdict) -> tuple[str, ...]:
+    """The members of which nothing more can be read; none if a read has failed, or was not made."""
+    if any(question.kind in {Uncertainty.INVENTORY, Uncertainty.UNSETTLED} for question in verdict.questions):
+        return ()
+    unknown = [evidence.member(one.member) for one in verdict.questions if one.kind is Uncertainty.UNREAD]
+    members = [member for member in unknown if member is not None]
+    if len(members) < len(unknown) or any(one.view is None for one in verdict.components):
+        return ()
+    if verdict.components and any(map(serves_without_history, members)):
+        return ()
+    return tuple(member.name for member in members) if all(map(_was_read, members)) else ()
+
+
+def _was_read(member: MemberEvidence) -> bool:
+    files = isinstance(member.files, Known) and not isinstance(member.recovered, Unread)
+    return files or serves_without_history(member)
+
+
+def _compare(evidence: Evidence) -> Verdict:
+    """The verdict, with `leader` and `newest` as if no question were open."""
     found = components(evidence)
     new = new_and_empty(evidence, found)
     found = tuple(one for one in found if one not in new)
@@ -212,17 +256,17 @@ def _none_running(
         if standings[member.name] is Standing.UNKNOWN and member.name not in asked
     ]
     questions += unknown
-    proven = not questions
     # an equal seqno in another branch is different data
     linked = (one for one, standing in standings.items() if standing in {Standing.IN, Standing.CONTAINED})
-    newest = tuple(one for one in linked if _at(holdings[one]) == at) if proven else ()
+    damaged = {member.name for member in evidence.members if member.damaged} - {name}
+    newest = tuple(one for one in linked if _at(holdings[one]) == at and one not in damaged)
     return _conclude(
         questions,
         standings,
         holdings,
         (),
         component=None,
-        leader=name if proven else "",
+        leader=name,
         newest=newest,
         words=f"there is no Primary component, and {name} has the data of {_compared(standings)}, up to {at}",
     )
@@ -253,7 +297,8 @@ def _furthest(
 ) -> tuple[str, Position, View | None] | None:
     """The most advanced member on the history that most members share.
 
-    Seqnos of different histories are not compared. Among equals, the operator's primary wins.
+    Seqnos of different histories are not compared. Among equals, the operator's primary wins. Files that no
+    server could open come last, whatever ``grastate.dat`` says.
     """
     known = [
         (member, held.value.position, held.value.view)
@@ -266,6 +311,7 @@ def _furthest(
     member, at, view = max(
         known,
         key=lambda one: (
+            not one[0].damaged,
             shared[one[1].uuid],
             one[1].seqno,
             one[0].name == evidence.cluster.primary,
@@ -302,7 +348,6 @@ def _conclude(
         settled = apart and not kinds & {Uncertainty.INVENTORY, Uncertainty.UNSETTLED}
         authority = Authority.DIVERGED if settled else Authority.UNDETERMINABLE
         reason = "; ".join(question.text for question in questions)
-    proven = authority is Authority.PROVABLE
     return Verdict(
         authority=authority,
         reason=reason,
@@ -312,5 +357,5 @@ def _conclude(
         components=found,
         component=component,
         leader=leader,
-        newest=newest if proven else (),
+        newest=newest,
     )

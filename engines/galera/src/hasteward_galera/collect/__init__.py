@@ -17,6 +17,7 @@ from hasteward import (
     ClusterRef,
     Depth,
     EngineContext,
+    Forbidden,
     HastewardError,
     InvalidInput,
     Known,
@@ -39,6 +40,9 @@ from hasteward_galera.analyse.components import (
     server_of,
     unasked,
 )
+from hasteward_galera.analyse.outage import fails_in_jobs
+from hasteward_galera.collect.causes import with_logs, with_space
+from hasteward_galera.collect.clusters import without_galera
 from hasteward_galera.collect.deep import deepen
 from hasteward_galera.collect.login import password
 from hasteward_galera.evidence import (
@@ -54,16 +58,14 @@ from hasteward_galera.evidence import (
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.galera import parse_server, parse_volume
 from hasteward_galera.facts.objects import (
-    disk_full,
-    ended_in_transfer,
     hints,
+    is_galera,
     mapping,
     name_of,
     parse_claim,
     parse_cluster,
     parse_pod,
     parse_set,
-    refused_to_bootstrap,
 )
 from hasteward_galera.facts.shell import status_argv
 from hasteward_galera.resources import (
@@ -87,7 +89,8 @@ _ENDING_SECONDS = 10.0
 _STALL_SECONDS = 5.0
 #: a server that does not start ends within this time, and its pod says so
 _RESTART_SECONDS = 3.0
-_LOG_LINES = 200
+#: between two attempts of a recovery whose Job fails, the operator starts and stops all pods in this time
+_NEXT_JOB_SECONDS = 90.0
 Rows = Mapping[str, Mapping[str, Any]]
 
 
@@ -116,6 +119,11 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     Raises InvalidInput if the cluster does not exist.
     """
     evidence = _collect(context, cluster)
+    deadline = context.clock.monotonic() + _NEXT_JOB_SECONDS
+    while context.depth >= Depth.DEEP and _between_jobs(evidence) and context.clock.monotonic() < deadline:
+        context.reporter.emit(StepDone("triage", "the operator restarts all members; reading again"))
+        context.clock.sleep(3 * _RESTART_SECONDS)
+        evidence = _collect(context, cluster)
     for _ in range(_TRIES - 1):
         names = [member.name for member in evidence.members if _was_restarting(member)]
         if context.depth < Depth.DEEP or not names or not components(evidence):
@@ -124,6 +132,12 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
         context.clock.sleep(_RESTART_SECONDS)
         evidence = _collect(context, cluster)
     return evidence
+
+
+def _between_jobs(evidence: Evidence) -> bool:
+    """Whether the operator is about to stop all members. That is sooner than it could be suspended."""
+    unread = (member.files.reason for member in evidence.members if isinstance(member.files, Unread))
+    return fails_in_jobs(evidence.cluster) and any(BY_STOP in why for why in unread)
 
 
 def _was_restarting(member: MemberEvidence) -> bool:
@@ -157,7 +171,7 @@ def _collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     evidence = Evidence(facts, stateful_set, inventory.reading, members)
     evidence = _with_servers(context, cluster, evidence, secret)
     evidence = _with_stalls(context, cluster, evidence, secret)
-    return deepen(context, cluster, evidence)
+    return with_space(context, cluster, deepen(context, cluster, evidence))
 
 
 def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
@@ -174,6 +188,8 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
             hint=f"existing: {ours}" if ours else f"kubectl get mariadbs -n {cluster.namespace}",
             code="cluster.not_found",
         ) from error
+    if not is_galera(body):
+        raise without_galera(body)
     try:
         return parse_cluster(body, context.clock.now())
     except (KeyError, ValueError, TypeError, AttributeError) as error:
@@ -228,22 +244,7 @@ def _member(
         volume=Unread("df was not run"),
         hints=hints(facts, name),
     )
-    return _with_logs(context, cluster, member)
-
-
-def _with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
-    """Add why its server has ended."""
-    name, pod = member.name, member.pod
-    down = isinstance(pod, Known) and not pod.value.alive
-    restarted = isinstance(pod, Known) and pod.value.restarts > 0 and not pod.value.ready
-    previous = _log(context, cluster, name, previous=True) if down or restarted else ""
-    last = (_log(context, cluster, name, previous=False) if down else "") or previous
-    return replace(
-        member,
-        stale_bootstrap=down and refused_to_bootstrap(last),
-        disk_full=disk_full(last) or disk_full(previous),
-        transfer_failed=ended_in_transfer(last),
-    )
+    return with_logs(context, cluster, member)
 
 
 def _pod(inventory: _Inventory, name: str) -> Reading[PodFacts]:
@@ -267,14 +268,6 @@ def _claim(inventory: _Inventory, name: str) -> Reading[ClaimFacts]:
             return Unread(f"it is unknown which pods use the volume of {name} ({why_not(other)})")
         case other, _:
             return Unread(why_not(other))
-
-
-def _log(context: EngineContext, cluster: ClusterRef, name: str, *, previous: bool) -> str:
-    """The end of a container's log; "" if it cannot be read."""
-    try:
-        return context.kubernetes.log(pod_of(cluster, name), previous=previous, lines=_LOG_LINES)
-    except HastewardError:
-        return ""
 
 
 # --- servers ----------------------------------------------------------------------------------------------
@@ -362,7 +355,7 @@ def _with_new_pod(
     if isinstance(pod, Unread) or (isinstance(pod, Known) and pod.value.alive):
         return member
     ended = replace(member, pod=pod, server=Unread(f"{member.name}: its server does not run"))
-    return _with_logs(context, cluster, ended)
+    return with_logs(context, cluster, ended)
 
 
 def _settled(evidence: Evidence) -> bool:
@@ -390,7 +383,8 @@ def _query_members(
         case Known(root_password):
             found = _ask(context, cluster, alive, root_password)
         case Absent(why) | Unread(why):
-            found = {name: Unread(f"the server of {name} could not be queried: {why}") for name in alive}
+            unread = Forbidden if isinstance(secret, Forbidden) else Unread
+            found = {name: unread(f"the server of {name} could not be queried: {why}") for name in alive}
     return tuple(
         _with_answers(member, found[member.name]) if member.name in found else member for member in members
     )
@@ -401,7 +395,8 @@ def _with_answers(member: MemberEvidence, answers: Reading[Mapping[str, Answer]]
         case Known(parts):
             server: Reading[ServerFacts] = attempt(f"the server of {member.name}", partial(_server, parts))
             volume: Reading[Volume] = attempt(
-                f"df in {member.name}", lambda: parse_volume(parts["disk"], parts.get("data"))
+                f"df in {member.name}",
+                lambda: parse_volume(parts["disk"], parts.get("data"), parts.get("faults")),
             )
             stale = parts["bootstrap"].text.strip() == "there"
             asked = replace(member, server=server, volume=volume, stale_bootstrap=stale)
@@ -409,8 +404,10 @@ def _with_answers(member: MemberEvidence, answers: Reading[Mapping[str, Answer]]
                 text = f"{member.name}: its server accepts no connections yet ({NO_SOCKET})"
                 return replace(asked, server=Unread(text))
             return asked
-        case Absent(why) | Unread(why):
+        case Absent(why):
             return replace(member, server=Unread(why), volume=Unread(why))
+        case Unread():
+            return replace(member, server=answers, volume=answers)
 
 
 def _ask(

@@ -1,7 +1,9 @@
 """Reads the files of stopped members through helper pods with a read-only mount.
 
 The files only count if no server used them meanwhile: no other pod may use the volume (a recovery Job of the
-operator does), and the member's container must be unchanged and still stopped afterwards.
+operator does), and the member's container must be unchanged and still stopped afterwards. Two users would
+never leave, and commit nothing: a recovery Job that fails, and a server that hangs at its start on a full
+volume. The files are read beside them; a repair reads them again once they are gone.
 """
 
 from __future__ import annotations
@@ -17,9 +19,7 @@ from hasteward import (
     Depth,
     EngineContext,
     HastewardError,
-    Helper,
     Known,
-    Mount,
     PodRef,
     Reading,
     Unread,
@@ -29,6 +29,7 @@ from hasteward import (
     split_answers,
 )
 from hasteward_galera.analyse.components import cannot_accept_writes, server_of
+from hasteward_galera.analyse.space import hangs
 from hasteward_galera.evidence import (
     BY_HELPER,
     BY_STOP,
@@ -42,7 +43,7 @@ from hasteward_galera.evidence import (
     Volume,
 )
 from hasteward_galera.facts.galera import parse_files, parse_recovered, parse_volume
-from hasteward_galera.facts.helpers import RECOVERY_KIB, RECOVERY_SCRATCH, data_folder, helper_on
+from hasteward_galera.facts.helpers import RECOVERY_KIB, data_folder, reader
 from hasteward_galera.facts.objects import mapping, mounts
 from hasteward_galera.facts.shell import files_argv, recover_argv
 from hasteward_galera.resources import CONTAINER, MOUNT, SCRATCH, claim_of
@@ -81,7 +82,7 @@ def _with_files(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence
 ) -> MemberEvidence:
     match member.pod, member.claim:
-        case Known(pod), _ if pod.alive:
+        case Known(pod), _ if pod.alive and not hangs(member):
             return member
         case Unread(why), _:
             return _unreadable(member, why)
@@ -94,7 +95,8 @@ def _with_files(
     if obstacle:
         return _unreadable(member, obstacle)
     found = _read_files(context, cluster, facts, member)
-    return replace(member, files=found.files, recovered=found.recovered, volume=found.volume)
+    volume = member.volume if isinstance(member.volume, Known) else found.volume
+    return replace(member, files=found.files, recovered=found.recovered, volume=volume)
 
 
 def _unreadable(member: MemberEvidence, why: str) -> MemberEvidence:
@@ -108,10 +110,12 @@ def _obstacle(
     claim: ClaimFacts,
 ) -> str:
     """Why the files cannot be read; "" if they can."""
-    if claim.users:
-        return f"its volume is in use by {', '.join(claim.users)}"
+    if others := [name for name in claim.users if claim.job is None or name != claim.job.name]:
+        return f"its volume is in use by {', '.join(others)}"
+    if claim.job is not None and not claim.job.fails:
+        return f"its volume is in use by {claim.job.name}; {BY_STOP}"
     if isinstance(pod, Known) and pod.value.terminating:
-        return "its pod is being deleted, and its server may still run"
+        return f"its pod is being deleted, and its server may still run; {BY_STOP}"
     if claim.phase != "Bound":
         return f"its volume claim is {claim.phase}"
     if context.depth < Depth.DEEP:
@@ -122,31 +126,32 @@ def _obstacle(
 def _read_files(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence
 ) -> _Files:
-    before = _users(context, cluster, member.name)
+    before = _users(context, cluster, member)
     try:
-        with helper_pod(context, cluster.namespace, _helper(context, cluster, facts, member)) as pod:
+        with helper_pod(context, cluster.namespace, reader(cluster, facts, member, context.run.id)) as pod:
             found = _read(context, facts, member.name, pod)
     except (HastewardError, ValueError) as error:
         unread = Unread(f"the files of {member.name}: {error}")
         return _Files(unread, unread, unread)
-    if _users(context, cluster, member.name) != before:
+    if _users(context, cluster, member) != before:
         unread = Unread(f"a server of {member.name} was started while its files were read; {BY_STOP}")
         return _Files(unread, unread, found.volume)
     return found
 
 
-def _users(context: EngineContext, cluster: ClusterRef, member: str) -> object:
+def _users(context: EngineContext, cluster: ClusterRef, of: MemberEvidence) -> object:
     """What must not change meanwhile: other users of the volume, and restarts of the member's container."""
     try:
         pods = context.kubernetes.list(PODS, cluster.namespace)
     except HastewardError:
         return object()  # unequal to everything, so the result counts as unproven
+    member, failing = of.name, of.job.name if of.job is not None else ""
     seen: list[object] = []
     for body in pods:
         labels = mapping(body["metadata"].get("labels"))
         if claim_of(member) not in mounts(body) and body["metadata"]["name"] != member:
             continue
-        if labels.get("app.kubernetes.io/managed-by") == "hasteward":
+        if labels.get("app.kubernetes.io/managed-by") == "hasteward" or body["metadata"]["name"] == failing:
             continue
         rows = mapping(body.get("status")).get("containerStatuses") or ()
         states = [
@@ -156,19 +161,6 @@ def _users(context: EngineContext, cluster: ClusterRef, member: str) -> object:
         ]
         seen.append((body["metadata"]["name"], body["metadata"].get("uid"), states))
     return seen
-
-
-def _helper(
-    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence
-) -> Helper:
-    return helper_on(
-        cluster,
-        facts,
-        member,
-        (Mount(claim_of(member.name), MOUNT),),
-        name=f"hasteward-{member.name}-{context.run.id}",
-        scratch=(RECOVERY_SCRATCH,),
-    )
 
 
 def _read(context: EngineContext, facts: ClusterFacts, member: str, pod: PodRef) -> _Files:
@@ -191,7 +183,10 @@ def _read(context: EngineContext, facts: ClusterFacts, member: str, pod: PodRef)
 def recover(context: EngineContext, pod: PodRef, member: str, data: str, library: str) -> Reading[Recovered]:
     """The position of a stopped member, from a copy of its files in a helper pod."""
     argv = recover_argv(data, SCRATCH, RECOVERY_KIB, library)
-    return attempt(f"wsrep-recover of {member}", lambda: parse_recovered(_run(context, pod, argv)))
+    found = attempt(f"wsrep-recover of {member}", lambda: parse_recovered(_run(context, pod, argv)))
+    if not isinstance(found, Known):
+        return found
+    return found.value if isinstance(found.value, Absent) else Known(found.value, found.source)
 
 
 def _run(context: EngineContext, pod: PodRef, argv: list[str]) -> Mapping[str, Answer]:

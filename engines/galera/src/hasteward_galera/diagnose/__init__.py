@@ -48,14 +48,14 @@ def report(cluster: ClusterRef, evidence: Evidence) -> TriageReport:
         evidence=evidence,
         switchable=_switchable(evidence, synced),
         maintenance="the MariaDB is suspended (spec.suspend)" if evidence.cluster.suspended else "",
+        illegible=verdict.illegible,
     )
 
 
 def _switchable(evidence: Evidence, synced: list[str]) -> tuple[str, ...]:
     """The operator's primary, if the operator works: it switches to any member that is Synced."""
     facts = evidence.cluster
-    works = not facts.suspended and not facts.latched
-    return (facts.primary,) if works and facts.primary in synced else ()
+    return (facts.primary,) if facts.would_switch and facts.primary in synced else ()
 
 
 def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tuple[Diagnosis, ...]:
@@ -67,7 +67,7 @@ def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tup
         *about_operator(cluster, evidence, analysis),
     ]
     for member in evidence.members:
-        found += about_member(cluster, member, analysis)
+        found += about_member(cluster, evidence, member, analysis)
     return tuple(found)
 
 

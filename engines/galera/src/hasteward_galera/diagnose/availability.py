@@ -4,11 +4,12 @@ hang or are slowed down. Pure.
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity
-from hasteward_galera.analyse import LAG_SETS, Analysis, is_almost_full, is_full, server_of
-from hasteward_galera.diagnose.commands import enlarge, repair_for, sql_on
-from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts
-from hasteward_galera.facts.formatting import counted, human, listed
+from hasteward import ClusterRef, Diagnosis, Severity
+from hasteward_galera.analyse import LAG_SETS, Analysis, server_of
+from hasteward_galera.diagnose.commands import repair_for, sql_on
+from hasteward_galera.diagnose.space import about_volume
+from hasteward_galera.evidence import Evidence, ServerFacts
+from hasteward_galera.facts.formatting import counted, listed
 
 #: flow control that pauses replication for a larger share of time slows down all writes
 _PAUSED = 0.5
@@ -16,7 +17,9 @@ _PAUSED = 0.5
 
 def about_availability(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """Why writes fail, or soon will."""
-    volumes = [one for member in evidence.members for one in _volume(cluster, evidence, analysis, member)]
+    volumes = [
+        one for member in evidence.members for one in about_volume(cluster, evidence, analysis, member)
+    ]
     return [*volumes, *_stall(cluster, evidence, analysis), *_paused(cluster, evidence)]
 
 
@@ -35,26 +38,6 @@ def _paused(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
     words = tuple(f"{name} was paused {share:.0%} of the time" for name, share in paused.items())
     remedy = sql_on(cluster, next(iter(paused)), "SHOW GLOBAL STATUS LIKE 'wsrep_flow%'")
     return [Diagnosis("galera-flow-control", Severity.WARNING, summary, words, remedy)]
-
-
-def _volume(
-    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence
-) -> list[Diagnosis]:
-    name = member.name
-    volume = member.volume.value if isinstance(member.volume, Known) else None
-    finding, words = "galera-disk-full", "its log ends with the error of a full disk"
-    if volume is not None:
-        finding, words = "galera-disk", f"{human(volume.free)} of {human(volume.size)} free on its volume"
-    remedy = enlarge(cluster, evidence.cluster, name)
-    if is_full(member):
-        if server_of(member) is None:
-            remedy = repair_for(cluster, analysis, name) or remedy
-        level, summary = Severity.CRITICAL, f"the volume of {name} is full"
-    elif volume is not None and is_almost_full(volume):
-        level, summary = Severity.WARNING, f"the volume of {name} is almost full"
-    else:
-        return []
-    return [Diagnosis(finding, level, summary, (words,), remedy, name)]
 
 
 def _stall(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:

@@ -3,11 +3,19 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity
-from hasteward_galera.analyse import Analysis, Standing, Uncertainty, server_of
-from hasteward_galera.diagnose.commands import patch_of
+from hasteward_galera.analyse import (
+    Analysis,
+    Standing,
+    Uncertainty,
+    Work,
+    server_of,
+    serves_without_history,
+    work_of,
+)
+from hasteward_galera.diagnose.commands import patch_of, repair_of
 from hasteward_galera.diagnose.outage import next_command
 from hasteward_galera.evidence import Evidence
-from hasteward_galera.resources import CONTAINER, ZERO
+from hasteward_galera.resources import ZERO
 
 _LEAST = 2
 _SPLITS = {
@@ -43,23 +51,24 @@ def _splits(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list
             words.append(
                 f"Galera overwrites the data of {assessment.member} when it restarts and joins the others"
             )
-            remedy = f"hasteward repair {cluster.flags} -i {assessment.ordinal} --force --dry-run"
-        else:
-            remedy = next_command(cluster, evidence, analysis)
+        remedy = repair_of(cluster) if analysis.outage is None else next_command(cluster, evidence, analysis)
         found.append(Diagnosis(name, Severity.CRITICAL, summary, tuple(words), remedy, question.member))
     return found
 
 
 def _zero(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
     """Servers that were started without their positions form a Primary component with a zero UUID."""
-    names = [
-        m.name for m in evidence.members if (s := server_of(m)) is not None and s.primary and s.uuid == ZERO
-    ]
+    names = [member.name for member in evidence.members if serves_without_history(member)]
     if not names:
         return []
     summary = "the servers are Primary with a zero UUID: their data was never compared"
-    words = (f"wsrep_cluster_state_uuid is {ZERO} on {', '.join(names)}",)
-    remedy = f"kubectl logs {names[0]} -n {cluster.namespace} -c {CONTAINER} --tail=200"
+    words = (
+        f"wsrep_cluster_state_uuid is {ZERO} on {', '.join(names)}",
+        "they accept writes, but neither they nor the operator could recover from the next outage",
+        "a repair stops them for some minutes, and gives all of them the data of one",
+        f"clients write to {evidence.cluster.primary or names[0]}",
+    )
+    remedy = repair_of(cluster)
     return [Diagnosis("galera-zero-history", Severity.CRITICAL, summary, words, remedy)]
 
 
@@ -69,7 +78,7 @@ def _versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
         server = server_of(member)
         if server is not None:
             versions.setdefault(server.version, []).append(member.name)
-    if len(versions) < _LEAST:
+    if len(versions) < _LEAST or work_of(evidence) is Work.UPDATING:
         return []
     words = tuple(f"{', '.join(names)}: {version}" for version, names in sorted(versions.items()))
     remedy = f"kubectl get pods -n {cluster.namespace} -l app.kubernetes.io/instance={cluster.name} -o wide"

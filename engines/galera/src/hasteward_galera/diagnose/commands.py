@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from hasteward import Authority, ClusterRef, Remediation
+import shlex
+
+from hasteward import Assessment, Authority, ClusterRef, Remediation
 from hasteward_galera.analyse import Analysis
-from hasteward_galera.evidence import ClusterFacts
-from hasteward_galera.resources import CONTAINER, claim_of
-from hasteward_sql.formatting import doubled
+from hasteward_galera.resources import CONTAINER
 
 
 def triage_of(cluster: ClusterRef) -> str:
@@ -24,16 +24,11 @@ def patch_of(cluster: ClusterRef, merge: str) -> str:
     return f"kubectl patch mariadb {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
-def stop_by_hand(cluster: ClusterRef) -> str:
-    """The commands that stop all members, and keep them stopped."""
-    name, where = cluster.name, f"-n {cluster.namespace}"
-    idle = """--for=jsonpath='{.status.conditions[?(@.type=="Ready")].reason}'=Suspended"""
-    suspend = patch_of(cluster, '{"spec":{"suspend":true}}')
-    return (
-        f"{suspend} && kubectl wait mariadb {name} {where} {idle} --timeout=5m"
-        f" && kubectl scale statefulset {name} {where} --replicas=0"
-        f" && kubectl wait --for=delete pod {where} -l app.kubernetes.io/instance={name} --timeout=5m"
-    )
+def overwrite(cluster: ClusterRef, member: Assessment) -> str:
+    """The command that overwrites a member which may have data of its own, and what that gives up."""
+    lost = member.branch.text if member.branch is not None else "its data"
+    command = f"{repair_of(cluster)} -i {member.ordinal} --force"
+    return f"overwrite {member.member}, which gives up {lost} (captured first): {command}"
 
 
 def logs_of(cluster: ClusterRef, member: str) -> str:
@@ -42,8 +37,8 @@ def logs_of(cluster: ClusterRef, member: str) -> str:
 
 
 def watch(cluster: ClusterRef) -> str:
-    """The command that follows the operator's recovery."""
-    return f"kubectl get mariadb {cluster.name} -n {cluster.namespace} --watch"
+    """The command that waits until the operator has ended its work."""
+    return f"kubectl wait mariadb {cluster.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m"
 
 
 def repair_for(cluster: ClusterRef, analysis: Analysis, member: str) -> str:
@@ -54,19 +49,6 @@ def repair_for(cluster: ClusterRef, analysis: Analysis, member: str) -> str:
 
 
 def sql_on(cluster: ClusterRef, member: str, statement: str) -> str:
-    """The command that runs a statement on a member's server."""
-    return (
-        f"kubectl exec -it {member} -n {cluster.namespace} -c {CONTAINER} --"
-        f' mariadb -u root -p -e "{statement}"'
-    )
-
-
-def enlarge(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
-    """The command that doubles all volumes; only that of `member` while the operator resizes none."""
-    size, claim = doubled(facts.storage), f"pvc {claim_of(member)} -n {cluster.namespace}"
-    if not size:
-        return f"kubectl describe {claim}"
-    if facts.latched or facts.suspended:
-        change = f'{{"spec":{{"resources":{{"requests":{{"storage":"{size}"}}}}}}}}'
-        return f"kubectl patch {claim} --type merge -p '{change}'"
-    return patch_of(cluster, f'{{"spec":{{"storage":{{"size":"{size}"}}}}}}')
+    """The command that runs a statement on a member's server, whose container has root's password."""
+    client = shlex.quote('MYSQL_PWD=$MARIADB_ROOT_PASSWORD exec mariadb -u root -e "$0"')
+    return f'kubectl exec {member} -n {cluster.namespace} -c {CONTAINER} -- sh -c {client} "{statement}"'

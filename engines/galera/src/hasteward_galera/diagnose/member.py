@@ -2,26 +2,73 @@
 
 from __future__ import annotations
 
-from hasteward import Absent, Assessment, ClusterRef, Diagnosis, Health, Known, Severity
-from hasteward_galera.analyse import Analysis, Standing, loops_in_transfer, server_of
+from hasteward import (
+    Absent,
+    Assessment,
+    Authority,
+    ClusterRef,
+    Diagnosis,
+    Forbidden,
+    Health,
+    Known,
+    Severity,
+    Unread,
+)
+from hasteward_galera.analyse import (
+    Analysis,
+    Standing,
+    cause_of,
+    is_full,
+    loops_in_transfer,
+    server_of,
+    work_of,
+)
 from hasteward_galera.diagnose.availability import is_slow
-from hasteward_galera.diagnose.commands import logs_of, repair_for, repair_of, sql_on, triage_of
-from hasteward_galera.evidence import MemberEvidence
+from hasteward_galera.diagnose.commands import logs_of, overwrite, repair_for, repair_of, sql_on, triage_of
+from hasteward_galera.diagnose.outage import next_command
+from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import counted
 
 Finding = tuple[str, Severity, str, str]
 
 
-def about_member(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis) -> list[Diagnosis]:
+def about_member(
+    cluster: ClusterRef, evidence: Evidence, member: MemberEvidence, analysis: Analysis
+) -> list[Diagnosis]:
     """Problems of one member: its state, server, volume and pod."""
     assessment = analysis.assessment(member.name)
     if assessment is None:
         return []
-    found = _cause(cluster, member, analysis) or _health(cluster, member, assessment, analysis)
+    found: list[Finding] = []
+    if work_of(evidence) is None:
+        remedy = _remedy(cluster, evidence, member, assessment, analysis)
+        found = _cause(member, analysis, remedy) or _health(cluster, member, assessment, analysis, remedy)
     found += [*_server(cluster, member), *_object_findings(cluster, member)]
     missing = tuple(f"unknown: {what}" for what in assessment.missing)
     words = (*assessment.evidence, *missing)
     return [Diagnosis(name, level, text, words, remedy, member.name) for name, level, text, remedy in found]
+
+
+def _remedy(
+    cluster: ClusterRef,
+    evidence: Evidence,
+    member: MemberEvidence,
+    assessment: Assessment,
+    analysis: Analysis,
+) -> str:
+    """The command that brings an unwell member back, or shows what is in the way."""
+    standing = analysis.verdict.standings[member.name]
+    if analysis.outage is not None:
+        return next_command(cluster, evidence, analysis)
+    if standing is Standing.OWN or analysis.verdict.illegible:
+        return repair_of(cluster)  # it names the choices
+    if command := repair_for(cluster, analysis, member.name):
+        return command
+    if isinstance(member.files, Unread) and any(why in member.files.reason for why in (BY_HELPER, BY_STOP)):
+        return triage_of(cluster)
+    if standing in {Standing.PRESUMED, Standing.UNJOINED, Standing.UNFINISHED} and not is_full(member):
+        return overwrite(cluster, assessment)
+    return _describe(cluster, member)
 
 
 def _describe(cluster: ClusterRef, member: MemberEvidence) -> str:
@@ -30,48 +77,45 @@ def _describe(cluster: ClusterRef, member: MemberEvidence) -> str:
     return f"kubectl describe pod {member.name} -n {cluster.namespace}"
 
 
-def _cause(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis) -> list[Finding]:
+def _cause(member: MemberEvidence, analysis: Analysis, remedy: str) -> list[Finding]:
     """Why it cannot join, if that is known."""
     name, standing = member.name, analysis.verdict.standings[member.name]
-    repair = f"hasteward repair {cluster.flags} -i {member.ordinal} --dry-run"
     if standing is Standing.UNFINISHED:
         summary = (
             f"a state transfer to {name} was never completed: its data is unusable (mariadb-operator#1108)"
         )
-        return [("galera-aborted-transfer", Severity.CRITICAL, summary, repair)]
+        return [("galera-aborted-transfer", Severity.CRITICAL, summary, remedy)]
     if standing is Standing.UNJOINED:
         summary = f"{name} has data without a history: its origin is unknown (mariadb-operator#1701)"
-        forced = f"hasteward repair {cluster.flags} -i {member.ordinal} --force --dry-run"
-        remedy = forced if analysis.verdict.components else triage_of(cluster)
         return [("galera-no-history", Severity.CRITICAL, summary, remedy)]
     if loops_in_transfer(member) and analysis.verdict.components:
         summary = f"{name} is restarted again and again before its state transfer is complete"
-        return [("galera-transfer-loop", Severity.CRITICAL, summary, repair_of(cluster))]
+        return [("galera-transfer-loop", Severity.CRITICAL, summary, remedy)]
     return []
 
 
 def _health(
-    cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, analysis: Analysis
+    cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, analysis: Analysis, remedy: str
 ) -> list[Finding]:
-    name, standing = member.name, analysis.verdict.standings[member.name]
-    repair = f"hasteward repair {cluster.flags} -i {member.ordinal} --dry-run"
+    name = member.name
+    if isinstance(member.server, Forbidden):
+        may = f"kubectl auth can-i create pods/exec -n {cluster.namespace}"
+        return [("galera-member-unread", Severity.WARNING, f"the server of {name} may not be queried", may)]
     match assessment.health:
         case Health.DOWN:
-            look = triage_of(cluster) if standing is Standing.UNKNOWN else _describe(cluster, member)
-            remedy = repair_for(cluster, analysis, name) or look
-            return [("galera-member-down", Severity.CRITICAL, f"{name} is down", remedy)]
+            summary = "; ".join(filter(None, (f"{name} is down", cause_of(member))))
+            return [("galera-member-down", Severity.CRITICAL, summary, remedy)]
         case Health.NOT_STREAMING:
-            if standing is Standing.OWN:
-                repair = f"hasteward repair {cluster.flags} -i {member.ordinal} --force --dry-run"
-            remedy = repair if analysis.verdict.components else logs_of(cluster, member.name)
             finding, summary = "galera-member-apart", f"{name} runs but is not part of the cluster"
-            if standing is Standing.EMPTY:
+            if analysis.verdict.standings[name] is Standing.EMPTY:
                 finding = "galera-second-cluster"
                 summary = f"{name} is a second, empty cluster: clients that connect to it find no data"
             return [(finding, Severity.CRITICAL, summary, remedy)]
         case Health.UNDETERMINABLE:
             summary = f"the state of {name} is unknown"
-            return [("galera-member-unread", Severity.WARNING, summary, logs_of(cluster, member.name))]
+            split = analysis.authority is Authority.DIVERGED and server_of(member) is not None
+            remedy = repair_of(cluster) if split else logs_of(cluster, member.name)
+            return [("galera-member-unread", Severity.WARNING, summary, remedy)]
         case Health.LAGGING | Health.HEALTHY:
             return []
 
@@ -113,7 +157,7 @@ def _object_findings(cluster: ClusterRef, member: MemberEvidence) -> list[Findin
         case _:
             pass
     match member.claim:
-        case Known(claim) if claim.users:
+        case Known(claim) if claim.users and claim.job is None:
             summary = f"another pod uses the volume of {member.name}: {', '.join(claim.users)}"
             remedy = f"kubectl describe pod {claim.users[0]} -n {cluster.namespace}"
             found.append(("galera-volume-in-use", Severity.WARNING, summary, remedy))

@@ -2,19 +2,34 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Severity
-from hasteward_galera.analyse import Analysis, Course, failed_recovery, server_of
+from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward_galera.analyse import Analysis, Course, Work, failed_recovery, server_of, work_of
 from hasteward_galera.diagnose.commands import patch_of, repair_of, watch
 from hasteward_galera.diagnose.outage import next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.resources import CONFIG, CONTAINER
 
 _LATCH = "GaleraReady"
+#: the finding, and the condition that shows it
+_WORKS = {
+    Work.CREATING: ("galera-creating", "GaleraConfigured"),
+    Work.RECOVERING: ("galera-operator-recovery", _LATCH),
+    Work.UPDATING: ("galera-rolling-update", "Updated"),
+}
 
 
 def about_operator(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """A recovery that is pending or stuck, suspension, and settings that were left on."""
-    return [*_recovery(cluster, evidence, analysis), *_settings(cluster, evidence, analysis)]
+    work = work_of(evidence)
+    found = _recovery(cluster, evidence, analysis) if work is None else [_at_work(cluster, evidence, work)]
+    return [*found, *_settings(cluster, evidence, analysis)]
+
+
+def _at_work(cluster: ClusterRef, evidence: Evidence, work: Work) -> Diagnosis:
+    finding, condition = _WORKS[work]
+    row = evidence.cluster.conditions.get(condition)
+    words = f"condition {condition} is {'missing' if row is None else f'{row.status} ({row.message})'}"
+    return Diagnosis(finding, Severity.INFO, work.value, (words,), watch(cluster))
 
 
 def _recovery(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
@@ -90,8 +105,16 @@ def _settings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> li
             resume = next_command(cluster, evidence, analysis)
         found.append(Diagnosis("galera-suspended", Severity.INFO, summary, ("spec.suspend is true",), resume))
     if not facts.latched:
-        found += [_stale_bootstrap(cluster, one) for one in evidence.members if one.stale_bootstrap]
+        # the first member of a new cluster needs the file, until the operator removes it
+        stale = [
+            one for one in evidence.members if one.stale_bootstrap and not (facts.creating and _runs(one))
+        ]
+        found += [_stale_bootstrap(cluster, one) for one in stale]
     return found
+
+
+def _runs(member: MemberEvidence) -> bool:
+    return isinstance(member.pod, Known) and member.pod.value.alive
 
 
 def _stale_bootstrap(cluster: ClusterRef, member: MemberEvidence) -> Diagnosis:

@@ -18,11 +18,14 @@ from hasteward_galera.analyse import (
     Course,
     NoChoice,
     Standing,
+    Work,
     cannot_accept_writes,
     server_of,
+    work_of,
 )
-from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, triage_of, watch
+from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, watch
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
+from hasteward_galera.resources import claim_of
 from hasteward_sql.mysql.client import release
 
 #: from this version on, each provider option has a variable, and the old form is rejected
@@ -32,7 +35,7 @@ _OWN_VARIABLES = (11, 8)
 def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """Why nobody can read or write."""
     outage = analysis.outage
-    if outage is None:
+    if outage is None or work_of(evidence) is Work.CREATING:
         return []
     running = {member.name: member for member in evidence.members if _may_run(member)}
     if not evidence.cluster.replicas and not running:
@@ -61,7 +64,7 @@ def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
     """The command that brings the cluster back, or finds out what is missing for that."""
     outage = analysis.outage
     if outage is None:
-        return triage_of(cluster)
+        return repair_of(cluster)
     if outage.recovery.course is Course.UNDER_WAY:
         return watch(cluster)
     if outage.partitioned:
@@ -73,20 +76,19 @@ def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
 
 def _repair(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: Choice | NoChoice) -> str:
     repair = repair_of(cluster)
-    if isinstance(start, Choice):
+    if isinstance(start, Choice) or analysis.authority is Authority.DIVERGED or analysis.verdict.illegible:
+        return repair  # where a person must decide, it names the choices
+    if analysis.authority is Authority.PROVABLE:
+        first = next(
+            one for one in analysis.assessments if analysis.verdict.standings[one.member] is Standing.IN
+        )
+        lost = " and ".join(f"{one.member}'s data" for one in analysis.assessments if one.branch is not None)
+        command = f"{repair} --promote {first.ordinal} --force"
+        return f"keep the data of {first.member}, which gives up {lost} (captured first): {command}"
+    unread = {one.name: one.files.reason for one in evidence.members if isinstance(one.files, Unread)}
+    if not unread or any(BY_HELPER in reason or BY_STOP in reason for reason in unread.values()):
         return repair
-    if analysis.authority is not Authority.UNDETERMINABLE:
-        return f"{repair} --promote {_favourite(analysis)} --force --dry-run"
-    unread = [member.files.reason for member in evidence.members if isinstance(member.files, Unread)]
-    readable = any(BY_HELPER in reason or BY_STOP in reason for reason in unread)
-    return repair if readable else triage_of(cluster)
-
-
-def _favourite(analysis: Analysis) -> int:
-    """The number of the most advanced member of the largest group; else of the first one with data."""
-    rows = [one for one in analysis.assessments if analysis.verdict.standings[one.member] is Standing.IN]
-    rows += [one for one in analysis.assessments if one.branch is not None]
-    return rows[0].ordinal or 0
+    return f"kubectl describe pvc {claim_of(next(iter(unread)))} -n {cluster.namespace}"
 
 
 def _may_run(member: MemberEvidence) -> bool:

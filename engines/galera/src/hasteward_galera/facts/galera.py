@@ -6,8 +6,9 @@ import contextlib
 import re
 from collections.abc import Mapping
 
-from hasteward import Answer
+from hasteward import Absent, Answer
 from hasteward_galera.evidence import FileFacts, Grastate, Position, Recovered, ServerFacts, View, Volume
+from hasteward_galera.facts.logs import decisive_line, disk_full
 from hasteward_galera.resources import ZERO
 
 _UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
@@ -17,6 +18,9 @@ _PRIMARY_VIEW = "3"
 #: a higher seqno is impossible and means damage
 _MOST = 1_000_000_000_000
 _DF_FIELDS = 4
+#: exit statuses of a server that has skipped the recovery, could not be run, or was interrupted or killed
+_NOT_ITS_FAULT = frozenset({0, 126, 127, 129, 130, 137, 143})
+_NO_MEMORY = re.compile(r"Cannot allocate memory|Out of memory|std::bad_alloc", re.IGNORECASE)
 
 
 def position(uuid: str, seqno: int) -> Position | None:
@@ -57,8 +61,8 @@ def parse_gvwstate(text: str, uuid: str) -> View | None:
 
 
 def parse_files(answers: Mapping[str, Answer]) -> FileFacts:
-    """Parse the files of a stopped server. A damaged ``grastate.dat`` is ignored, because InnoDB may have the
-    position.
+    """Parse the files of a stopped server. A damaged ``grastate.dat`` or ``gvwstate.dat`` is ignored, because
+    InnoDB may have the position and the view.
     """
     grastate = None
     if _exists(answers["grastate"]):
@@ -66,7 +70,8 @@ def parse_files(answers: Mapping[str, Answer]) -> FileFacts:
             grastate = parse_grastate(answers["grastate"].text)
     view = None
     if _exists(answers["gvwstate"]):
-        view = parse_gvwstate(answers["gvwstate"].text, grastate.uuid if grastate is not None else ZERO)
+        with contextlib.suppress(ValueError):
+            view = parse_gvwstate(answers["gvwstate"].text, grastate.uuid if grastate is not None else ZERO)
     return FileFacts(
         grastate,
         view,
@@ -82,15 +87,21 @@ def _exists(answer: Answer) -> bool:
     return answer.exit_status == 0 and bool(answer.text.strip())
 
 
-def parse_recovered(answers: Mapping[str, Answer]) -> Recovered:
-    """Parse the output of ``--wsrep-recover``. Raises ValueError without a position.
+def parse_recovered(answers: Mapping[str, Answer]) -> Recovered | Absent:
+    """Parse the output of ``--wsrep-recover``; Absent if the files give no position, however often they are
+    read. Raises ValueError if it has failed for another reason.
 
     The last line counts, because the log may contain older ones.
     """
-    found = _RECOVERED.findall(answers["recover"].text)
-    if answers["recover"].exit_status != 0 or not found:
-        words = " ".join(answers["recover"].text.split())[-300:]
-        raise ValueError(f"wsrep-recover printed no position: {words or 'no message'}")
+    status, log = answers["recover"].exit_status, answers["recover"].text
+    found = _RECOVERED.findall(log)
+    if status != 0 or not found:
+        text = f"wsrep-recover printed no position: {decisive_line(log) or f'it exited with {status}'}"
+        if status in _NOT_ITS_FAULT or disk_full(log) or _NO_MEMORY.search(log):
+            raise ValueError(text)
+        return Absent(text)
+    if int(found[-1][1]) > _MOST:
+        return Absent(f"wsrep-recover printed the impossible seqno {found[-1][1]}")
     uuid, seqno = found[-1]
     view = None
     if answers["view"].exit_status == 0:
@@ -146,12 +157,19 @@ def parse_server(answer: Answer) -> ServerFacts:
     )
 
 
-def parse_volume(answer: Answer, du: Answer | None = None) -> Volume:
-    """Parse ``df -P -k`` and ``du -sk`` for one directory."""
+def parse_volume(answer: Answer, du: Answer | None = None, faults: Answer | None = None) -> Volume:
+    """Parse ``df -P -k`` and ``du -sk`` for one directory, and what else makes writes fail there."""
     if answer.exit_status != 0:
         raise ValueError(answer.text[-200:] or "df failed")
     fields = answer.text.splitlines()[-1].split()
     if len(fields) < _DF_FIELDS:
         raise ValueError(f"df printed {answer.text[-100:]!r}")
     data = int(du.text.split()[0]) * 1024 if du is not None and du.text.strip() else None
-    return Volume(size=int(fields[-5]) * 1024, free=int(fields[-3]) * 1024, data=data)
+    found = faults.text.split() if faults is not None else []
+    return Volume(
+        size=int(fields[-5]) * 1024,
+        free=int(fields[-3]) * 1024,
+        data=data,
+        read_only="read-only" in found,
+        no_inodes="no-inodes" in found,
+    )

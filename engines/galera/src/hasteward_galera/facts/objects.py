@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import re
+import math
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from hasteward import is_helper
+from hasteward import Provisions, is_helper
 from hasteward_galera.evidence import (
     ClaimFacts,
     ClusterFacts,
@@ -15,15 +15,16 @@ from hasteward_galera.evidence import (
     Hint,
     OperatorState,
     PodFacts,
+    RecoveryJob,
     SetFacts,
 )
 from hasteward_galera.facts.galera import position
 from hasteward_galera.resources import CONTAINER, SUSPENDED_BY, USER
 
-_DISK_FULL = re.compile(r"No space left on device|Disk is full|Disk full|OS errno 28", re.IGNORECASE)
-_TRANSFER = re.compile(
-    r"State transfer required|Requesting state transfer|Receiving IST|SST started on joiner"
-)
+#: the last pod of a rolling update is ready within this time, although the operator calls it done before
+_LAST_POD_SECONDS = 120.0
+_ROLLING = ("ReplicasFirstPrimaryLast", "RollingUpdate")
+_RESIZING = ("Resizing", "FileSystemResizePending")
 
 
 def mapping(value: object) -> Mapping[str, Any]:
@@ -50,20 +51,22 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
     recovery, done = mapping(galera.get("recovery")), mapping(status.get("galeraRecovery"))
     secret = mapping(spec.get("rootPasswordSecretKeyRef"))
     name = str(secret.get("name") or f"{name_of(body)}-root")
+    conditions = {
+        str(row["type"]): Condition(
+            str(row["status"]),
+            str(row.get("reason", "")),
+            " ".join(str(row.get("message", "")).split()),
+            _seconds_since(str(row.get("lastTransitionTime") or ""), now),
+        )
+        for row in status.get("conditions") or ()
+    }
+    chosen = str(mapping(done.get("bootstrap")).get("time") or "")
     return ClusterFacts(
         replicas=int(spec.get("replicas", 1)),
         image=str(spec.get("image", "")),
         suspended=bool(spec.get("suspend", False)),
         primary=str(status.get("currentPrimary", "")),
-        conditions={
-            str(row["type"]): Condition(
-                str(row["status"]),
-                str(row.get("reason", "")),
-                str(row.get("message", "")),
-                _seconds_since(str(row.get("lastTransitionTime") or ""), now),
-            )
-            for row in status.get("conditions") or ()
-        },
+        conditions=conditions,
         # recovery is on without a block, and off with an empty one
         recovery_enabled=bool(recovery.get("enabled", False)) if "recovery" in galera else True,
         forced_pod=str(recovery.get("forceClusterBootstrapInPod") or ""),
@@ -76,7 +79,32 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         bootstrap_pod=str(mapping(done.get("bootstrap")).get("pod") or ""),
         held=SUSPENDED_BY in mapping(body["metadata"].get("annotations")),
         storage=str(mapping(spec.get("storage")).get("size") or ""),
+        bootstrap_seconds=_seconds_since(chosen, now) if chosen else math.inf,
+        creating=not {"GaleraConfigured", "GaleraReady"} & set(conditions),
+        updating=_is_updating(spec, conditions),
+        switches=_switches(spec, conditions),
     )
+
+
+def _is_updating(spec: Mapping[str, Any], conditions: Mapping[str, Condition]) -> bool:
+    """With the other strategies an update stays pending until somebody deletes the pods."""
+    updated, created = conditions.get("Updated"), conditions.get("GaleraConfigured")
+    if updated is None or (mapping(spec.get("updateStrategy")).get("type") or _ROLLING[0]) not in _ROLLING:
+        return False
+    just_done = created is not None and updated.seconds < min(_LAST_POD_SECONDS, created.seconds)
+    return updated.status == "False" or just_done
+
+
+def _switches(spec: Mapping[str, Any], conditions: Mapping[str, Condition]) -> bool:
+    """The operator ignores `podIndex` with MaxScale, and during an update, a restore or a resize."""
+    busy = {name for name, row in conditions.items() if row.status == "False"}
+    if (
+        not _is_updating(spec, conditions)
+        and "Updated" in busy
+        and conditions["Updated"].reason != "Updating"
+    ):
+        busy.remove("Updated")  # pending, and nobody carries it out
+    return not spec.get("maxScaleRef") and not busy & {"Updated", "BackupRestored", "StorageResized"}
 
 
 def _seconds_since(time: str, now: datetime | None) -> float:
@@ -108,12 +136,19 @@ def parse_set(body: Mapping[str, Any]) -> SetFacts:
     """The facts of the StatefulSet."""
     spec, status = mapping(body["spec"]), mapping(body.get("status"))
     policy = mapping(spec.get("persistentVolumeClaimRetentionPolicy"))
+    claims = {name_of(row): row for row in spec.get("volumeClaimTemplates") or ()}
     return SetFacts(
         replicas=int(spec.get("replicas", 1)),
         ready=int(status.get("readyReplicas", 0)),
         deletes_claims=policy.get("whenScaled") == "Delete",
         template=parse_pod({"metadata": {}, "spec": mapping(mapping(spec.get("template")).get("spec"))}),
+        storage=_requested(claims.get("storage", {})),
     )
+
+
+def _requested(claim: Mapping[str, Any]) -> str:
+    resources = mapping(mapping(claim.get("spec")).get("resources"))
+    return str(mapping(resources.get("requests")).get("storage") or "")
 
 
 def parse_pod(body: Mapping[str, Any]) -> PodFacts:
@@ -122,6 +157,11 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
     rows = [row for row in status.get("containerStatuses") or () if row["name"] == CONTAINER]
     state = mapping(rows[0].get("state")) if rows else {}
     reason = next((str(found.get("reason", "")) for found in state.values() if found), "")
+    ended = (
+        mapping(state.get("terminated") or mapping(rows[0].get("lastState")).get("terminated"))
+        if rows
+        else {}
+    )
     security = mapping(spec.get("securityContext"))
     conditions = status.get("conditions") or ()
     unscheduled = [
@@ -142,6 +182,8 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
         group=int(security.get("fsGroup", security.get("runAsGroup", USER))),
         pull_secrets=tuple(str(row["name"]) for row in spec.get("imagePullSecrets") or ()),
         tolerations=tuple(dict(row) for row in spec.get("tolerations") or ()),
+        out_of_memory=ended.get("reason") == "OOMKilled",
+        provisions=Provisions.of(spec, CONTAINER),
     )
 
 
@@ -160,31 +202,29 @@ def parse_claim(body: Mapping[str, Any], member: str, pods: Iterable[Mapping[str
 
     A helper pod of ours that only reads does not count: one that a dead run has left would be in the way.
     """
-    name = name_of(body)
-    users = sorted(
-        name_of(pod)
-        for pod in pods
-        if name_of(pod) != member and name in mounts(pod) and not _only_reads(pod)
+    name, status = name_of(body), mapping(body.get("status"))
+    users = [pod for pod in pods if name_of(pod) != member and name in mounts(pod) and not _only_reads(pod)]
+    conditions = status.get("conditions") or ()
+    return ClaimFacts(
+        phase=str(status.get("phase", "Unknown")),
+        uid=str(body["metadata"].get("uid", "")),
+        users=tuple(sorted(map(name_of, users))),
+        job=next(
+            (RecoveryJob(name_of(pod), parse_pod(pod)) for pod in users if recovers(pod) == member), None
+        ),
+        requested=_requested(body),
+        capacity=str(mapping(status.get("capacity")).get("storage") or ""),
+        resizing=any(row.get("type") in _RESIZING and row.get("status") == "True" for row in conditions),
+        storage_class=str(mapping(body.get("spec")).get("storageClassName") or ""),
     )
-    phase = str(mapping(body.get("status")).get("phase", "Unknown"))
-    return ClaimFacts(phase, str(body["metadata"].get("uid", "")), tuple(users))
+
+
+def recovers(pod: Mapping[str, Any]) -> str:
+    """The member for which the operator's recovery Job runs this pod; "" for any other pod."""
+    job = str(mapping(pod["metadata"].get("labels")).get("job-name") or "")
+    return job.removesuffix("-recovery") if job.endswith("-recovery") else ""
 
 
 def _only_reads(body: Mapping[str, Any]) -> bool:
     claims = [row.get("persistentVolumeClaim") for row in mapping(body.get("spec")).get("volumes") or ()]
     return is_helper(body) and all(claim.get("readOnly") for claim in claims if claim)
-
-
-def refused_to_bootstrap(log: str) -> bool:
-    """Whether a server refused to bootstrap, because others may have newer data."""
-    return "It may not be safe to bootstrap the cluster from this node" in log
-
-
-def disk_full(log: str) -> bool:
-    """Whether a log ends with the error of a full disk."""
-    return any(_DISK_FULL.search(line) for line in log.splitlines()[-40:])
-
-
-def ended_in_transfer(log: str) -> bool:
-    """Whether a server began to receive a state transfer, and was not Synced afterwards."""
-    return _TRANSFER.search(log.rpartition("Synchronized with group")[2]) is not None

@@ -1,7 +1,7 @@
 """Scripts for a member's container or a helper pod. POSIX sh, for dash and busybox.
 
-Each prints its answer in parts (`hasteward.kit.answers`). None writes outside the scratch volume of a helper
-pod.
+Each prints its answer in parts (`hasteward.kit.answers`). None writes files outside the scratch volume of a
+helper pod.
 """
 
 from __future__ import annotations
@@ -40,11 +40,19 @@ fi
 if [ -n "$4" ] || [ "${r:-0}" != 0 ]; then echo "@@ data 0"; du -sk "$1" 2>/dev/null; fi
 o=$(df -P -k "$1" 2>&1 | tail -n 1); r=$?
 echo "@@ disk $r"; printf '%s\n' "$o"
+echo "@@ faults 0"; [ -w "$1" ] || echo read-only
+df -P -i "$1" 2>/dev/null | tail -n 1 |
+  { read -r _ all _ left _; [ "$all" != 0 ] && [ "$left" = 0 ] && echo no-inodes; }
 echo "@@ bootstrap 0"; [ -e "$2/1-bootstrap.cnf" ] && echo there
 exit 0
 """
 )
 STATUS_SQL: Final = _SQL
+#: $1 SQL statements; stdin: an option file, or nothing
+EXECUTE: Final = (
+    _CLIENT
+    + '"$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 -e "$1"'
+)
 
 _FILE: Final = """show() {
   if [ -f "$2" ]; then o=$(cat "$2" 2>&1); r=$?; else o=; r=3; fi
@@ -59,7 +67,8 @@ FILES: Final = (
 p=unknown
 if [ -f "$2/ibdata1" ] || [ -f "$2/grastate.dat" ]; then p=there
 elif [ ! -e "$2" ] && mountpoint -q "$1" 2>/dev/null; then p=empty
-elif [ -d "$2" ] && l=$(ls -A "$2" 2>/dev/null) && { [ -z "$l" ] || [ "$l" = lost+found ]; }; then p=empty
+elif [ -d "$2" ] && l=$(ls -A "$2" 2>/dev/null); then
+  case $l in '' | lost+found) p=empty ;; *) p=there ;; esac
 fi
 echo "@@ presence 0"; echo "$p"
 show grastate "$2/grastate.dat"
@@ -89,7 +98,7 @@ exit 0
 RECOVER: Final = r"""
 w=$2/copy
 k=$(cd "$1" && du -ck ibdata* ib_logfile* undo[0-9]* mysql 2>/dev/null | tail -n 1 | cut -f 1)
-if [ "${k:-0}" -gt "$3" ]; then echo "@@ recover 9"; echo "$k KiB would have to be copied"; exit 0; fi
+if [ "${k:-0}" -gt "$3" ]; then echo "@@ recover 9"; echo "[ERROR] $k KiB are too much to copy"; exit 0; fi
 l=$4
 for f in "$4" /usr/lib/galera/libgalera_smm.so /usr/lib64/galera/libgalera_smm.so \
   /usr/lib64/galera-4/libgalera_smm.so; do [ -f "$f" ] && { l=$f; break; }; done
@@ -106,7 +115,8 @@ layout="--innodb-page-size=$((b ? 512 << b : 16384)) ${d:+--innodb-data-file-pat
 o=$("$s" --no-defaults $layout --datadir="$w" --tmpdir="$2" --socket="$2/s" --pid-file="$2/p" \
   --skip-networking --innodb-force-recovery=1 --binlog-format=ROW --wsrep-on=ON --wsrep-provider="$l" \
   --wsrep-cluster-address=gcomm:// --wsrep-recover 2>&1); r=$?
-echo "@@ recover $r"; printf '%s\n' "$o" | tail -n 30
+echo "@@ recover $r"; printf '%s\n' "$o" | grep -e ERROR -e FATAL | head -n 10
+printf '%s\n' "$o" | tail -n 30
 printf '%s\n' "SELECT 'view', cluster_uuid FROM mysql.wsrep_cluster INTO OUTFILE '$w/v';" \
   "SELECT 'member', node_uuid, node_name FROM mysql.wsrep_cluster_members INTO OUTFILE '$w/m';" |
   "$s" --no-defaults $layout --datadir="$w" --tmpdir="$2" --socket="$2/s" --pid-file="$2/p" \
@@ -121,6 +131,11 @@ exit 0
 def status_argv(data: str, config: str, *, measure: bool = False) -> list[str]:
     """Query a running server; the password comes through standard input."""
     return ["env", "LC_ALL=C", "sh", "-c", STATUS, "sh", data, config, STATUS_SQL, "du" if measure else ""]
+
+
+def sql_argv(statements: str) -> list[str]:
+    """Run statements on a running server; the password comes through standard input."""
+    return ["env", "LC_ALL=C", "sh", "-c", EXECUTE, "sh", statements]
 
 
 def files_argv(mount: str, data: str) -> list[str]:

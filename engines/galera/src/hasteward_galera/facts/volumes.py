@@ -56,12 +56,10 @@ fi
 #: the running server keeps the donor of its configuration until it restarts
 FORGET_DONOR: Final = "SET GLOBAL wsrep_sst_donor = DEFAULT"
 
-#: $1 data directory; prints its size in KiB. An aborted transfer may have left no database, but it spares
-#: grastate.dat.
+#: $1 data directory; prints its size in KiB. Any file counts: damage may have left no whole database.
 SIZE: Final = r"""
 set -eu
-[ -e "$1/ibdata1" ] || [ -d "$1/mysql" ] || [ -f "$1/grastate.dat" ] ||
-  { echo "there is no database in $1" >&2; exit 1; }
+ls -A "$1" | grep -qvx lost+found || { echo "there is no database in $1" >&2; exit 1; }
 du -sk "$1" | cut -f 1
 """
 #: $1 data directory. The cache of write-sets is left out: it has nothing that the tables do not have.

@@ -90,6 +90,7 @@ class ClusterClient:
                 )
             return None
 
+        self._change(context, _forget_suspension, _STATUS)
         self._change(context, change)
         why = wait_until_nothing(
             context,
@@ -112,7 +113,7 @@ class ClusterClient:
         ready = _condition(self.mariadb(context), "Ready")
         if ready.get("reason") == "Suspended":
             return ""
-        if ready.get("reason") == "GaleraNotReady":
+        if ready.get("reason") == "GaleraNotReady" or "error recovering cluster" in ready.get("message", ""):
             return "it ends the current step of its recovery first, which can take five minutes"
         return (
             f"condition Ready is {ready.get('reason') or 'missing'} ({ready.get('message') or 'no message'})"
@@ -334,6 +335,18 @@ def manifest_of(body: Json) -> str:
     meta = {name: body["metadata"][name] for name in _KEPT if name in body["metadata"]}
     kind = {"apiVersion": "apps/v1", "kind": "StatefulSet"}
     return json.dumps({**kind, "metadata": meta, "spec": body["spec"]}, sort_keys=True)
+
+
+def _forget_suspension(body: Json) -> Json | None:
+    """During a recovery, Ready keeps the reason of an earlier suspension, which would pass for the answer."""
+    stale = _condition(body, "Ready").get("reason") == "Suspended" and not mapping(body["spec"]).get(
+        "suspend"
+    )
+    if not stale or _condition(body, _LATCH).get("status") != "False":
+        return None
+    recovering = {"reason": "GaleraNotReady", "message": "Galera not ready"}
+    rows = [row | recovering if row["type"] == "Ready" else row for row in body["status"]["conditions"]]
+    return {"status": {"conditions": rows}}
 
 
 def _suspended_by(body: Json) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from hasteward import Act, ActState, EngineContext, Known, Memo, Record, Warned
-from hasteward_galera.analyse import Standing, analyse, has_no_socket, server_of
+from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
 from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.evidence import Evidence
@@ -57,7 +57,13 @@ class Rejoin(Step):
                 context.reporter.emit(Warned("heal.joiner_restarted", text))
                 self.client.delete(context, act.member, uid)
                 restarted = True
-            return not_joined(seen[0], act.member, others_of(record))
+            why = not_joined(seen[0], act.member, others_of(record))
+            if why and _has_no_room(seen[0], act.member):
+                way = f"hasteward triage {self.client.cluster.flags} shows the way to a larger one"
+                text = f"{act.member} cannot join: its volume is full; {way}"
+                context.reporter.emit(Warned("heal.not_synced", text))
+                return ""
+            return why
 
         before: _Transfer | None = None
         while why := wait_until_nothing(
@@ -72,6 +78,12 @@ class Rejoin(Step):
             again = f"check again with hasteward triage {self.client.cluster.flags}"
             text = f"{act.member} is not Synced after {waited}: {why}; {again}"
             context.reporter.emit(Warned("heal.not_synced", text))
+
+
+def _has_no_room(evidence: Evidence, member: str) -> bool:
+    """Whether its server has failed to write. A transfer may fill the volume for a moment and succeed."""
+    found = evidence.member(member)
+    return found is not None and found.disk_full and is_full(found)
 
 
 def _given_up(evidence: Evidence, member: str) -> str:

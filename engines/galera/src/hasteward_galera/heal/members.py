@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from hasteward import Absent, ClusterRef, Depth, EngineContext, Known, Record, Unread, short
-from hasteward_galera.analyse import components, has_no_socket, server_of
+from hasteward_galera.analyse import cause_of, components, hangs, has_no_socket, server_of
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import counted, human, listed
@@ -60,10 +60,13 @@ def _why_silent(member: MemberEvidence) -> str:
         return "its pod cannot be scheduled"
     if not pod.alive:
         reason = f" ({pod.reason})" if pod.reason else ""
-        return f"its server does not run{reason}, {counted(pod.restarts, 'restart')}"
+        text = f"its server does not run{reason}, {counted(pod.restarts, 'restart')}"
+        return "; ".join(filter(None, (text, cause_of(member))))
     if has_no_socket(member):
         held = ""
         if isinstance(member.volume, Known):
             held = f", {human(member.volume.value.used)} are on its volume"
-        return f"it receives its data or waits for the others{held}"
+        return (
+            "its volume is full" if hangs(member) else f"it receives its data or waits for the others{held}"
+        )
     return member.server.reason if isinstance(member.server, Unread) else "its server does not answer"

@@ -26,18 +26,20 @@ from hasteward import (
     helper_pod,
     short,
 )
-from hasteward_galera.analyse import Choice, analyse, choose, objection, positions, server_of, unasked
+from hasteward_galera.analyse import Choice, analyse, confirm, confirm_chosen, positions, server_of, unasked
 from hasteward_galera.capture import Stopped, save_datadir
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, Position
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, volumes
-from hasteward_galera.facts.objects import mapping, name_of, parse_pod, parse_set
+from hasteward_galera.facts.objects import mapping, mounts, name_of, parse_pod, parse_set, recovers
 from hasteward_galera.facts.starting import prepare_argv, restore_argv, settle_argv
+from hasteward_galera.facts.volumes import CLEAR, script
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.data import run_script
 from hasteward_galera.heal.joining import Rejoin
 from hasteward_galera.heal.members import not_joined, read_now
+from hasteward_galera.heal.reject import Reject
 from hasteward_galera.heal.switches import Step, Suspend
 from hasteward_galera.heal.waiting import POLL_SECONDS, wait_until_nothing
 from hasteward_galera.plan.kinds import Kind
@@ -56,11 +58,13 @@ _CAPTURED = "captured:"
 def start_handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
     """The handler of each kind of step."""
     suspend, stop = Suspend(client), StopAll(client)
-    offline = Offline(client, {Kind.SUSPEND: suspend, Kind.STOP_ALL: stop})
+    isolation: dict[Kind, StepHandler] = {Kind.SUSPEND: suspend, Kind.STOP_ALL: stop, Kind.HOLD: stop}
+    offline = Offline(client, isolation)
     return {
-        Kind.SUSPEND: suspend,
+        **isolation,
         Kind.UNFORCE: Unforce(client),
-        Kind.STOP_ALL: stop,
+        Kind.REJECT: Reject(client),
+        Kind.CLEAR: ClearStopped(client, offline),
         Kind.POSITIONS: Positions(client, offline),
         Kind.CAPTURE: CaptureStopped(client, offline, captures),
         Kind.JOIN: Prepare(client, offline),
@@ -94,13 +98,16 @@ class Unforce(Step):
 
 
 class StopAll(Step):
-    """Stops all servers: nobody is served, and only then are their positions final."""
+    """Stops all servers, because only then are their positions final. Only as `HOLD` may one serve."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record the number of pods. Refused if one of the members serves, or if volumes would be deleted."""
-        del act, record
+        del record
         why = wait_until_nothing(
-            context, lambda: self._may_serve(context), _PATIENCE_SECONDS, what="no server is stopped yet"
+            context,
+            lambda: "" if act.kind == Kind.HOLD else self._may_serve(context),
+            _PATIENCE_SECONDS,
+            what="no server is stopped yet",
         )
         if why:
             raise self.client.refused("unasked", f"no server of {self.client.cluster} is stopped: {why}")
@@ -141,8 +148,10 @@ class StopAll(Step):
 
     def _left(self, context: EngineContext) -> str:
         prefix = f"{self.client.cluster.name}-"
-        names = [name_of(body) for body in context.kubernetes.list(PODS, self.client.cluster.namespace)]
-        left = [one for one in names if one.startswith(prefix) and one.removeprefix(prefix).isdigit()]
+        pods = context.kubernetes.list(PODS, self.client.cluster.namespace)
+        # the pod of a recovery Job outlives the recovery for a moment
+        members = {name_of(body): (mounts(body) and recovers(body)) or name_of(body) for body in pods}
+        left = [name for name, of in members.items() if of.startswith(prefix) and of[len(prefix) :].isdigit()]
         return f"{listed(left)} still {'exist' if left[1:] else 'exists'}" if left else ""
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -178,17 +187,17 @@ class Offline:
         found, facts = evidence.member(member), evidence.cluster
         claims = context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)
         existing = {name_of(body) for body in claims}
-        mounts = [one for one in volumes(facts, member) if one.claim in existing]
-        if found is None or not mounts:
+        mounted = [one for one in volumes(facts, member) if one.claim in existing]
+        if found is None or not mounted:
             raise self.client.refused("no_volume", f"{member} has no volume any more")
-        self.client.free_volumes(context, {one.claim for one in mounts}, beside)
-        has_data = any(one.claim == claim_of(member) for one in mounts)
-        has_config = facts.shared_volume or len(mounts) > has_data
+        self.client.free_volumes(context, {one.claim for one in mounted}, beside)
+        has_data = any(one.claim == claim_of(member) for one in mounted)
+        has_config = facts.shared_volume or len(mounted) > has_data
         helper = helper_on(
             cluster,
             facts,
             found,
-            tuple(mounts) if write else tuple(Mount(one.claim, one.path) for one in mounts),
+            tuple(mounted) if write else tuple(Mount(one.claim, one.path) for one in mounted),
             name=f"hasteward-start-{member}-{context.run.id[:8]}",
             seconds=_HELPER_SECONDS,
             idle=_IDLE_SECONDS,
@@ -215,19 +224,19 @@ class Positions(OfflineStep):
         """Refused if the cluster must not be started from the target after all."""
         del act
         self.offline.secure(context, record)
-        why = ""
+        why, held = "", any(entry.act.kind == Kind.HOLD for entry in record.entries)
         for _ in range(_READS):
             evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster)
             verdict = analyse(evidence).verdict
-            why = objection(evidence, verdict, record.target)
-            start = choose(evidence, verdict, force=True, wanted=record.target.member)
-            if not why and isinstance(start, Choice):
+            start = (confirm_chosen if held else confirm)(evidence, verdict, record.target)
+            if isinstance(start, Choice):
                 found = positions(verdict, start)
                 for name in start.captures:
-                    held = verdict.holdings[name]
-                    if isinstance(held, Known) and held.value.position is not None:
-                        found[_CAPTURED + name] = held.value.position
+                    data = verdict.holdings[name]
+                    if isinstance(data, Known) and data.value.position is not None:
+                        found[_CAPTURED + name] = data.value.position
                 return {name: f"{at.uuid}:{at.seqno}" for name, at in found.items()}
+            why = start.reason
             context.clock.sleep(POLL_SECONDS)
         text = (
             f"now that all servers are stopped, the cluster is not started from {record.target.member}: {why}"
@@ -289,6 +298,19 @@ class Prepare(OfflineStep):
             context.check_lease()
             argv = restore_argv(data, config, record.run)
             run_script(context, pod, argv, what=f"restoring the files of {act.member}")
+
+
+class ClearStopped(OfflineStep):
+    """Deletes files that are captured, and on which no server starts."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """The member then receives all data."""
+        del memo
+        self.offline.secure(context, record)
+        with self.offline.open(context, act.member, write=True) as (pod, data, _):
+            context.check_lease()
+            if data:
+                run_script(context, pod, script(CLEAR, data, ""), what=f"removing the files of {act.member}")
 
 
 class Start(Step):

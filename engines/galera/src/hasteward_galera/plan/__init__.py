@@ -25,7 +25,7 @@ def _treat(
 ) -> Treatment:
     match target.remediation:
         case Remediation.BOOTSTRAP | Remediation.PROMOTE:
-            return treat_outage(cluster, evidence, analysis, target)
+            return treat_outage(cluster, evidence, analysis, target, run)
         case Remediation.RELIEF:
             return treat_threat(evidence, analysis, target)
         case _:

@@ -29,6 +29,7 @@ class Kind(StrEnum):
     RELEASE = RELEASE
     # the start of a cluster without a Primary component
     UNFORCE = "unforce"
+    REJECT = "reject"
     STOP_ALL = "stop-all"
     POSITIONS = "positions"
     JOIN = "join"

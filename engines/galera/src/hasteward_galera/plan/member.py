@@ -7,12 +7,13 @@ recreated, it adopts them. So any member can be stopped, and given new data, wit
 
 from __future__ import annotations
 
-import json
 from dataclasses import dataclass
 
 from hasteward import (
+    MANIFEST,
     Absent,
     Act,
+    Authority,
     ClusterRef,
     Known,
     Refused,
@@ -20,12 +21,18 @@ from hasteward import (
     Target,
     Treatment,
     Unread,
-    manifest,
 )
 from hasteward_galera.analyse import Analysis, Component, Standing, fits, server_of
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import human
-from hasteward_galera.facts.helpers import RECOVERY_SCRATCH, config_folder, data_folder, helper_on, volumes
+from hasteward_galera.facts.helpers import (
+    RECOVERY_SCRATCH,
+    as_argument,
+    config_folder,
+    data_folder,
+    reader,
+    writer,
+)
 from hasteward_galera.facts.volumes import donor_config, old_data_folder
 from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.resources import claim_of
@@ -48,8 +55,14 @@ def treat_member(
             hint=f"hasteward triage {cluster.flags} --deep",
             code="plan.no_component",
         )
-    plan = _MemberPlan(cluster, evidence, member, target, tuple(others), run)
     standing = analysis.verdict.standings[target.member]
+    if analysis.authority is Authority.DIVERGED and standing is Standing.IN and target.remediation.overwrites:
+        raise Refused(
+            f"{target.member} is on the side that the others would join, so overwriting it ends no split",
+            hint=f"hasteward repair {cluster.flags}",
+            code="plan.kept_side",
+        )
+    plan = _MemberPlan(cluster, evidence, member, target, tuple(others), run)
     return Treatment(target, plan.acts(standing), _preconditions(analysis, member, kept, others))
 
 
@@ -134,9 +147,12 @@ class _MemberPlan:
         )
 
     def _switch_primary(self) -> list[Act]:
-        """Make another member the primary, if this one is: preferably not the donor."""
+        """Make another member the primary, if this one is: preferably not the donor.
+
+        Where the operator would not switch, the gates have let only a member pass that serves nobody.
+        """
         name, facts = self.member.name, self.evidence.cluster
-        if facts.primary != name or facts.suspended:
+        if facts.primary != name or not facts.would_switch:
             return []
         new = self.others[-1]
         text = f"make {new} the primary instead of {name}: writes pause for about a second"
@@ -165,18 +181,11 @@ class _MemberPlan:
 
     def _helper(self) -> Act:
         name, facts = self.member.name, self.evidence.cluster
-        helper = helper_on(
-            self.cluster,
-            facts,
-            self.member,
-            volumes(facts, name),
-            name=f"hasteward-heal-{name}-{self.run}",
-            seconds=_HELPER_SECONDS,
-            scratch=() if self.target.remediation.overwrites else (RECOVERY_SCRATCH,),
-        )
-        body = json.dumps(manifest(self.cluster.namespace, helper, self.run))
+        scratch = () if self.target.remediation.overwrites else (RECOVERY_SCRATCH,)
+        helper = writer(self.cluster, facts, self.member, self.run, seconds=_HELPER_SECONDS, scratch=scratch)
+        body = as_argument(self.cluster, helper, self.run)
         text = f"start a helper pod on the volumes of {name}, once no other pod uses them"
-        return self._act(Kind.HELPER, text, _BACK, manifest=body)
+        return self._act(Kind.HELPER, text, _BACK, **{MANIFEST: body})
 
     def _rejoin_undisturbed(self, start: Act) -> list[Act]:
         """`start` the member again, and let the operator work once it is Synced.
@@ -214,7 +223,9 @@ class _MemberPlan:
             return []
         text = f"read the position of {self.member.name} again while its server is stopped"
         empty = "yes" if standing is Standing.EMPTY else "no"
-        return [self._act(Kind.RECOVER, text, _READ, empty=empty)]
+        helper = reader(self.cluster, self.evidence.cluster, self.member, self.run)
+        tried = {MANIFEST: as_argument(self.cluster, helper, self.run)}
+        return [self._act(Kind.RECOVER, text, _READ, empty=empty, **tried)]
 
     def _save_position(self) -> Act:
         """A crash leaves no position in grastate.dat and the image recovers none, which forces an SST."""

@@ -1,14 +1,15 @@
 """Plans how a cluster without a Primary component is started from one member, which all others join. Pure.
 
 Every server is stopped first, because only then are the positions final. Until the StatefulSet is scaled up
-again, everything can be undone.
+again, everything can be undone, unless servers that accepted writes were stopped, or damaged files deleted.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from hasteward import (
+    MANIFEST,
     Absent,
     Act,
     Authority,
@@ -22,41 +23,76 @@ from hasteward import (
     Treatment,
     Unread,
 )
-from hasteward_galera.analyse import Analysis, Course, is_full, objection, unasked
-from hasteward_galera.diagnose.commands import enlarge, logs_of, patch_of, stop_by_hand, watch
-from hasteward_galera.evidence import BY_STOP, Evidence
+from hasteward_galera.analyse import (
+    Analysis,
+    Course,
+    NoChoice,
+    Standing,
+    cause_of,
+    confirm,
+    is_full,
+    server_of,
+    serves_without_history,
+    unasked,
+)
+from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, watch
+from hasteward_galera.diagnose.space import more_space
+from hasteward_galera.evidence import BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
+from hasteward_galera.facts.helpers import as_argument, reader, writer
 from hasteward_galera.plan.kinds import Kind
 
 _READ, _BACK, _FORWARD = Reversal.READ_ONLY, Reversal.REVERSIBLE, Reversal.FORWARD_ONLY
 
 
-def treat_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target) -> Treatment:
+def treat_outage(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target, run: str
+) -> Treatment:
     """The steps that start the cluster from the target. Refused if that could lose data."""
-    if analysis.verdict.components:
-        running = " and ".join(str(one) for one in analysis.verdict.components)
+    serving = [one.name for one in evidence.members if (server := server_of(one)) and server.primary]
+    if serving:
+        _check_serving(cluster, evidence, analysis, target)
+    elif isinstance(start := confirm(evidence, analysis.verdict, target), NoChoice):
         raise Refused(
-            f"--promote starts only a cluster that is stopped, but these are Primary: {running}; to keep the"
-            f" data of {target.member}, stop all members (an outage), repeat this command, then resume the"
-            " MariaDB",
-            hint=stop_by_hand(cluster),
-            code="plan.serving",
-        )
-    why = objection(evidence, analysis.verdict, target)
-    if why:
-        raise Refused(
-            f"the cluster is not started from {target.member}: {why}",
-            hint=f"hasteward triage {cluster.flags} --deep",
+            f"the cluster is not started from {target.member}: {start.reason}",
+            hint=repair_of(cluster),
             code="plan.no_start",
         )
-    if is_full(evidence.member(target.member)):
+    member = evidence.member(target.member)
+    if member is not None and is_full(member):
         raise Refused(
-            f"the volume of {target.member} is full, so its server cannot start; enlarge it first",
-            hint=enlarge(cluster, evidence.cluster, target.member),
+            f"the volume of {target.member} is full, so its server cannot start; make room first",
+            hint=more_space(cluster, evidence, analysis, member),
             code="plan.full",
         )
     _check_set(cluster, evidence, target)
-    return Treatment(target, _acts(evidence, target), _preconditions(analysis, target))
+    acts = _StartPlan(cluster, evidence, analysis, target, tuple(serving), run).acts()
+    return Treatment(target, acts, _preconditions(analysis, target))
+
+
+def _check_serving(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target) -> None:
+    """Servers that accept writes are stopped only if nothing else keeps the data that a person has chosen:
+    that of the other side of a split, or of one member under the zero UUID.
+    """
+    verdict, member = analysis.verdict, evidence.member(target.member)
+    apart = analysis.authority is Authority.DIVERGED and verdict.standings[target.member] is Standing.OWN
+    chosen = member is not None and not member.damaged and (apart or serves_without_history(member))
+    if not chosen or target.remediation is not Remediation.PROMOTE:
+        raise Refused(
+            f"the cluster serves, so it is not stopped to be started from {target.member}",
+            hint=repair_of(cluster),
+            code="plan.serving",
+        )
+    _check_answers(cluster, evidence)
+
+
+def _check_answers(cluster: ClusterRef, evidence: Evidence) -> None:
+    if silent := unasked(evidence):
+        raise Refused(
+            f"{listed(silent)} did not answer and may accept writes",
+            hint=logs_of(cluster, silent[0]),
+            code="plan.unasked",
+        )
 
 
 def treat_threat(evidence: Evidence, analysis: Analysis, target: Target) -> Treatment:
@@ -91,7 +127,7 @@ def _preconditions(analysis: Analysis, target: Target) -> dict[str, str]:
     return {"others": target.member, "history": at.uuid if at is not None else ""}
 
 
-def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> RepairPlan:
+def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run: str) -> RepairPlan:
     """Stop servers that wait for a Primary component, or are started again and again: until then, their files
     cannot be read.
 
@@ -107,13 +143,7 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> 
             hint=watch(cluster),
             code="plan.recovering",
         )
-    silent = unasked(evidence)
-    if silent:
-        raise Refused(
-            f"{listed(silent)} did not answer and may accept writes",
-            hint=logs_of(cluster, silent[0]),
-            code="plan.unasked",
-        )
+    _check_answers(cluster, evidence)
     first = unread[0]
     target = Target(
         first.name,
@@ -123,7 +153,8 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> 
     )
     _check_set(cluster, evidence, target)
     hold = replace(suspend(first.name), id="hold-suspend", args={"release": "resume the MariaDB"})
-    stop = replace(stop_all(first.name), id="hold-stop", args={"release": "leave all members running"})
+    args = {"release": "leave all members running", **_helpers(cluster, evidence, run)}
+    stop = replace(stop_all(first.name), id="hold-stop", args=args)
     return RepairPlan(
         (Treatment(target, (stop,) if evidence.cluster.suspended else (hold, stop)),),
         notes=("clients are not affected: no server accepts connections",),
@@ -159,38 +190,99 @@ def _check_set(cluster: ClusterRef, evidence: Evidence, target: Target) -> None:
         )
 
 
-def _acts(evidence: Evidence, target: Target) -> tuple[Act, ...]:
-    name, facts = target.member, evidence.cluster
-    acts: list[Act] = []
-    if not facts.suspended:
-        acts.append(suspend(name))
-    if facts.forced_pod:
-        acts.append(_unforce(evidence, name))
-    acts.append(stop_all(name))
-    text = "read the position of every member again, now that they are stopped"
-    acts.append(Act("positions", Kind.POSITIONS, name, text, _READ))
-    captured = dict.fromkeys((*((name,) if target.capture else ()), *target.captures))
-    acts += [_capture(one) for one in captured]
-    members = [one.name for one in evidence.members if one.ordinal < facts.replicas]
-    for other in members:
-        if other != name:
-            fate = "receives all data (SST)" if other in captured else "can only join"
+@dataclass(frozen=True, slots=True)
+class _StartPlan:
+    """The steps that start the cluster from `target`; `serving` are the members that accept writes now."""
+
+    cluster: ClusterRef
+    evidence: Evidence
+    analysis: Analysis
+    target: Target
+    serving: tuple[str, ...]
+    run: str
+
+    @property
+    def _captured(self) -> tuple[str, ...]:
+        own = (self.target.member,) if self.target.capture else ()
+        return tuple(dict.fromkeys((*own, *self.target.captures, *self.serving)))
+
+    @property
+    def _others(self) -> list[MemberEvidence]:
+        members = self.evidence.members
+        replicas = self.evidence.cluster.replicas
+        return [one for one in members if one.ordinal < replicas and one.name != self.target.member]
+
+    def acts(self) -> tuple[Act, ...]:
+        """Stop, capture, prepare, start, and hand the cluster back."""
+        name, facts = self.target.member, self.evidence.cluster
+        acts = [] if facts.suspended else [suspend(name)]
+        acts += [_unforce(self.evidence, name)] if facts.forced_pod else []
+        acts += [*self._stop(), *map(_capture, self._captured), *self._prepare(), *self._clear()]
+        text = f"scale the StatefulSet to {facts.replicas}: {name} starts the cluster, and the others join it"
+        acts.append(Act("start", Kind.START, name, text, _FORWARD, {"replicas": str(facts.replicas)}))
+        text = f"wait until {name} is Synced in a Primary component"
+        acts.append(Act("lead", Kind.LEAD, name, text, _READ))
+        # with the file, a restart of that member would fail, and the others would wait for it
+        text = f"remove 1-bootstrap.cnf from {name}, so that it only joins after its next restart"
+        acts.append(Act("settle", Kind.SETTLE, name, text, _FORWARD))
+        acts += [_rejoin(other.name, name) for other in self._others]
+        text = "remove the copies of the files that were changed"
+        acts += [Act("tidy", Kind.TIDY, name, text, _FORWARD), _unlatch(name)]
+        if not facts.suspended:
+            acts.append(Act("resume", Kind.RELEASE, name, "resume the MariaDB", _FORWARD, {"of": "suspend"}))
+        return tuple(acts)
+
+    def _stop(self) -> list[Act]:
+        """Servers that accept writes cannot be started again as they were: one side would overwrite the
+        other. So their stop cannot be undone.
+        """
+        name, tried = self.target.member, _helpers(self.cluster, self.evidence, self.run)
+        text = "read the position of every member again, now that they are stopped"
+        positions = Act("positions", Kind.POSITIONS, name, text, _READ, tried)
+        if not self.serving:
+            return [stop_all(name), positions]
+        reject = f"let {listed(self.serving)} refuse all statements, and apply what they have received"
+        hold = "scale the StatefulSet to 0: an outage until the files are captured and the cluster is started"
+        server = server_of(self.evidence.member(name))
+        args = {"members": ",".join(self.serving), "process": server.node if server is not None else ""}
+        return [
+            Act("reject", Kind.REJECT, name, reject, _BACK, args),
+            Act("stop", Kind.HOLD, name, hold, _FORWARD),
+            positions,
+        ]
+
+    def _prepare(self) -> list[Act]:
+        name, acts = self.target.member, []
+        for other in (one.name for one in self._others):
+            fate = "receives all data (SST)" if other in self._captured or self.serving else "can only join"
             text = f"remove bootstrap flags and the last view from {other}, so that it {fate}"
             acts.append(Act(f"join-{other}", Kind.JOIN, other, text, _BACK))
-    text = f"write 1-bootstrap.cnf and safe_to_bootstrap: 1 on {name}"
-    acts.append(Act("first", Kind.FIRST, name, text, _BACK))
-    text = f"scale the StatefulSet to {facts.replicas}: {name} starts the cluster, and the others join it"
-    acts.append(Act("start", Kind.START, name, text, _FORWARD, {"replicas": str(facts.replicas)}))
-    acts.append(Act("lead", Kind.LEAD, name, f"wait until {name} is Synced in a Primary component", _READ))
-    # with the file, a restart of that member would fail, and the others would wait for it
-    text = f"remove 1-bootstrap.cnf from {name}, so that it only joins after its next restart"
-    acts.append(Act("settle", Kind.SETTLE, name, text, _FORWARD))
-    acts += [_rejoin(other, name) for other in members if other != name]
-    acts.append(Act("tidy", Kind.TIDY, name, "remove the copies of the files that were changed", _FORWARD))
-    acts.append(_unlatch(name))
-    if not facts.suspended:
-        acts.append(Act("resume", Kind.RELEASE, name, "resume the MariaDB", _FORWARD, {"of": "suspend"}))
-    return tuple(acts)
+        text = f"write 1-bootstrap.cnf and safe_to_bootstrap: 1 on {name}"
+        return [*acts, Act("first", Kind.FIRST, name, text, _BACK)]
+
+    def _clear(self) -> list[Act]:
+        """On damaged files, the image may end before it asks for a state transfer. They stay if it is not
+        known that a server starts on those of the target.
+        """
+        first = self.evidence.member(self.target.member)
+        if first is None or first.damaged:
+            return []
+        text = "delete the files of {}, which are captured and on which no server starts ({})"
+        return [
+            Act(f"clear-{one.name}", Kind.CLEAR, one.name, text.format(one.name, cause_of(one)), _FORWARD)
+            for one in self._others
+            if one.damaged and one.name in self._captured
+        ]
+
+
+def _helpers(cluster: ClusterRef, evidence: Evidence, run: str) -> dict[str, str]:
+    """The pods that read and prepare the members, to be tried before the first change."""
+    return {
+        f"{MANIFEST} {helper.name}": as_argument(cluster, helper, run)
+        for member in evidence.members
+        if isinstance(member.claim, Known)
+        for helper in (make(cluster, evidence.cluster, member, run) for make in (reader, writer))
+    }
 
 
 def suspend(name: str) -> Act:

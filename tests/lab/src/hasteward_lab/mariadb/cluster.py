@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import subprocess
 from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hasteward_lab import programs
 from hasteward_lab.api.auth import bootstrap
-from hasteward_lab.api.resources import ACCOUNTS, NAMESPACES, Resource
+from hasteward_lab.api.resources import ACCOUNTS, CLAIMS, NAMESPACES, Resource
 from hasteward_lab.kubelet.sandbox import Image
 from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.mariadb import config, kinds, trust
@@ -19,6 +20,7 @@ from hasteward_lab.mariadb.init import Init, condition
 from hasteward_lab.mariadb.level import level
 from hasteward_lab.mariadb.look import Look, UnreadableError
 from hasteward_lab.mariadb.names import OPERATOR_IMAGE, Names
+from hasteward_lab.mariadb.operator import storage
 from hasteward_lab.mariadb.operator.desk import Desk
 from hasteward_lab.mariadb.operator.loop import Loop
 from hasteward_lab.mariadb.operator.reconcile import Pass
@@ -105,8 +107,8 @@ class MariaDBCluster:
         return (storage, own) if own.exists() else (storage / "storage", storage / "galera")
 
     def webhooks(self) -> dict[Resource, Callable[[Object, Object | None], None]]:
-        """Who has a say in writes to the operator's kinds."""
-        return {kinds.MARIADBS: self._webhook.check}
+        """Who has a say in writes to the operator's kinds, and to its claims."""
+        return {kinds.MARIADBS: self._webhook.check, CLAIMS: partial(storage.admit, self._store)}
 
     async def create(self, say: Say) -> None:
         """Ask for the cluster; returns when the operator calls it healthy."""

@@ -108,6 +108,7 @@ _SPEC: Object = {
         "rootPasswordSecretKeyRef": _KEY,
         "rootEmptyPassword": _FLAG,
         "suspend": {**_FLAG, "default": False},
+        "maxScaleRef": _fields(name=_TEXT, namespace=_TEXT),
         "storage": _STORAGE,
         "myCnf": _TEXT,
         "myCnfConfigMapKeyRef": _fields(["key"], name=_TEXT, key=_TEXT),

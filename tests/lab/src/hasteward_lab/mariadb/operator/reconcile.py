@@ -21,8 +21,8 @@ from hasteward_lab.api.resources import (
 from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.mariadb import tls
 from hasteward_lab.mariadb.init import condition, configured
-from hasteward_lab.mariadb.names import PVC_ROLE, ROLE, ordinal
-from hasteward_lab.mariadb.operator import conditions
+from hasteward_lab.mariadb.names import ROLE, ordinal
+from hasteward_lab.mariadb.operator import conditions, storage
 from hasteward_lab.mariadb.operator.defaults import defaulted
 from hasteward_lab.mariadb.operator.recovery import Recovery
 from hasteward_lab.mariadb.operator.restart import RecoveryError
@@ -58,12 +58,13 @@ class Pass:
         if found["spec"].get("suspend"):
             return _SUSPENDED
         self._owned_objects(found)
-        wait = self._initialise(found)
+        self._failover()
+        wait = self._initialise(found) or storage.resize(desk, found)
         if wait is not None:
             return wait
         self._stateful_set(found)
         self._labels(found)
-        self._failover()
+        self._switchover()
         wait = self._update()
         if wait is not None:
             return wait
@@ -124,7 +125,7 @@ class Pass:
             return None
         if desk.stateful_set() is not None:
             return None
-        claims = self._storage_claims()
+        claims = storage.claims(desk)
         if claims and not condition(mariadb, "GaleraInitialized"):
             return self._adopt(claims)
         return self._first_database(mariadb)
@@ -169,11 +170,6 @@ class Pass:
         desk.delete(JOBS, job)
         desk.status(_initialised)
         return None
-
-    def _storage_claims(self) -> list[Object]:
-        wanted = {**self._desk.names.labels, PVC_ROLE: "storage"}.items()
-        rows = self._desk.store.listing(CLAIMS, self._desk.names.namespace)
-        return [row for row in rows if wanted <= (row["metadata"].get("labels") or {}).items()]
 
     def _stateful_set(self, mariadb: Object) -> None:
         desk, body = self._desk, self._desk.maker(mariadb).stateful_set()
@@ -231,23 +227,32 @@ class Pass:
         return None
 
     def _failover(self) -> None:
-        """The lowest ready pod becomes primary when the one that was is not ready."""
+        """The lowest ready pod is named as the primary if the named one is not ready, also in an update."""
         found = self._desk.mariadb()
-        if found is None or condition(found, "GaleraReady") != "True":
+        if found is None or condition(found, "GaleraReady") != "True" or found["spec"].get("maxScaleRef"):
             return
         primary = found["spec"]["galera"]["primary"]
-        current = int(found.get("status", {}).get("currentPrimaryPodIndex", primary["podIndex"]))
         ready = [ordinal(pod["metadata"]["name"]) for pod in self._desk.pods() if is_ready(pod)]
-        wanted = int(primary["podIndex"])
-        if current == wanted and (current in ready or not primary.get("autoFailover") or not ready):
+        if primary.get("autoFailover") and ready and int(primary["podIndex"]) not in ready:
+            current = int(found.get("status", {}).get("currentPrimaryPodIndex", 0))
+            target = current if current in ready else min(ready)
+            self._desk.spec(lambda spec: spec["galera"]["primary"].update(podIndex=target))
+
+    def _switchover(self) -> None:
+        """The one that is named becomes the primary, but not with MaxScale, nor in an update or a resize."""
+        found = self._desk.mariadb()
+        if found is None or condition(found, "GaleraReady") != "True" or found["spec"].get("maxScaleRef"):
             return
-        target = wanted if wanted in ready else min(ready, default=current)
+        rows = found["status"]["conditions"]
+        if any(row["reason"] == "Updating" for row in rows) or condition(found, "StorageResized") == "False":
+            return
+        target = int(found["spec"]["galera"]["primary"]["podIndex"])
+        current = int(found["status"].get("currentPrimaryPodIndex", target))
         if target == current:
             return
         self._desk.event(
             "Normal", "PrimarySwitching", f"Switching primary from index '{current}' to '{target}'"
         )
-        self._desk.spec(lambda spec: spec["galera"]["primary"].update(podIndex=target))
         self._desk.status(lambda status: self._status.primary(status, target))
         self._desk.event(
             "Normal", "PrimarySwitched", f"Primary switched from index '{current}' to '{target}'"

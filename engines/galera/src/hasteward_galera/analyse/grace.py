@@ -1,0 +1,68 @@
+"""Tells whether mariadb-operator is at work on a cluster, so that members are not ready for a good reason.
+Pure.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from hasteward import Known
+from hasteward_galera.analyse.components import components
+from hasteward_galera.evidence import CRASHES, ClusterFacts, Evidence, MemberEvidence
+
+#: messages of a recovery that will fail again
+_FAILED = (
+    "recovery status not completed",
+    "bootstrap source not found",
+    "error getting state",
+    "error performing recovery",
+    "error restarting Pods",
+)
+#: after this time the operator gives up a bootstrap, and stops all members again
+_BOOTSTRAP_SECONDS = 10 * 60
+#: reasons of a container that pass by themselves
+_PASSING = frozenset({"", "ContainerCreating", "PodInitializing", "Completed", "Error", "CrashLoopBackOff"})
+
+
+class Work(StrEnum):
+    """What the operator does."""
+
+    CREATING = "mariadb-operator is creating the cluster"
+    RECOVERING = "mariadb-operator has started the cluster, and is about to end its recovery"
+    UPDATING = "mariadb-operator restarts one member after the other (a rolling update)"
+
+
+def work_of(evidence: Evidence) -> Work | None:
+    """None if the operator does nothing, or if a member is in a state that its work does not end."""
+    facts = evidence.cluster
+    if facts.suspended or any(_is_stuck(member) for member in evidence.members):
+        return None
+    if facts.creating:
+        return Work.CREATING
+    if facts.latched:
+        fresh = facts.bootstrap_seconds < _BOOTSTRAP_SECONDS and not failed_recovery(facts)
+        return Work.RECOVERING if fresh and components(evidence) else None
+    unready = [one for one in evidence.members[: facts.replicas] if not _is_ready(one)]
+    pending = "Updated" in facts.conditions and facts.conditions["Updated"].status == "False"
+    one_by_one = len(unready) == 1 or (pending and not unready)
+    return Work.UPDATING if facts.updating and one_by_one else None
+
+
+def failed_recovery(facts: ClusterFacts) -> str:
+    """The operator's message if its recovery has failed and will fail again; "" otherwise. Missing positions
+    alone are normal at the start of a recovery.
+    """
+    ready = facts.conditions.get("Ready")
+    failed = ready is not None and any(text in ready.message for text in _FAILED)
+    return ready.message if ready is not None and failed else ""
+
+
+def _is_ready(member: MemberEvidence) -> bool:
+    return isinstance(member.pod, Known) and member.pod.value.alive and member.pod.value.ready
+
+
+def _is_stuck(member: MemberEvidence) -> bool:
+    if not isinstance(member.pod, Known) or member.pod.value.ready or member.pod.value.terminating:
+        return False
+    pod = member.pod.value
+    return pod.restarts >= CRASHES or not pod.scheduled or pod.reason not in _PASSING

@@ -1,0 +1,68 @@
+"""Reads why a member does not run, and what can be done about its volume."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward import ClusterRef, EngineContext, HastewardError, Known
+from hasteward_galera.analyse.space import is_almost_full, is_full
+from hasteward_galera.evidence import Evidence, MemberEvidence
+from hasteward_galera.facts.logs import decisive_line, disk_full, ended_in_transfer, refused_to_bootstrap
+from hasteward_galera.resources import STORAGE_CLASSES, pod_of
+
+#: a server that crashes prints more than 100 lines after its error
+_LOG_LINES = 400
+
+
+def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
+    """Add why its server has ended."""
+    name, pod = member.name, member.pod
+    down = isinstance(pod, Known) and not pod.value.alive
+    restarted = isinstance(pod, Known) and pod.value.restarts > 0 and not pod.value.ready
+    previous = _log(context, cluster, name, previous=True) if down or restarted else ""
+    last = (_log(context, cluster, name, previous=False) if down else "") or previous
+    if member.job is not None and member.job.fails:
+        last = _log(context, cluster, member.job.name, previous=member.job.pod.running) or last
+    return replace(
+        member,
+        stale_bootstrap=down and refused_to_bootstrap(last),
+        disk_full=disk_full(last) or disk_full(previous),
+        transfer_failed=ended_in_transfer(last),
+        cause=decisive_line(last) or decisive_line(previous),
+    )
+
+
+def with_space(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
+    """Where space is short, add whether a write has failed, and whether the claim can grow."""
+    return replace(evidence, members=tuple(_with_space(context, cluster, one) for one in evidence.members))
+
+
+def _with_space(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
+    if not is_full(member) and not (isinstance(member.volume, Known) and is_almost_full(member.volume.value)):
+        return member
+    if isinstance(member.pod, Known) and member.pod.value.alive:
+        log = _log(context, cluster, member.name, previous=False)
+        if disk_full(log):
+            member = replace(member, disk_full=True, cause=decisive_line(log))
+    if isinstance(member.claim, Known) and member.claim.value.storage_class:
+        claim = replace(member.claim.value, grows=_grows(context, member.claim.value.storage_class))
+        member = replace(member, claim=Known(claim, member.claim.source))
+    return member
+
+
+def _grows(context: EngineContext, storage_class: str) -> bool | None:
+    """None without the right to read the class, which the roles of a namespace cannot grant."""
+    try:
+        if not context.kubernetes.may("get", STORAGE_CLASSES, "", name=storage_class):
+            return None
+        return bool(context.kubernetes.get(STORAGE_CLASSES, "", storage_class).get("allowVolumeExpansion"))
+    except HastewardError:
+        return None
+
+
+def _log(context: EngineContext, cluster: ClusterRef, name: str, *, previous: bool) -> str:
+    """The end of a container's log; "" if it cannot be read."""
+    try:
+        return context.kubernetes.log(pod_of(cluster, name), previous=previous, lines=_LOG_LINES)
+    except HastewardError:
+        return ""

@@ -1,0 +1,72 @@
+"""The step that ends all writes before servers that accept them are stopped."""
+
+from __future__ import annotations
+
+from hasteward import Act, EngineContext, Known, Memo, Record, short
+from hasteward_galera.analyse import server_of
+from hasteward_galera.collect import read_cluster
+from hasteward_galera.collect.login import require_password
+from hasteward_galera.evidence import Evidence
+from hasteward_galera.facts.shell import sql_argv
+from hasteward_galera.heal.data import run_script
+from hasteward_galera.heal.members import read_now
+from hasteward_galera.heal.switches import Step
+from hasteward_galera.heal.waiting import wait_until_nothing
+from hasteward_galera.resources import pod_of
+from hasteward_sql.mysql.quoting import option_file
+
+#: statements that are under way may commit for this long
+_DRAIN_SECONDS = 60.0
+
+
+class Reject(Step):
+    """Lets servers refuse all statements until their next start.
+
+    The pods stop in any order. Without this, the others could acknowledge commits after the member whose data
+    stays has left.
+    """
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Refused if the chosen member was restarted: a state transfer may have replaced its data."""
+        del record
+        server = server_of(read_now(context, self.client.cluster).member(act.member))
+        if (server.node if server is not None else "") != act.args["process"]:
+            raise self.client.refused("pod_changed", f"{act.member} was restarted since the plan was made")
+        return {}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Wait until no position moves any more."""
+        del record, memo
+        self._set(context, act, "ALL")
+        seen: list[object] = []
+
+        def moving() -> str:
+            positions, queued = _progress(read_now(context, self.client.cluster))
+            still, seen[:] = seen == [positions] and not queued, [positions]
+            return "" if still else "transactions are still being committed"
+
+        if why := wait_until_nothing(context, moving, _DRAIN_SECONDS, what="no server is stopped yet"):
+            raise self.client.refused("running", f"no server of {self.client.cluster} is stopped: {why}")
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """They accept statements again."""
+        del record, memo
+        self._set(context, act, "NONE")
+
+    def _set(self, context: EngineContext, act: Act, value: str) -> None:
+        cluster = self.client.cluster
+        root_password = require_password(context, cluster, read_cluster(context, cluster))
+        feed = option_file(root_password) if root_password else ""
+        argv = sql_argv(f"SET GLOBAL wsrep_reject_queries = '{value}'")
+        for member in read_now(context, cluster).members:
+            ready = isinstance(member.pod, Known) and member.pod.value.ready
+            if member.name in act.args["members"].split(",") and (ready or server_of(member)):
+                context.check_lease()
+                what = "setting wsrep_reject_queries"
+                run_script(short(context), pod_of(cluster, member.name), argv, what=what, feed=feed)
+
+
+def _progress(evidence: Evidence) -> tuple[dict[str, int], bool]:
+    """The seqno of every server, and whether one has write-sets to apply."""
+    servers = {one.name: server for one in evidence.members if (server := server_of(one)) and server.primary}
+    return {name: one.seqno for name, one in servers.items()}, any(one.queue for one in servers.values())
