@@ -47,12 +47,10 @@ PROSE = {
     "hasteward init --from",
     "hasteward key remove",
     "hasteward mount",
-    "hasteward repair with the same -e",
     "hasteward export writes any snapshot to a file",
     "hasteward export writes the snapshot to a file",
     "hasteward run report",
     "hasteward runs on Linux only",
-    "hasteward undo with the same -e",
 }
 
 

@@ -64,7 +64,7 @@ def test_it_is_a_verdict_of_its_own_and_names_the_command() -> None:
         " remaining: bao-0 up to entry 50 of term 3"
     )
     found = next(one for one in report.diagnoses if one.id == "vault-majority-lost")
-    assert found.remedy == "hasteward repair -e vault -c bao -n vault -i 0 --force --dry-run"
+    assert found.remedy.endswith("lost members had: hasteward repair -e vault -c bao -n vault -i 0 --force")
     assert [a.remediation for a in report.assessments] == [
         Remediation.BOOTSTRAP,
         Remediation.NONE,

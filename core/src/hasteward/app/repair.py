@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import rights
@@ -12,8 +12,9 @@ from hasteward.app.results import ClusterData, PlanData
 from hasteward.app.triage import TriageData, data_of
 from hasteward.domain import repair as asked
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.errors import ExitCode, InvalidInput, Refused
 from hasteward.ports.context import Depth
+from hasteward.repair.advice import advised
 from hasteward.repair.run import repair
 
 if TYPE_CHECKING:
@@ -70,7 +71,8 @@ class RepairData(Shape):
 @dataclass(frozen=True, slots=True)
 class RepairRequest:
     """Repair the unhealthy members, or only member number `instance`; or make the data of member `promote`
-    that of the cluster. Without a `repository`, nothing is saved first.
+    that of the cluster. Without a `repository`, nothing is saved first; unless `unset` says why
+    there is none, which is the error if the repair has to save something.
     """
 
     command: ClassVar[str] = "repair"
@@ -81,6 +83,7 @@ class RepairRequest:
     discard_branch: int | None = None
     depth: Depth = Depth.PLAIN
     promote: int | None = None
+    unset: InvalidInput | None = None
 
     def perform(self, run: Execution) -> RepairData:
         """Repair them one after the other, the least destructive way that works."""
@@ -99,12 +102,24 @@ class RepairRequest:
         request = asked.RepairRequest(
             instance=self.instance,
             force=self.force,
-            escrow=repository is not None,
+            escrow=repository is not None or self.unset is not None,
             discard_branch=self.discard_branch,
             promote=self.promote,
         )
         context = run.context(self.cluster, self.depth)
-        result = repair(engine, context, self.cluster.cluster, repository, request)
+        try:
+            result = repair(engine, context, self.cluster.cluster, repository, request)
+        except Refused as error:
+            if self.unset is None or error.code != "escrow.no_repository":
+                raise
+            text = f"this repair saves data first: {self.unset.message}"
+            raise InvalidInput(text, hint=self.unset.hint, code=self.unset.code) from error
+        if self.unset is not None:
+            run.warn(
+                "repair.no_repository", f"a repair that saves data first would fail: {self.unset.message}"
+            )
+        if result.after is not None:
+            result = replace(result, after=advised(engine, context, result.after))
         return RepairData(
             cluster=ClusterData.of(self.cluster.cluster),
             treated=tuple(

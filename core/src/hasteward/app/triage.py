@@ -12,8 +12,8 @@ from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.context import Depth
+from hasteward.repair.advice import advised
 from hasteward.repair.stopped import triage
-from hasteward.repair.unfinished import with_unfinished_repair
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -93,7 +93,7 @@ class TriageData(Shape):
 @dataclass(frozen=True, slots=True)
 class TriageRequest:
     """Triage a cluster. `depth` limits what it may do. With `warn`, missing rights cause a warning, and
-    an unfinished repair becomes the first diagnosis.
+    an unfinished repair, or the choices of a person, become a diagnosis.
     """
 
     command: ClassVar[str] = "triage"
@@ -111,7 +111,7 @@ class TriageRequest:
         context = run.context(self.cluster, self.depth)
         report = triage(engine, context, self.cluster.cluster)
         if self.warn:
-            report = with_unfinished_repair(context, report)
+            report = advised(engine, context, report)
         return replace(data_of(report), plan=run.recorder.plan if run.dry_run else None)
 
 

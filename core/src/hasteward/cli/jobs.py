@@ -215,7 +215,10 @@ class Jobs:
         cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
         plans = DRY_RUN in job.verb.settings
         entry = Job(job.name, job.command, request, cluster, place or "", plans=plans)
-        return Entry(entry, text, partial(completed, settings))
+        # what the job does not say, such as the file with the tables, comes from the flags of this run
+        return Entry(
+            entry, text, lambda command: self._session.console.complete(completed(settings, command))
+        )
 
     def _ref(self, table: Table) -> ClusterRef | None:
         """The cluster of a table; None if the file does not name one."""

@@ -34,6 +34,8 @@ def require_all(verb: Verb, session: Session) -> None:
     if needs_repository(verb, settings):
         names.append("backups_path")
     missing = [name for name in names if not settings.text(name)]
+    if verb.repository_on_demand and set(missing) <= {"backups_path"}:
+        return
     if "namespace" in missing and len(missing) > 1 and session.namespace:
         missing.remove("namespace")
     lacking = [settings.resolved(name).setting for name in missing]

@@ -36,7 +36,7 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
 
         settings = with_repository(typed)
     session = Session(asked.command, settings, arguments=asked.arguments, world=world)
-    session.console.complete = partial(completed, typed)
+    session.console.complete = partial(completed, typed, confirm=not session.console.interactive)
     answers: list[Answer] = []
 
     def act() -> tuple[Any, ExitCode]:

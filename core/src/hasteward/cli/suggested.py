@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
+import os
+import re
 import shlex
 from collections.abc import Sequence
 
@@ -10,45 +13,66 @@ from hasteward.cli.render.hints import is_command, verb_of
 from hasteward.cli.verb import load_verb, settings_of
 from hasteward.config.resolve import Origin, Settings
 
-#: settings that lead to a cluster or repository, in addition to the engine's own options
-_PLACE = (
-    "engine",
-    "cluster",
-    "namespace",
-    "backups_path",
+_OF_REPOSITORY = {
     "restic_password_file",
     "restic_password_command",
     "restic_password_secret",
     "credentials_file",
-    "kubeconfig",
-    "context",
-    "via",
-    "config",
-)
+}
+#: settings that lead to a cluster or repository, in addition to the engine's own options
+_PLACE = {"engine", "cluster", "namespace", "backups_path", "kubeconfig", "context", "via", "config"}
+_PLACE |= _OF_REPOSITORY
+#: a kubectl command, up to where its own arguments end
+_KUBECTL = re.compile(r"""\bkubectl(?: +(?!-- |[|&<>#])(?:[^\s'"]|'[^']*'|"[^"]*")+)+""")
 
 
-def completed(settings: Settings, command: str) -> str:
-    """Add the flags of this run that a hasteward command needs and does not have yet, except secrets.
+def completed(settings: Settings, command: str, *, confirm: bool = False) -> str:
+    """Add the flags of this run that a command needs and does not have yet, except secrets.
 
-    Other commands are returned unchanged.
+    `confirm` is for a run without a terminal, where a forced repair could not ask: it gets ``--yes``.
     """
+    if not is_command(command):
+        return command
     words = shlex.split(command)
+    if words[0] == "kubectl":
+        return _for_kubectl(settings, command)
     verb, _ = verb_of(words)
-    if words[:1] != ["hasteward"] or not verb or not is_command(command):
+    if words[0] != "hasteward" or not verb:
         return command
     named = {word.partition("=")[0] for word in words}
     taken = load_verb(verb)
-    core = {one.name for one in settings_of(taken)}
+    place = {one.name for one in settings_of(taken)}.intersection(_PLACE)
+    if _names_another_repository(settings, words):
+        place -= _OF_REPOSITORY
     more: list[str] = []
     for one in settings.all():
         setting = one.setting
         if setting.engine:
             wanted = taken.about_cluster and (not setting.verbs or verb in setting.verbs)
         else:
-            wanted = setting.name in _PLACE and setting.name in core
+            wanted = setting.name in place
         if wanted and one.origin.is_particular and not setting.secret:
             more += [] if {setting.flag, setting.short} & named else flags(one)
+    if confirm and verb == "repair" and "--force" in named and named.isdisjoint({"--yes", "--dry-run"}):
+        more.append("--yes")
     return f"{command} {shlex.join(more)}" if more else command
+
+
+def _names_another_repository(settings: Settings, words: Sequence[str]) -> bool:
+    own = settings.text("backups_path") if "backups_path" in settings else ""
+    return bool(own) and any(flag == "--backups-path" and at != own for flag, at in itertools.pairwise(words))
+
+
+def _for_kubectl(settings: Settings, command: str) -> str:
+    """Without them, kubectl would act on another Kubernetes. Of our variables it reads only KUBECONFIG."""
+    more = [
+        word
+        for one in settings.all()
+        if one.setting.name in {"kubeconfig", "context"} and one.value and one.setting.flag not in command
+        if one.setting.name == "context" or one.value != os.environ.get("KUBECONFIG")
+        for word in flags(one)
+    ]
+    return _KUBECTL.sub(lambda found: f"{found[0]} {shlex.join(more)}", command) if more else command
 
 
 def repeated(command: Sequence[str], settings: Settings, more: str) -> str:

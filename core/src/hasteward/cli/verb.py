@@ -84,6 +84,8 @@ class Verb:
     engine: str = ""
     help: str = ""
     observed: bool = False
+    #: it finds out only during the run whether it needs a repository
+    repository_on_demand: bool = False
 
     @property
     def about_cluster(self) -> bool:

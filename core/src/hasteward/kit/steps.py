@@ -126,7 +126,7 @@ def _undo(context: EngineContext, order: Order, handlers: StepHandlers) -> None:
     if barrier is not None:
         raise Refused(
             f"cannot undo any more: {barrier.act.text} has begun, and it is forward-only",
-            hint="hasteward repair with the same -e, -c and -n finishes it",
+            hint="finish it with the same -e, -c and -n: hasteward repair",
             code="undo.forward_only",
         )
     for index in reversed(range(len(journal.record.entries))):
@@ -162,7 +162,7 @@ def _undo_act(
                 first = f"{error.hint}\n" if error.hint.startswith("kubectl ") else ""
                 raise RunFailed(
                     f"could not undo: {entry.act.text}: {error.message}",
-                    hint=f"{first}hasteward undo with the same -e, -c and -n",
+                    hint=f"{first}continue with the same -e, -c and -n: hasteward undo",
                     code="undo.failed",
                 ) from error
             context.clock.sleep(_PAUSE_SECONDS * attempt)

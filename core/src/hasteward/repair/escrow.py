@@ -48,15 +48,19 @@ class Escrow:
     identity: dict[str, str] | None = None
     #: the last capture of a member's data
     saved: BackupResult | None = None
+    _opened: bool = field(default=False, init=False)
 
     def require(self) -> Repository:
-        """The repository. Raises Refused if none was given."""
+        """The repository, opened. Raises Refused if none was given."""
         if self.repository is None:
             raise Refused(
                 "this repair must capture data first, but no repository was given",
                 hint="omit --no-escrow and set --backups-path",
                 code="escrow.no_repository",
             )
+        if not self._opened:
+            self.repository.open()
+            self._opened = True
         return self.repository
 
     def cluster_dump(self, source: int | None = None) -> None:

@@ -15,7 +15,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.repair import Act, Entry, Record, RepairPlan, RepairRequest, Target, Treatment
+from hasteward.domain.repair import CAPTURE, Act, Entry, Record, RepairPlan, RepairRequest, Target, Treatment
 from hasteward.kit.journal import StoredJournal, StoredTreatment, start, unfinished
 from hasteward.operations.leased import leased_on_approval
 from hasteward.plugins import Engine
@@ -213,6 +213,9 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
     late = any(record.postponed for record in journal.records)
     if late and not plan.steps:
         return EarlierRun(agreed=True, journal=journal)
+    pending = [one for record in journal.records if record.forward for one in record.entries if not one.over]
+    if any(one.act.kind == CAPTURE for one in pending):
+        run.escrow.require()
     plan = replace(plan, steps=plan.steps or (Step("remove its journal; nothing else is left of it"),))
     with contextlib.ExitStack() as stack:
         run.under(leased_on_approval(run.context, run.cluster, stack))

@@ -105,19 +105,19 @@ def repair(
     repository: Repository | None,
     request: RepairRequest,
 ) -> RepairResult:
-    """Repair `cluster`. `repository` is None only with ``--no-escrow``.
+    """Repair `cluster`. Without a `repository`, a repair that has to save something is refused.
 
     If an engine supports `plan` but not `heal`, its plan is shown, and the run fails once the plan is
     approved.
     """
     for capability in (Capability.TRIAGE, Capability.PLAN):
         engine.require(capability)
-    if repository is not None:
-        repository.open()
     context = replace(context, depth=max(context.depth, Depth.DEEP))
     run = RepairRun(engine, context, cluster, repository, request)
     left = unfinished(context, cluster)
     if left is None:
+        if repository is not None:  # its errors come before a long triage, but never hold up a resumption
+            run.escrow.require()
         return _repair_stopped(run)
     settled = finish_earlier_run(run, left)
     if not settled.agreed:
@@ -293,8 +293,16 @@ def _plan(run: RepairRun, before: TriageReport, targets: tuple[Target, ...]) -> 
         context=run.context, cluster=run.cluster, report=before, targets=targets
     )
     _check_plan(plan, targets)
+    if run.request.escrow and any(map(_may_save, targets)):
+        run.escrow.require()
     try_needs(run.context, run.cluster, plan)
     return plan
+
+
+def _may_save(target: Target) -> bool:
+    """A relief may save what it deletes."""
+    changes = target.remediation.overwrites or target.remediation is Remediation.RELIEF
+    return changes or target.capture or bool(target.captures)
 
 
 def _offer_cleanup(context: EngineContext, cluster: ClusterRef, left: list[str]) -> bool:

@@ -15,7 +15,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
 
     The other findings then name no command: lifting a fence or a pause of the repair by hand can lose data.
     """
-    if not report.maintenance:
+    if report.healthy and not report.maintenance:
         return report
     cluster = report.cluster
     try:
@@ -31,7 +31,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
         "a repair is running, or was interrupted",
         (
             f"ConfigMap {journal_name(cluster)} has the journal of run {journal.run}",
-            f"do not change this by hand: {report.maintenance}",
+            *([f"do not change this by hand: {report.maintenance}"] if report.maintenance else []),
         ),
         "\n".join(f"hasteward {verb} {cluster.flags}" for verb in verbs),
     )

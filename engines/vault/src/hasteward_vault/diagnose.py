@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
+import math
 from typing import Any
 
-from hasteward import ClusterRef, Diagnosis, Health, Known, Severity, TriageReport, size
+from hasteward import ClusterRef, Diagnosis, Health, Known, Remediation, Severity, TriageReport, size
 from hasteward_vault.analyse import (
     LAG_ENTRIES,
     Analysis,
@@ -19,6 +21,8 @@ from hasteward_vault.evidence import Evidence, MemberEvidence
 #: a volume with a smaller share of free space than this is reported as almost full
 _LEAST_FREE = 0.1
 _LEAST_VERSIONS = 2
+#: a server that has ended this often is not expected to recover
+_CRASH_LOOP = 3
 
 
 def report(cluster: ClusterRef, evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> TriageReport:
@@ -65,14 +69,21 @@ def _kubectl(cluster: ClusterRef, evidence: Evidence, member: str, command: str)
     return f"kubectl exec -it {member} -n {cluster.namespace} -c {container} -- {command}"
 
 
+def _logs(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
+    return f"kubectl logs {member} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200"
+
+
 def _program(evidence: Evidence) -> str:
     return "vault" if evidence.stateful_set.container == "vault" else "bao"
 
 
 def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    triage = f"hasteward triage {cluster.flags}"
     found = []
     for question in analysis.questions:
+        # another triage would say the same; the server's log has the cause
+        logs = (
+            _logs(cluster, evidence, question.member or evidence.members[0].name) if evidence.members else ""
+        )
         match question.kind:
             case Uncertainty.LEADER_UNREAD if lacks_token(evidence):
                 remedy = "bao policy write hasteward-backup deploy/vault/backup.hcl"
@@ -85,16 +96,16 @@ def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
                     )
                 )
             case Uncertainty.LEADER_UNREAD:
-                found.append(("vault-leader-unread", "whether it leads is unknown", triage, question))
+                found.append(("vault-leader-unread", "whether it leads is unknown", logs, question))
             case Uncertainty.STALE_LEADER:
                 found.append(
-                    ("vault-stale-leader", "it claims to lead, but has lost its majority", triage, question)
+                    ("vault-stale-leader", "it claims to lead, but has lost its majority", logs, question)
                 )
             case Uncertainty.TWO_LEADERS:
-                found.append(("vault-two-leaders", "more than one member claims to lead", triage, question))
+                found.append(("vault-two-leaders", "more than one member claims to lead", logs, question))
             case Uncertainty.OTHER_CLUSTER:
                 found.append(
-                    ("vault-other-cluster", "the members belong to different clusters", triage, question)
+                    ("vault-other-cluster", "the members belong to different clusters", logs, question)
                 )
             case Uncertainty.NO_LEADER | Uncertainty.NOT_INITIALIZED | Uncertainty.OTHER_STORAGE:
                 first = evidence.members[0].name if evidence.members else "POD"
@@ -136,7 +147,8 @@ def _about_quorum(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
                 Severity.CRITICAL,
                 "the majority is lost for good: no writes until one member bootstraps the cluster",
                 (left.text,),
-                f"hasteward repair {cluster.flags} -i {which} --force --dry-run",
+                f"continue with {left.fit[0].name}, which gives up what only the lost members had:"
+                f" hasteward repair {cluster.flags} -i {which} --force",
             )
         ]
     quorum = analysis.quorum
@@ -174,7 +186,7 @@ def _dead_peers(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
             f"{'voter' if match.peer.voter else 'peer'} {match.peer.id} is in the Raft configuration, but"
             " has no pod",
             (f"the Raft configuration names {match.peer.id} at {match.peer.address}",),
-            f"hasteward repair {cluster.flags} --dry-run",
+            f"hasteward repair {cluster.flags}",
         )
         for match in analysis.dead
     ]
@@ -202,9 +214,11 @@ def _about_member(
     assessment = analysis.assessment(member.name)
     said = assessment.evidence if assessment is not None else ()
     describe = f"kubectl describe pod {member.name} -n {cluster.namespace}"
-    logs = (
-        f"kubectl logs {member.name} -n {cluster.namespace} -c {evidence.stateful_set.container} --tail=200"
-    )
+    logs = _logs(cluster, evidence, member.name)
+    repairable = assessment is not None and assessment.remediation in {
+        Remediation.RESTART,
+        Remediation.RESEED,
+    }
     if status is not None and status.sealed and status.initialized:
         remedy = _kubectl(cluster, evidence, member.name, f"{_program(evidence)} operator unseal")
         found.append(("vault-sealed", Severity.CRITICAL, f"{member.name} is sealed", remedy))
@@ -214,13 +228,15 @@ def _about_member(
     elif assessment is not None:
         match assessment.health:
             case Health.DOWN:
-                found.append(("vault-member-down", Severity.CRITICAL, f"{member.name} is down", describe))
+                remedy = _replacement(cluster, member, analysis, logs) or describe
+                found.append(("vault-member-down", Severity.CRITICAL, f"{member.name} is down", remedy))
             case Health.LAGGING:
                 summary = f"{member.name} lags behind the leader"
                 found.append(("vault-lagging", Severity.WARNING, summary, logs))
             case Health.NOT_STREAMING:
                 summary = f"{member.name} runs, but does not follow the leader"
-                found.append(("vault-not-following", Severity.CRITICAL, summary, logs))
+                remedy = f"hasteward repair {cluster.flags}" if repairable else logs
+                found.append(("vault-not-following", Severity.CRITICAL, summary, remedy))
             case Health.UNDETERMINABLE if analysis.leader or status is None:
                 summary = f"the state of {member.name} is unknown"
                 found.append(("vault-member-unread", Severity.WARNING, summary, logs))
@@ -231,7 +247,18 @@ def _about_member(
         Diagnosis(name, level, text, (*said, *missing), remedy, member.name)
         for name, level, text, remedy in found
     ]
-    return [*named, *_disk(cluster, member), *_kept(cluster, evidence, member)]
+    return [*named, *_disk(cluster, evidence, member), *_kept(cluster, evidence, member)]
+
+
+def _replacement(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis, logs: str) -> str:
+    """For a server that ends again and again beside a proven leader. Nothing can read its files then."""
+    if not analysis.leader or not isinstance(member.pod, Known) or member.pod.value.restarts < _CRASH_LOOP:
+        return ""
+    return (
+        f"{logs} --previous\nif its files are damaged, give them up without a capture ({analysis.leader} has"
+        f" every acknowledged entry): hasteward repair {cluster.flags} -i {member.ordinal} --force"
+        f" --discard-branch {member.ordinal}"
+    )
 
 
 def _kept(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Diagnosis]:
@@ -248,19 +275,26 @@ def _kept(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> li
     ]
 
 
-def _disk(cluster: ClusterRef, member: MemberEvidence) -> list[Diagnosis]:
+def _disk(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Diagnosis]:
     if not isinstance(member.volume, Known):
         return []
     volume = member.volume.value
     if volume.free >= volume.size * _LEAST_FREE:
         return []
+    remedy = f"kubectl get pvc -n {cluster.namespace}"
+    if claim := evidence.stateful_set.claim:
+        wanted = {"spec": {"resources": {"requests": {"storage": f"{math.ceil(2 * volume.size / 2**30)}Gi"}}}}
+        remedy = (
+            f"enlarge it, if its storage class allows that: kubectl patch pvc {claim}-{member.name}"
+            f" -n {cluster.namespace} --type merge -p '{json.dumps(wanted, separators=(',', ':'))}'"
+        )
     return [
         Diagnosis(
             "vault-disk",
             Severity.CRITICAL if volume.free == 0 else Severity.WARNING,
             f"the volume of {member.name} is almost full; a server that cannot write its log stops",
             (f"{size(volume.free)} of {size(volume.size)} free",),
-            f"kubectl get pvc -n {cluster.namespace}",
+            remedy,
             member.name,
         )
     ]

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.commands.triage import DEEP, depth_of
 from hasteward.cli.shared import YES
 from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.session import Session
@@ -41,14 +41,23 @@ def _run(session: Session) -> Answer:
     from hasteward.cli.render.repair import repair
 
     settings, cluster = session.settings, session.cluster()
+    repository, unset = None, None
+    try:
+        repository = None if settings.flag("no_escrow") else session.repository()
+    except InvalidInput as error:
+        # a restart, or the end of an interrupted repair, needs none; a forced repair nearly always does
+        if error.code not in {"setting.missing", "repository.no_password"} or settings.flag("force"):
+            raise
+        unset = error
     request = RepairRequest(
         cluster,
-        None if settings.flag("no_escrow") else session.repository(),
+        repository,
         instance=settings.integer("instance"),
         force=settings.flag("force"),
         discard_branch=settings.integer("discard_branch"),
         depth=depth_of(settings),
         promote=settings.integer("promote"),
+        unset=unset,
     )
     return session.perform(request, repair)
 
@@ -70,7 +79,8 @@ VERB = Verb(
         " majority is lost for good, the one to continue with.",
         "force": "With -i: overwrite a member of a diverged cluster, or a healthy one; continue with the"
         " remaining members if a majority is lost. With --promote: choose whose data stays if the members"
-        " have diverged.",
+        " have diverged. With either: decide where the files of a stopped member give no position.",
     },
+    repository_on_demand=True,
     data="hasteward.app.repair:RepairData",
 )

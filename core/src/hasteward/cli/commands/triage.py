@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.verb import CLUSTER, Answer, Kind, Setting, Verb
+from hasteward.cli.verb import CLUSTER, REPOSITORY, Answer, Kind, Setting, Verb
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -45,7 +45,8 @@ VERB = Verb(
     " that no pod uses. With --deep=stop, it also stops servers that run but do not answer (never the"
     " primary), reads their files, and starts them again; it shows a plan, takes the cluster's Lease, and"
     " needs the rights of a repair. If the run dies in between, `hasteward undo` starts the server again.",
-    settings=(DEEP, *CLUSTER),
+    settings=(DEEP, *CLUSTER, *REPOSITORY),
+    needs_repository=False,
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the cluster does not exist",
         ExitCode.DEPENDENCY: "the API cannot be reached, or rejects your credentials",
@@ -55,6 +56,7 @@ VERB = Verb(
     notes={
         "instance": "Accepted; triage always looks at every member.",
         "force": "Accepted; triage has nothing to override.",
+        "backups_path": "Not opened; the commands that triage suggests repeat it and its password's source.",
         "dry_run": "With --deep=stop: show which servers it would stop.",
     },
     data="hasteward.app.triage:TriageData",

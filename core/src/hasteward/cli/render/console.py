@@ -31,7 +31,7 @@ _SHORTEST_SECRET = 4
 
 
 #: lines of an answer that contain a command
-_TO_PASTE = re.compile(r"(\s*(?:next|Get it back|Look at it): )(hasteward .*)")
+_TO_PASTE = re.compile(r"(\s*(?:next|Get it back|Look at it): )((?:hasteward|kubectl) .*)")
 
 
 class Mode(StrEnum):

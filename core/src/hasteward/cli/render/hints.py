@@ -24,8 +24,11 @@ _PROGRAMS = {
     "podman": r"exec$",
 }
 #: placeholders that have to be filled in first
-_OPEN = re.compile(r"(?:^|[\s/=])(?:N|ID|RUN|NAME|PATH|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.]|$)")
-_REMARK = re.compile(r" {3}\((.*)\)$")
+_OPEN = re.compile(r"(?:^|[\s/=])(?:N|ID|RUN|NAME|PATH|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)")
+#: a comma that ends a word, outside of quotes, belongs to a sentence
+_PROSE = re.compile(r"\w, ")
+_QUOTED = re.compile(r"""(['"]).*?\1""")
+_REMARK = re.compile(r" {3}(?:\((.*)\)|# (.*))$")
 _PARTS = re.compile(r"; |(?<=[a-z0-9)]), then:? ")
 _LED = re.compile(r"(.*[^:]): (.+)")
 
@@ -41,14 +44,19 @@ def is_command(text: str) -> bool:
         return False
     if any(set(word) <= set(";()") for word in words):
         return False  # two commands, or a remark
-    if len(words) < 2 or _OPEN.search(text):  # noqa: PLR2004 (a program and an argument)
+    unfit = _OPEN.search(text) or _PROSE.search(_QUOTED.sub("", text))
+    if len(words) < 2 or unfit:  # noqa: PLR2004 (a program and an argument)
         return False
     if words[0] != "hasteward":
         return words[0] in _PROGRAMS and bool(re.match(_PROGRAMS[words[0]], words[1]))
     verb, rest = verb_of(words)
     if verb and VERBS[verb].load().arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
         rest = rest[1:]  # the positional argument
-    return rest[0].startswith("-") if rest else bool(verb)
+    return bool(verb) and (not rest or (rest[0].startswith("-") and not _lacks_value(verb, rest[-1])))
+
+
+def _lacks_value(verb: str, last: str) -> bool:
+    return any(one.flag == last and one.metavar and not one.choices for one in VERBS[verb].load().settings)
 
 
 def verb_of(words: list[str]) -> tuple[str, list[str]]:
@@ -80,4 +88,4 @@ def _lines(text: str) -> list[tuple[str, str]]:
             lines[-1] = ("hint", f"{lines[-1][1]}; {part}")
         else:
             lines.append(("hint", part))
-    return [*lines, ("hint", remark[1])] if remark else lines
+    return [*lines, ("hint", remark[1] or remark[2])] if remark else lines

@@ -74,7 +74,7 @@ def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSourc
     except ApiForbidden as error:
         raise DependencyError(
             f"no permission to read the token's Secret {cluster.namespace}/{source.name}: {error.message}",
-            hint="kubectl apply -k deploy/vault grants it, or give another source with --token-from",
+            hint="give another source with --token-from; or grant it: kubectl apply -k deploy/vault",
             code="token.forbidden",
         ) from error
     value = (body.get("data") or {}).get(source.detail)

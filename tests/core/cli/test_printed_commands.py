@@ -1,0 +1,177 @@
+"""Every command that is printed after ``next:`` runs as printed."""
+
+from __future__ import annotations
+
+import ast
+import functools
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hasteward import Diagnosis, RepairRequest, Severity, plugins
+from hasteward.cli import parser
+from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.settings import BY_NAME
+from hasteward.cli.suggested import completed
+from hasteward.config.resolve import resolve
+from hasteward.domain.errors import DependencyError
+from hasteward.testing import Killed
+
+ROOT = Path(__file__).resolve().parents[3]
+GIVEN = {"context": "two words", "kubeconfig": "/k", "backups_path": "/r", "restic_password_file": "/p"}
+installed = functools.cache(lambda: plugins.load(plugins.installed_entry_points()))
+
+
+def complete(command: str) -> str:
+    return completed(resolve([BY_NAME[name] for name in GIVEN], GIVEN, {}, BY_NAME, {}), command)
+
+
+def filled(part: ast.expr, before: str) -> str:
+    """Something that could stand in the place of an expression in a text."""
+    if isinstance(part, ast.Constant):
+        return str(part.value)
+    if re.search(r"(?:^|\s)-[\w-]+[ =]$|\S$", before) or "kubectl" in before:
+        return "1"
+    return "-e cnpg -c pg -n db" if re.search(r"flags|names", ast.unparse(part)) else "<open>"
+
+
+def texts(file: Path) -> Iterator[str]:
+    nodes = list(ast.walk(ast.parse(file.read_text(encoding="utf-8"))))
+    parts = {id(part) for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
+    docstrings = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
+    for node in nodes:
+        if isinstance(node, ast.JoinedStr):
+            yield functools.reduce(lambda text, part: text + filled(part, text), node.values, "")
+        elif isinstance(node, ast.Constant) and id(node) not in parts | docstrings:
+            yield str(node.value)
+
+
+@functools.cache
+def printed() -> set[str]:
+    """The commands in all texts of the source, as they would be printed."""
+    files = [*(ROOT / "core/src").rglob("*.py"), *ROOT.glob("engines/*/src/**/*.py")]
+    found = [text for file in files for text in texts(file) if re.search("hasteward |kubectl ", text)]
+    return {complete(line) for text in found for mark, line in hint_lines(text) if mark == "next"}
+
+
+def test_our_commands_are_understood_and_reach_the_same_kubernetes() -> None:
+    ours = sorted(line for line in printed() if line.startswith("hasteward "))
+    wrong = []
+    for line in ours:
+        try:
+            asked = parser.parse(shlex.split(line, comments=True)[1:], installed)
+        except parser.UsageProblem as error:
+            wrong.append(f"{line}: {error}")
+            continue
+        if isinstance(asked, parser.Invocation):
+            lost = {one.name for one in asked.verb.settings if not asked.given.get(one.name)} & set(GIVEN)
+            wrong += [f"{line}: it lacks {lost}"] if lost else []
+
+    assert wrong == []
+    assert len(ours) > 20
+
+
+def test_kubectl_understands_its_commands_and_they_reach_the_same_kubernetes(tmp_path: Path) -> None:
+    """With --help, it checks the flags and connects to nothing."""
+    kubectl = Path(sys.executable).with_name("kubectl")
+    lines = {part for line in printed() if line.startswith("kubectl ") for part in line.split(" && ")}
+    own = {tuple(shlex.split(line.partition(" -- ")[0].partition(" | ")[0], comments=True)) for line in lines}
+    wrong = [words for words in own if "two words" not in words or "/k" not in words]
+    for words in own:
+        if words[1] not in {"cnpg", "1"}:  # a plugin, or a verb that is not known here
+            argv = [kubectl, *words[1:], "--help"]
+            done = subprocess.run(argv, capture_output=True, env={"HOME": str(tmp_path)}, check=False)
+            wrong += [(*words, done.stderr.decode())] if done.returncode else []
+
+    assert wrong == []
+    assert len(own) > 20
+
+
+@pytest.mark.parametrize(
+    ("command", "expected"),
+    [
+        ("kubectl exec p -n db -- rm 'a b'", "kubectl exec p -n db FLAGS -- rm 'a b'"),
+        (
+            "kubectl patch x -p '{\"a\": 1}' && kubectl get x",
+            "kubectl patch x -p '{\"a\": 1}' FLAGS && kubectl get x FLAGS",
+        ),
+        ("kubectl logs p | tail", "kubectl logs p FLAGS | tail"),
+    ],
+)
+def test_kubectl_gets_its_flags_where_its_own_arguments_end(command: str, expected: str) -> None:
+    assert complete(command) == expected.replace("FLAGS", "--context 'two words' --kubeconfig /k")
+
+
+def test_a_command_about_another_repository_does_not_get_the_password_of_this_one() -> None:
+    assert "/p" in shlex.split(complete("hasteward init --backups-path /r"))
+    assert "/p" not in shlex.split(complete("hasteward init --backups-path /other"))
+
+
+def following(text: str) -> list[list[str]]:
+    return [shlex.split(line)[1:] for line in re.findall(r"^\s*next: (.*)$", text, re.MULTILINE)]
+
+
+def test_in_a_split_triage_names_the_choice_with_its_price_and_the_command_runs(cli: Any, there: Any) -> None:
+    cli.machine.harm("diverged", "box-3")
+    partial = "hasteward repair -e toy -c box -n db -i 2 --force"
+    cli.toy.diagnoses = (Diagnosis("toy.side", Severity.CRITICAL, "it takes a side", (), partial),)
+
+    shown = cli("triage", *there).out
+
+    assert "hint: overwrite box-3, which gives up the branch of box-3, rows of its own: 1" in shown
+    (command,) = following(shown)
+    cli.toy.diagnoses = ()
+    assert cli(*command).code == 0
+
+
+def test_a_repair_that_saves_nothing_needs_no_repository(cli: Any, where: Any) -> None:
+    cli.machine.harm("stopped", "box-3")
+
+    done = cli("repair", *where)
+
+    assert done.code == 0
+    assert "a repair that saves data first would fail: --backups-path is required" in done.err
+
+
+@pytest.mark.parametrize("more", [(), ("--dry-run",)])
+def test_a_repair_that_saves_first_asks_for_one_before_it_changes_anything(
+    cli: Any, where: Any, more: Any
+) -> None:
+    cli.machine.harm("torn", "box-3")
+
+    done = cli("repair", *where, *more)
+
+    assert (done.code, cli.kubernetes.writes) == (3, [])
+    assert "this repair saves data first: --backups-path is required" in done.err
+
+
+@pytest.mark.parametrize("repository", ["none", "away"])
+def test_an_interrupted_repair_is_finished_without_the_repository(
+    cli: Any, where: Any, there: Any, repository: str
+) -> None:
+    world = cli.machine
+    world.harm("torn", "box-3")
+
+    def dies(_call: str) -> None:
+        if not world.servers.files["box-3"].get("live"):
+            raise Killed
+
+    world.on_call = dies
+    with pytest.raises(Killed):
+        world.repair(world.engine, RepairRequest())
+    world.next_run()
+
+    def away(call: str) -> None:
+        raise DependencyError(f"the repository does not answer to {call}")
+
+    cli.repository.on_call = away
+    (command,) = following(cli("triage", *(where if repository == "none" else there)).out)[:1]
+
+    assert cli(*command).code == 0
+    assert not world.unfinished

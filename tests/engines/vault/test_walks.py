@@ -1,0 +1,123 @@
+"""From every broken state, what ``next:`` prints leads to a healthy cluster, on real servers."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import shlex
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+from vault_real import Bao
+
+from hasteward.domain.report import Authority, TriageReport
+from hasteward_lab.conformance.commandline import Hasteward, cheap_repository
+from hasteward_lab.lab import Lab
+from hasteward_lab.walker import Patient, every_choice
+
+pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
+
+
+def has(finding: str) -> Callable[[TriageReport], bool]:
+    return lambda report: any(one.id == finding for one in report.diagnoses)
+
+
+def standbys(bao: Bao) -> list[str]:
+    return sorted(set(bao.lab.pods) - {bao.leader()})
+
+
+def sealed(bao: Bao) -> None:
+    bao.lab.operator_down()
+    bao.lab.kill(standbys(bao)[0])
+    bao.until(has("vault-sealed"))
+
+
+def all_sealed(bao: Bao) -> None:
+    bao.lab.operator_down()
+    for pod in bao.lab.pods:
+        bao.lab.kill(pod)
+    bao.until(lambda report: sum(one.id == "vault-sealed" for one in report.diagnoses) == 3)
+
+
+def taken_out(bao: Bao) -> None:
+    stray = standbys(bao)[0]
+    bao.call("POST", "sys/storage/raft/remove-peer", {"server_id": stray}, bao.leader())
+    bao.until(lambda report: any(one.member == stray for one in report.diagnoses))
+
+
+def dead_peer(bao: Bao) -> None:
+    path = "/apis/apps/v1/namespaces/vault/statefulsets/bao"
+    bao.lab.client.call("PATCH", path, {"spec": {"replicas": 4}})
+    bao.until(lambda report: report.details.get("quorum", {}).get("voters") == 4, seconds=120)
+    bao.lab.client.call("PATCH", path, {"spec": {"replicas": 3}})
+    bao.until(has("vault-dead-peer"), seconds=120)
+
+
+def majority_lost(bao: Bao) -> None:
+    lost = standbys(bao)
+    for name in lost:
+        bao.lab.stop(name)
+    bao.until(lambda report: not report.details["leader"])
+    for name in lost:
+        bao.lab.client.call("DELETE", f"/api/v1/namespaces/vault/persistentvolumeclaims/data-{name}")
+        bao.lab.delete_pod(name)
+        bao.lab.start(name)
+    bao.until(lambda report: report.authority is Authority.MAJORITY_LOST, seconds=120)
+
+
+def damaged(bao: Bao) -> None:
+    victim = standbys(bao)[0]
+    bao.lab.exec(
+        victim, ["sh", "-c", "head -c 65536 /dev/urandom | dd of=/openbao/data/raft/raft.db conv=notrunc"]
+    )
+    bao.lab.kill(victim)
+    bao.until(lambda report: any("--discard-branch" in one.remedy for one in report.diagnoses), seconds=180)
+
+
+def full(bao: Bao) -> None:
+    bao.lab.fill(standbys(bao)[0], 0)
+    bao.until(lambda report: not report.healthy and has("vault-disk")(report))
+
+
+@contextlib.contextmanager
+def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
+    with (
+        Lab.up(part="openbao", cluster="bao", namespace="vault", volume_size="256Mi") as lab,
+        Hasteward.on(lab, folder) as tool,
+    ):
+        bao = Bao(lab)
+        cheap_repository(tool.repository)
+        bao.put("before", "yes", bao.leader())
+        key = lab.client.call("GET", "/api/v1/namespaces/vault/secrets/bao-unseal")["data"]["unseal-key"]
+
+        def types_the_key(command: str) -> None:
+            words = shlex.split(command)
+            typed = [*words[words.index("--") + 1 :], base64.b64decode(key).decode()]
+            assert lab.exec(words[3], typed).returncode == 0
+
+        harm(bao)
+        yield Patient(
+            tool,
+            ("-e", "vault", "-c", "bao", "-n", "vault"),
+            acknowledged={"yes"},
+            held=lambda: {pod: {bao.get("before", pod) or ""} for pod in lab.pods},
+            captured=lambda _ordinal: set(),
+            by_hand={"operator unseal$": types_the_key},
+        )
+
+
+@pytest.mark.parametrize(
+    "harm",
+    [
+        pytest.param(taken_out, marks=pytest.mark.wide),
+        *(
+            pytest.param(one, marks=pytest.mark.long)
+            for one in (sealed, all_sealed, dead_peer, majority_lost, damaged, full)
+        ),
+    ],
+)
+def test_the_advice_leads_to_health(harm: Callable[[Bao], None], tmp_path: Path) -> None:
+    (walk,) = every_choice(lambda: patient(harm, tmp_path))
+
+    assert walk.commands

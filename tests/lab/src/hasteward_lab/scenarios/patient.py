@@ -1,0 +1,76 @@
+"""A scenario as the walker's patient."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+import tarfile
+import tempfile
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from hasteward_lab.conformance.commandline import Hasteward, cheap_repository
+from hasteward_lab.lab import Lab
+from hasteward_lab.scenarios import galera, run, truth
+from hasteward_lab.scenarios.model import Scenario
+from hasteward_lab.walker import Patient
+
+
+@contextlib.contextmanager
+def patient_of(scenario: Scenario, folder: Path) -> Iterator[tuple[Lab, Patient]]:
+    """A new lab in the scenario's state. What the scenario did around the cluster (a partition, an operator
+    that is down) still holds: end it first, if no command can.
+    """
+    own = Path(tempfile.mkdtemp(dir=folder))
+    is_galera = scenario.engine == "galera"
+    look = galera.member if is_galera else truth.member
+    with run.start(scenario, None, keep=False, say=lambda _: None) as lab, Hasteward.on(lab, own) as tool:
+        cheap_repository(tool.repository)
+        run.reach(lab, scenario)
+        where = ("-e", scenario.engine, "-c", lab.cluster, "-n", lab.namespace)
+        yield (
+            lab,
+            Patient(
+                tool,
+                where,
+                acknowledged={step.write.mark for step in scenario.steps if step.write},
+                held=lambda: {name: look(lab, name).marks for name in _members(lab)},
+                captured=partial(_in_files if is_galera else _in_export, tool, where),
+            ),
+        )
+
+
+def _members(lab: Lab) -> list[str]:
+    return [name for name in lab.pods if re.fullmatch(rf"{lab.cluster}-\d+", name)]
+
+
+def _in_export(tool: Hasteward, where: tuple[str, ...], ordinal: int) -> set[str]:
+    """The marks in the dump that `export` makes of a capture; none if its files are too damaged for that."""
+    path = tool.folder / f"{ordinal}.sql"
+    if tool("export", *where, "-i", str(ordinal), "-o", str(path)).returncode:
+        return set()
+    return set(re.findall(r"^([a-z0-9-]+)\t\d+\tx$", path.read_text(encoding="utf-8"), re.MULTILINE))
+
+
+def _in_files(tool: Hasteward, where: tuple[str, ...], ordinal: int) -> set[str]:
+    """The marks that a plain server finds in a capture; none if it does not start on them."""
+    archive, data = tool.folder / f"{ordinal}.tar", tool.folder / str(ordinal)
+    tool.told("export", *where, "-i", str(ordinal), "--raw", "-o", str(archive))
+    with tarfile.open(archive) as files:
+        files.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
+        files.extractall(data)  # noqa: S202  our own archive
+    server = shutil.which("mariadbd", path=f"{os.environ['PATH']}{os.pathsep}/usr/sbin") or "mariadbd"
+    user = ["--user=root"] if os.geteuid() == 0 else []
+    subprocess.run(
+        [server, "--no-defaults", *user, f"--datadir={data}", f"--tmpdir={tool.folder}", "--bootstrap"],
+        input=f"SELECT DISTINCT mark FROM {galera.SCHEMA}.{galera.TABLE} INTO OUTFILE './marks';",  # noqa: S608
+        text=True,
+        capture_output=True,
+        timeout=120,
+        check=False,
+    )
+    return set((data / "marks").read_text().split()) if (data / "marks").exists() else set()

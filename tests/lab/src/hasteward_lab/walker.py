@@ -1,0 +1,224 @@
+"""Follows hasteward's advice from a broken cluster to a healthy one, as a person on call would.
+
+It begins with `triage` and then runs only what is printed after ``next:``, in a shell, as it stands. Where
+choices are named, `every_choice` walks each of them in a cluster of its own.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Mapping
+from collections.abc import Set as AbstractSet
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from hasteward_lab.conformance.commandline import Hasteward
+
+#: after the first triage
+MOST_COMMANDS = 5
+_LINE = re.compile(r"\s*(next|hint): (.*)")
+#: they show something to a person, and change nothing
+_LOOKS = re.compile(r"kubectl (get|describe|logs|top|auth|cnpg status)\b")
+#: healthy, not healthy, refused; with any other status the command did not run as printed
+_RAN = {0, 20, 21}
+_PAUSE_SECONDS = 2.0
+
+
+class DeadEnd(AssertionError):
+    """The advice does not lead to a healthy cluster, or loses rows. The message has all that was printed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Patient:
+    """A broken cluster. `hasteward` has a repository; `where` names the cluster on the command line.
+
+    Rows are known by marks: `acknowledged` are those that clients were promised, `held` reads those of each
+    member, and `captured` those that the capture of a member (by its number) restores. `by_hand` does what a
+    person does for a command that matches a pattern, such as typing a key. `patience` is how many seconds the
+    cluster gets to come to rest.
+    """
+
+    hasteward: Hasteward
+    where: tuple[str, ...]
+    acknowledged: AbstractSet[str]
+    held: Callable[[], Mapping[str, AbstractSet[str] | None]]
+    captured: Callable[[int], AbstractSet[str]]
+    by_hand: Mapping[str, Callable[[str], None]] = field(default_factory=dict)
+    patience: float = 120.0
+
+
+@dataclass(frozen=True, slots=True)
+class Advice:
+    """What an output says to do: the `choices`, or else the `commands` of the first finding that acts."""
+
+    commands: tuple[str, ...] = ()
+    choices: tuple[str, ...] = ()
+
+
+def advice_in(text: str) -> Advice:
+    """Read it as a person does: a choice is the command after a hint that begins with "either" or "or"."""
+    blocks: list[list[str]] = [[]]
+    choices: list[str] = []
+    offered = False
+    for line in text.splitlines():
+        found = _LINE.fullmatch(line)
+        if found is None:
+            blocks.append([])
+        elif found[1] == "hint":
+            offered = found[2].startswith("either ") or (bool(choices) and found[2].startswith("or "))
+        elif offered:
+            choices.append(found[2])
+            offered = False
+        elif not _LOOKS.match(found[2]):
+            blocks[-1].append(found[2])
+    return Advice(tuple(next(filter(None, blocks), ())), tuple(choices))
+
+
+@dataclass(slots=True)
+class Walk:
+    """One way to health. `choice` is which one is taken where choices are named for the first time, and
+    `choices` is how many there were; later it is always the first. `commands` are those that were run.
+    """
+
+    patient: Patient
+    choice: int = 0
+    choices: int = 0
+    commands: list[str] = field(default_factory=list)
+    transcript: list[str] = field(default_factory=list)
+    _met: set[tuple[str, str]] = field(default_factory=set)
+
+    def run(self) -> None:
+        """Raises DeadEnd."""
+        todo: list[str] = []
+        while not (report := self._at_rest(self._recovers))["healthy"]:
+            todo = todo or self._ask_triage()
+            if not todo:  # it has become healthy meanwhile
+                break
+            command, *todo = todo
+            if len(self.commands) == MOST_COMMANDS:
+                raise self._dead(f"it is not healthy after {MOST_COMMANDS} commands; the next is {command}")
+            step = (_state(report), command)
+            if step in self._met:
+                raise self._dead(f"the same state leads to the same command again: {command}")
+            self._met.add(step)
+            self.commands.append(command)
+            todo = self._follow(advice_in(self._shell(command))) or todo
+            if not todo and not command.startswith("hasteward "):
+                self._at_rest(lambda now, before=step[0]: _state(now) == before)  # type: ignore[misc]
+        self._count_rows()
+
+    def _ask_triage(self) -> list[str]:
+        """A triage is repeated for as long as it gives nothing to do, because that says: wait."""
+        deadline = time.monotonic() + self.patient.patience
+        while not (todo := self._follow(advice_in(self._shell(f"hasteward triage {self._where}")))):
+            if self._report()["healthy"]:
+                break
+            if time.monotonic() > deadline:
+                raise self._dead("it is not healthy, and nothing says what to do")
+            self.transcript.pop()
+            time.sleep(_PAUSE_SECONDS)
+        return todo
+
+    def _follow(self, advice: Advice) -> list[str]:
+        if not advice.choices:
+            return list(advice.commands)
+        taken = 0 if self.choices else self.choice
+        self.choices = self.choices or len(advice.choices)
+        if taken >= len(advice.choices):
+            raise self._dead(f"there is no choice number {taken + 1} this time")
+        return [advice.choices[taken]]
+
+    @property
+    def _where(self) -> str:
+        return shlex.join(self.patient.where)
+
+    def _shell(self, command: str) -> str:
+        for pattern, act in self.patient.by_hand.items():
+            if re.search(pattern, command):
+                self.transcript.append(f"$ {command}   (by hand)")
+                act(command)
+                return ""
+        tool = self.patient.hasteward
+        path = f"{Path(sys.executable).parent}{os.pathsep}{tool.environment.get('PATH', '')}"
+        done = subprocess.run(
+            ["sh", "-c", command],
+            env=tool.environment | {"PATH": path},
+            cwd=tool.folder,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=tool.patience,
+            check=False,
+        )
+        self.transcript.append(f"$ {command}\n{done.stdout}[exit status {done.returncode}]")
+        if done.returncode not in _RAN:
+            raise self._dead(f"it does not run as printed: {command}")
+        return done.stdout
+
+    def _report(self) -> dict[str, Any]:
+        done = self.patient.hasteward("triage", *self.patient.where, "--output", "json")
+        report: dict[str, Any] | None = json.loads(done.stdout)["data"]
+        if report is None:
+            raise self._dead(f"triage fails: {done.stderr}")
+        return report
+
+    def _recovers(self, report: Mapping[str, Any]) -> bool:
+        """Whether the last command is still taking effect: all that is not well is said to need time only."""
+        unwell = [one for one in report["members"] if one["health"] != "healthy"]
+        waits = bool(unwell) and all(one["remediation"] == "wait" for one in unwell)
+        return bool(self.commands) and waits and not self.commands[-1].startswith("hasteward triage ")
+
+    def _at_rest(self, moving: Callable[[Mapping[str, Any]], bool]) -> dict[str, Any]:
+        deadline = time.monotonic() + self.patient.patience
+        while moving(report := self._report()) and time.monotonic() < deadline:
+            time.sleep(_PAUSE_SECONDS)
+        return report
+
+    def _count_rows(self) -> None:
+        """Every member has all rows, but those of a branch that a person gave up and that was captured."""
+        patient = self.patient
+        deadline = time.monotonic() + patient.patience
+        held = patient.held()
+        while len({frozenset(one or ()) for one in held.values()}) > 1:
+            if time.monotonic() > deadline:
+                raise self._dead(f"it is called healthy, but the members differ: {held}")
+            time.sleep(_PAUSE_SECONDS)
+            held = patient.held()
+        missing = set(patient.acknowledged) - set(next(iter(held.values())) or ())
+        if missing and not any(re.search(r" --(force|yes)\b", command) for command in self.commands):
+            raise self._dead(f"rows are lost although nobody gave them up: {sorted(missing)}")
+        names = [Path(one["path"]).name for one in patient.hasteward.backups() if one["type"] == "diverged"]
+        for ordinal in sorted({int(name.partition("-")[0]) for name in names}):
+            if missing:
+                missing -= patient.captured(ordinal)
+        if missing:
+            raise self._dead(f"rows are lost and in no capture: {sorted(missing)}")
+
+    def _dead(self, why: str) -> DeadEnd:
+        return DeadEnd("\n\n".join([*self.transcript, why]))
+
+
+def _state(report: Mapping[str, Any]) -> str:
+    """What a triage says, without figures and times."""
+    members = [(one["member"], one["role"], one["health"], one["remediation"]) for one in report["members"]]
+    findings = sorted((one["id"], one["member"]) for one in report["diagnoses"])
+    return json.dumps([report["authority"], members, findings])
+
+
+def every_choice(broken: Callable[[], AbstractContextManager[Patient]]) -> list[Walk]:
+    """Walk from the state that `broken` makes, once for each choice. Raises DeadEnd."""
+    walks: list[Walk] = []
+    while len(walks) < (walks[0].choices if walks else 1):
+        with broken() as patient:
+            walks.append(Walk(patient, choice=len(walks)))
+            walks[-1].run()
+    return walks
