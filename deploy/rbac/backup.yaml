@@ -15,10 +15,10 @@ rules:
   - apiGroups: [postgresql.cnpg.io]
     resources: [clusters]
     verbs: [get, list]
-  # For `backup --method native`: create a Backup, and read its status.
+  # For `backup --method native`: create a Backup, read its status, and find one that blocks it.
   - apiGroups: [postgresql.cnpg.io]
     resources: [backups]
-    verbs: [get, create]
+    verbs: [get, list, create]
   # An exec over WebSocket is authorized twice: as get, and as create.
   - apiGroups: [""]
     resources: [pods/exec]

@@ -26,6 +26,7 @@ from hasteward_cnpg.evidence import (
     Evidence,
     FileFacts,
     Fork,
+    Illegible,
     Lsn,
     MemberEvidence,
     PodFacts,
@@ -200,6 +201,14 @@ class Sight:
     slot: str = "kept"
     listed: bool = True
     fenced: bool = False
+    #: what no read can mend: its files give no position; the WAL at its forks is gone
+    damaged: bool = False
+    recycled: bool = False
+
+    @property
+    def stopped(self) -> Sight:
+        """By its files alone, all of which are read."""
+        return Sight(running=False, streaming=False, damaged=self.damaged, recycled=self.recycled)
 
     @property
     def open(self) -> Sight:
@@ -253,6 +262,8 @@ class Dice:
             slot=SLOTS[self.below(len(SLOTS))],
             listed=not self.seldom(),
             fenced=self.seldom(),
+            damaged=self.below(5) == 0,
+            recycled=self.below(5) == 0,
         )
 
 
@@ -330,6 +341,8 @@ def member(world: World, name: str, sights: Mapping[str, Sight]) -> MemberEviden
         pass
     elif sight.running and sight.pod not in SILENT:
         server = Known(server_of(world, name, sights), "psql")
+    elif sight.claim and sight.damaged:
+        files = Illegible("there is no WAL")
     elif sight.claim:
         state = "in production" if log.writer else "in archive recovery"
         control = ControlFacts("7", state, log.timeline, Lsn(0), Lsn(0), 16)
@@ -393,10 +406,14 @@ def compare_shown(
             tallies.append(Unread("hidden"))
         elif extent == 0:
             tallies.append(Absent("nothing is there"))
+        elif sights[name].recycled:
+            tallies.append(Illegible("a segment is not there"))
         else:
             tallies.append(Known(Tally(log.past(relation.fork), ""), "pg_waldump"))
     alike: Reading[bool] = Unread("hidden")
     if sights[one.name].mark and sights[reference.name].mark:
         alike = Known(mine.records[:until] == theirs.records[:until], "both logs")
+        if sights[one.name].recycled or sights[reference.name].recycled:
+            alike = Absent("a segment is not there")
     found = Comparison(reference.name, relation.fork, tallies[0], tallies[1], alike)
     return replace(one, comparisons=(*one.comparisons, found))

@@ -13,10 +13,24 @@ import copy
 import random
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import product
 
 import pytest
-from hidden_model import DATA, DRAWN, NAMES, Drawn, Event, Sight, World, drawn_from, played, shown
+from hidden_model import (
+    BEGINNING,
+    DATA,
+    DRAWN,
+    NAMES,
+    STEP,
+    Drawn,
+    Event,
+    Sight,
+    World,
+    drawn_from,
+    played,
+    shown,
+)
 from hypothesis import given, settings
 
 from hasteward.domain.cluster import ClusterRef
@@ -31,7 +45,8 @@ from hasteward_cnpg.analyse.authority import Standing, Verdict, judge
 from hasteward_cnpg.analyse.promotion import not_promotable
 from hasteward_cnpg.analyse.remedy import is_lost, may_be_overwritten
 from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence import Evidence, failed
+from hasteward_cnpg.facts.lineage import compare
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import FreeSpace, MemberInputs, RepairInputs
 from hasteward_cnpg.facts.timeline import NextTimeline
@@ -59,7 +74,9 @@ STRENGTH = (
 
 def assert_true(world: World, verdict: Verdict) -> None:
     """The verdict says no more than the logs do."""
-    everything = set().union(*(log.commits for log in world.logs.values()))
+    legible = [log for name, log in world.logs.items() if name not in verdict.illegible]
+    everything = set().union(*(log.commits for log in legible))
+    assert verdict.authority is Authority.UNDETERMINABLE or not verdict.illegible
     named = world.logs[world.named].commits
     match verdict.authority:
         case Authority.UNDETERMINABLE:
@@ -71,7 +88,7 @@ def assert_true(world: World, verdict: Verdict) -> None:
         case Authority.DIVERGED:
             assert not any(log.commits == everything for log in world.logs.values())
     for name in verdict.newest:
-        assert world.logs[name].commits == everything, name
+        assert world.logs[name].commits >= everything, name
 
 
 def planned(evidence: Evidence, request: RepairRequest) -> RepairPlan:
@@ -87,45 +104,53 @@ def planned(evidence: Evidence, request: RepairRequest) -> RepairPlan:
         return RepairPlan(())
 
 
-def seen_again(world: World, name: str) -> Evidence:
+def seen_again(world: World, name: str, before: Sequence[Sight]) -> Evidence:
     """The member by its files, once its server is proven gone, beside the primary that is named: no lie."""
-    sights = tuple(Sight(running=one == world.named, streaming=False) for one in NAMES)
+    sights = [
+        replace(sight.stopped, running=one == world.named) for one, sight in zip(NAMES, before, strict=True)
+    ]
     return shown(world, sights, whom=name)
 
 
-def goes_on(world: World, target: Target, kinds: set[str]) -> bool:
+def goes_on(world: World, target: Target, kinds: set[str], sights: Sequence[Sight]) -> bool:
     """Whether what is read again lets the acts that destroy go on, as `heal` asks it."""
-    again = seen_again(world, target.member)
-    standing = judge(again).standing[target.member]
+    again = seen_again(world, target.member, sights)
+    verdict = judge(again)
+    standing = verdict.standing[target.member]
     if Kind.MARK_UNRECOVERABLE in kinds:
         found = again.member(target.member)
         assert found is not None
         return is_lost(found.claim) or standing is Standing.NOTHING
     agreed = target.capture or bool(target.gives_up)
-    return may_be_overwritten(standing, agreed=agreed, empty=standing is Standing.NOTHING)
+    blind = target.capture and target.member in verdict.illegible
+    return may_be_overwritten(
+        standing, agreed=agreed, empty=standing is Standing.NOTHING, captured_blind=blind
+    )
 
 
-def assert_promotion_loses_nothing(world: World, treatment: Treatment) -> None:
+def assert_promotion_loses_nothing(world: World, treatment: Treatment, sights: Sequence[Sight]) -> None:
     """The others are overwritten with the member's data, once all are stopped and read again."""
     member, wanted = treatment.target.member, treatment.preconditions
     if world.named != wanted["old"]:
         return  # an act looks at this before it does anything
     captured = {act.member for act in treatment.acts if act.kind == CAPTURE}
-    stopped = shown(world, [Sight(running=False, streaming=False)] * len(NAMES))
+    stopped = shown(world, [sight.stopped for sight in sights])
     if not_promotable(judge(stopped), member, captured):
         return
     kept = set().union(*(world.logs[name].commits for name in {member, *captured}))
     assert set().union(*(log.commits for log in world.logs.values())) <= kept
 
 
-def assert_nothing_is_lost(world: World, plan: RepairPlan, later: Sequence[Event]) -> None:
+def assert_nothing_is_lost(
+    world: World, plan: RepairPlan, later: Sequence[Event], sights: Sequence[Sight]
+) -> None:
     """Whatever happens until the server is gone: what is overwritten has no commit that is not saved."""
     for event in later:
         world.play(event)
     for treatment in plan.treatments:
         target, wanted = treatment.target, treatment.preconditions
         if target.remediation is Remediation.PROMOTE:
-            assert_promotion_loses_nothing(world, treatment)
+            assert_promotion_loses_nothing(world, treatment, sights)
         if not target.remediation.overwrites:
             continue
         primary = world.logs[world.named]
@@ -133,12 +158,38 @@ def assert_nothing_is_lost(world: World, plan: RepairPlan, later: Sequence[Event
         if not as_planned or not primary.writer:
             continue  # an act looks at this before it does anything
         kinds = {act.kind for act in treatment.acts}
-        if not goes_on(world, target, kinds):
+        if not goes_on(world, target, kinds, sights):
             continue
         captured = CAPTURE in kinds
         given_up = bool(target.gives_up) and not target.capture
         assert target.member != world.named
         assert captured or given_up or world.logs[target.member].commits <= primary.commits
+
+
+def assert_rewinds_are_sound(world: World, plan: RepairPlan) -> None:
+    """pg_rewind goes by the history files alone: it keeps all that lies before the fork that they show, and
+    everything if both are on one timeline.
+    """
+    for treatment in plan.treatments:
+        source = world.logs[treatment.preconditions["primary"]]
+        promoted = treatment.target.remediation is Remediation.PROMOTE
+        for act in treatment.acts:
+            if act.kind != Kind.REWIND or "clone" in act.args:
+                continue
+            log = world.logs[act.member]
+            kept = compare(log.position, source.position).fork.position // STEP
+            kept = len(log.records) if log.timeline == source.timeline and not promoted else kept
+            assert log.records[:kept] == source.records[:kept], (act.member, world)
+
+
+def assert_only_a_person_decides(evidence: Evidence, drawn: Drawn) -> None:
+    """The exception for files without a position needs --force and a capture, and no failed read."""
+    if not judge(evidence).illegible:
+        return
+    assert not any(failed(member.position) for member in evidence.members)
+    request = drawn.request
+    if not (request.force and request.escrow and (request.instance or request.promote)):
+        assert not planned(evidence, request).treatments
 
 
 def gives_up(treatment: Treatment) -> bool:
@@ -167,6 +218,7 @@ def hold(drawn: Drawn) -> RepairPlan:
     sights = tuple(sight.open for sight in drawn.sights)
     full = less if sights == drawn.sights else shown(world, sights, target=drawn.target, paused=drawn.paused)
     assert_true(world, judge(less))
+    assert_only_a_person_decides(less, drawn)
     if full is not less:
         assert_true(world, judge(full))
         assert_no_bolder(less, full, drawn.request)
@@ -177,7 +229,8 @@ def hold(drawn: Drawn) -> RepairPlan:
             treatment.target.captures if promoted else treatment.target.capture
         )
     if plan.treatments:
-        assert_nothing_is_lost(world, plan, drawn.later)
+        assert_rewinds_are_sound(world, plan)
+        assert_nothing_is_lost(world, plan, drawn.later, drawn.sights)
     return plan
 
 
@@ -232,7 +285,11 @@ def test_every_state_that_four_steps_lead_to_is_judged_as_it_is_and_loses_nothin
         lost = any(log.gone for log in world.logs.values())
         if "where they diverged is unknown" not in verdict.reason and not lost:
             assert verdict.authority is world.truth(), (verdict.reason, world)
-        assert_nothing_is_lost(world, planned(evidence, RepairRequest(instance=2, force=True)), ())
+        assert_nothing_is_lost(world, planned(evidence, RepairRequest(instance=2, force=True)), (), sights)
+        if verdict.authority is Authority.UNDETERMINABLE and not lost:
+            assert verdict.illegible, (verdict.reason, world)
+        for request in (RepairRequest(instance=2, force=True), RepairRequest(promote=2, force=True)):
+            assert_rewinds_are_sound(world, planned(evidence, request))
     assert len(states) > 200
 
 
@@ -279,3 +336,51 @@ def test_the_model_reaches_promotions(apart: bool) -> None:
     (treatment,) = planned(evidence, RepairRequest(promote=1, force=True)).treatments
     captured = [act.member for act in treatment.acts if act.kind == CAPTURE]
     assert captured == (["pg-1", "pg-2"] if apart else ["pg-1"])
+
+
+#: pg-2 and pg-3 were promoted at one position, and both have taken commits on their timeline 2
+TWINS: tuple[Event, ...] = (
+    *BEGINNING,
+    *(("promote", name, name, 1) for name in NAMES[1:]),
+    *(("write", name, name, 2) for name in NAMES[1:]),
+)
+
+
+@pytest.mark.parametrize(
+    ("named", "third", "asked", "captured"),
+    [
+        ("pg-2", Sight(), RepairRequest(instance=3, force=True), ["pg-3"]),
+        ("pg-2", Sight(), RepairRequest(promote=3, force=True), ["pg-3", "pg-1", "pg-2"]),
+        ("pg-2", Sight(running=False, damaged=True), RepairRequest(instance=3, force=True), ["pg-3"]),
+        ("pg-1", Sight(recycled=True), RepairRequest(promote=2, force=True), ["pg-2", "pg-3"]),
+    ],
+)
+def test_the_model_reaches_the_exception_and_nobody_is_rewound_by_a_history_that_lies(
+    named: str, third: Sight, asked: RepairRequest, captured: list[str]
+) -> None:
+    world, sights = played((*TWINS, ("name", named, named, 1))), (Sight(running=False), Sight(), third)
+    plan = planned(shown(world, sights), asked)
+
+    (treatment,) = plan.treatments
+    assert [act.member for act in treatment.acts if act.kind == CAPTURE] == captured
+    assert_rewinds_are_sound(world, plan)
+    if asked.promote is None:
+        assert goes_on(world, treatment.target, set(), sights)
+    else:
+        stopped = judge(shown(world, [sight.stopped for sight in sights]))
+        assert not not_promotable(stopped, treatment.target.member, captured)
+        assert "may have commits that would be lost" in not_promotable(stopped, treatment.target.member, [])
+
+
+def test_files_that_do_not_recover_are_not_offered_for_promotion() -> None:
+    evidence = shown(played(BEGINNING), (Sight(), Sight(), Sight(running=False, damaged=True)))
+
+    assert planned(evidence, RepairRequest(instance=3, force=True)).treatments
+    assert not planned(evidence, RepairRequest(promote=3, force=True)).treatments
+
+
+def test_a_replica_can_take_over_from_a_primary_whose_files_give_no_position() -> None:
+    evidence = shown(played(BEGINNING), (Sight(running=False, damaged=True), Sight(), Sight()))
+
+    (treatment,) = planned(evidence, RepairRequest(promote=2, force=True)).treatments
+    assert {act.member for act in treatment.acts if act.kind == CAPTURE} == set(NAMES)

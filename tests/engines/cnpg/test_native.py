@@ -260,12 +260,44 @@ def test_a_backup_that_fails_is_told_in_the_operators_words(status: dict[str, An
     assert f"kubectl get backups.postgresql.cnpg.io {name} -n db" in failure.value.hint
 
 
-@pytest.mark.parametrize("phase", ["pending", "walArchivingFailing"])
-def test_a_backup_that_is_not_begun_in_time_is_left_to_the_operator(phase: str) -> None:
-    world = world_of(course=((1, {"phase": phase, "error": "no archive"}),))
+def test_a_backup_that_met_a_failing_archive_fails_at_once_and_no_other_is_queued_behind_it() -> None:
+    world = world_of(STORE, ((1, {"phase": "running"}), (540, {"phase": "walArchivingFailing"})))
+    delete = "kubectl delete backups.postgresql.cnpg.io pg-20260102t030406z -n db"
+
+    for _ in range(2):
+        with pytest.raises(RunFailed, match="never starts") as failure:
+            run(world)
+        assert (failure.value.code, failure.value.hint) == ("native.stuck", delete)
+
+    assert len(made(world)) == 1
+
+
+def test_a_stuck_backup_of_another_cluster_is_not_in_the_way() -> None:
+    world = world_of(course=())
+    other = {"spec": {"cluster": {"name": "other"}}, "status": {"phase": "walArchivingFailing"}}
+    world.kubernetes.add(BACKUPS, {"metadata": {"name": "other-1", "namespace": "db"}, **other})
+
+    with pytest.raises(RunFailed, match="has not started"):
+        run(world)
+
+
+def test_no_backup_to_the_object_store_is_created_while_the_archive_fails() -> None:
+    world = world_of(STORE)
+    condition = {"type": "ContinuousArchiving", "status": "False", "message": "exit status 4"}
+    body = world.kubernetes.get(CLUSTERS, "db", "pg")
+    world.kubernetes.add(CLUSTERS, body | {"status": {"conditions": [condition]}})
+
+    with pytest.raises(Refused, match=r"WAL archiving of cluster db/pg fails \(exit status 4\)"):
+        run(world)
+
+    assert made(world) == []
+
+
+def test_a_backup_that_is_not_begun_in_time_is_left_to_the_operator() -> None:
+    world = world_of(course=((1, {"phase": "pending", "error": "no archive"}),))
     begun = world.clock.monotonic()
 
-    with pytest.raises(RunFailed, match=rf"within 600 s: it is {phase} \(no archive\)") as failure:
+    with pytest.raises(RunFailed, match=r"within 600 s: it is pending \(no archive\)") as failure:
         run(world)
 
     assert failure.value.hint.startswith("--heal-timeout waits longer")

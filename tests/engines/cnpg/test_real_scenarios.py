@@ -78,6 +78,7 @@ ENDS: dict[str, End] = {
         (("-i", "2", "--force"), ()),
         captured=(2,),
     ),
+    "diverged-fork-recycled": Healed({"pg-3": "reseed"}, (("-i", "3", "--force"),), captured=(3,)),
     "diverged-replica-ready": Healed({"pg-3": "rewind"}, (("-i", "3", "--force"),), captured=(3,)),
     "empty-pgdata": Healed({"pg-2": "reseed"}),
     "exec-forbidden": Left(),
@@ -117,6 +118,7 @@ ENDS: dict[str, End] = {
     "stopped-primary-ahead": Refused("gate.leader_not_primary"),
     "switchover-stuck": BLIND,
     "two-members-down": Healed({"pg-2": "restart", "pg-3": "restart"}),
+    "two-promoted-to-one-timeline": BLIND,
     "unrelated-pod-with-label": Left(),
     "wal-recycled-yet-ready": Healed({"pg-3": "reseed"}),
 }

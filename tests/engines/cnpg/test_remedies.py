@@ -215,10 +215,10 @@ def test_the_managers_own_words_tell_of_a_full_disk() -> None:
     ("trouble", "identifier"),
     [(Trouble.NO_CONTROL, "cnpg-control-file"), (Trouble.NO_CHECKPOINT, "cnpg-invalid-checkpoint")],
 )
-def test_who_can_never_start_and_cannot_be_read_is_saved_and_given_up_by_hand(
+def test_who_can_never_start_and_cannot_be_read_is_left_to_a_repair_that_reads_its_files(
     trouble: Trouble, identifier: str
 ) -> None:
-    """No repair may decide about it, and its operator makes it anew within a minute."""
+    """No remedy deletes its volume unseen."""
     broken = replace(
         stopped(0x80),
         files=Unread(f"the files of pg-10: {trouble}"),
@@ -230,10 +230,7 @@ def test_who_can_never_start_and_cannot_be_read_is_saved_and_given_up_by_hand(
 
     assert found.authority is Authority.UNDETERMINABLE
     (finding,) = (one for one in found.diagnoses if one.id == identifier)
-    assert finding.remedy.splitlines() == [
-        "hasteward backup -e cnpg -c pg -n db -i 10",
-        "kubectl annotate pod pg-10 -n db alpha.cnpg.io/unrecoverable=true",
-    ]
+    assert finding.remedy == "hasteward repair -e cnpg -c pg -n db"
 
 
 @pytest.mark.parametrize(

@@ -137,7 +137,7 @@ REFUSED: dict[str, tuple[str, Change, dict[str, Any], str, str, str]] = {
         {"instance": 3, "force": True},
         "plan.fenced",
         "remove the fence first",
-        "kubectl cnpg fencing off pg pg-3 -n db",
+        "kubectl annotate clusters.postgresql.cnpg.io pg -n db cnpg.io/fencedInstances-",
     ),
     "it has no pod and nothing keeps the operator": (
         testing.HEALTHY,
@@ -161,7 +161,7 @@ REFUSED: dict[str, tuple[str, Change, dict[str, Any], str, str, str]] = {
         {},
         "plan.no_claim",
         "the operator (version 1.27) replaces a member only",
-        "kubectl cnpg destroy pg 3 -n db",
+        "persistentvolumeclaims -n db -l cnpg.io/cluster=pg,cnpg.io/instanceName=pg-3",
     ),
     "it is the primary": (
         testing.HEALTHY,

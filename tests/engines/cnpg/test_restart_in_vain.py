@@ -114,7 +114,7 @@ def test_a_container_that_never_becomes_ready_is_waited_for_as_long_as_heal_time
     assert down(pod) == (
         Remediation.NONE,
         f"its pod was not ready for 1199 s, for no known reason; {MORE}",
-        [ANEW],
+        [ANEW.replace("--previous", "--tail=200")],  # kubectl fails if there is no previous container
     )
 
 

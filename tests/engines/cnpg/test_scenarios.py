@@ -14,6 +14,8 @@ ALL = load.all_scenarios()
 #: where the truth cannot be read from what is left, and "undeterminable" is the right answer
 UNKNOWABLE = {
     "missing-history-file": "nothing tells any more where the timelines part",
+    "diverged-fork-recycled": "the WAL that held its commits is gone",
+    "two-promoted-to-one-timeline": "the histories are equal, and nothing tells where the WAL differs",
     "frozen-primary": "the primary answers nobody, and its files are in use",
     "join-job-pending": "no node has room for the helper pod either",
     "replica-unschedulable": "no node has room for the helper pod either",

@@ -25,7 +25,8 @@ from hasteward_cnpg.evidence import (
     Trouble,
 )
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
-from hasteward_cnpg.facts.capacity import declared, parse_df
+from hasteward_cnpg.evidence.volumes import VolumeFacts
+from hasteward_cnpg.facts.capacity import parse_volume_facts
 from hasteward_cnpg.facts.connections import out_of_connections, parse_process_titles
 
 SIZES = (("storage", "200Mi"), ("walStorage", "1.5Gi"), ("tablespaces fast", "10G"), ("tablespaces slow", ""))
@@ -103,9 +104,7 @@ def test_no_volume_is_enlarged_by_a_guess_if_only_the_log_says_that_one_is_full(
 
 def test_a_slot_that_fills_the_volume_is_named_with_whose_it_is_and_dropped_by_nobody_but_a_person() -> None:
     gone = Slot("dbz", "logical", active=False, restart=Lsn(0x100), database="app", wal_status="extended")
-    used = replace(gone, name="live", active=True)
-    members = replace(gone, name="_cnpg_pg_2", kind="physical", database="")
-    server = replace(PRIMARY, current=Lsn(0x50000000), slots=(gone, used, members))
+    server = replace(PRIMARY, current=Lsn(0x50000000), slots=(gone,))
     full = replace(first(server), troubles=frozenset({Trouble.DISK_FULL}), full=("storage",))
 
     (finding,) = [one for one in triage(full).diagnoses if one.id == "cnpg-slot-fills-volume"]
@@ -122,12 +121,12 @@ def test_volumes_go_by_the_field_that_declares_them() -> None:
         "/dev/b 100 80 20 80% /var/lib/postgresql/wal",
         "/dev/c 100 70 30 70% /var/lib/postgresql/tablespaces/fast",
     ]
-    assert declared(parse_df("\n".join(rows))) == {
-        "storage": 10240,
-        "walStorage": 20480,
-        "tablespaces fast": 30720,
-    }
-    assert declared(parse_df("\n".join([*rows[:2], rows[1]]))) == {"storage": 10240}
+    assert parse_volume_facts("\n".join([*rows, "@@", "@@", "it is read-only", "@@"])) == (
+        VolumeFacts("storage", 102400, 10240),
+        VolumeFacts("walStorage", 102400, 20480, "it is read-only"),
+        VolumeFacts("tablespaces fast", 102400, 30720),
+    )
+    assert parse_volume_facts("\n".join([*rows[:2], rows[1]])) == (VolumeFacts("storage", 102400, 10240),)
 
 
 def test_connections_that_are_all_taken_are_named_with_who_has_them() -> None:

@@ -196,7 +196,10 @@ def test_a_member_that_may_not_be_asked_has_a_remedy_of_its_own() -> None:
     answer = report(CLUSTER, replace(found, members=(*found.members[:2], third)))
 
     (finding,) = answer.diagnoses
-    assert (finding.id, finding.remedy) == ("cnpg-member-unread", "kubectl auth can-i create pods/exec -n db")
+    assert (finding.id, finding.remedy) == (
+        "cnpg-member-unread",
+        "kubectl auth can-i create pods --subresource=exec -n db",
+    )
     assert "unknown: psql on pg-3: no" in finding.evidence
 
 
@@ -222,7 +225,7 @@ def test_a_fenced_member_is_fenced_and_not_crashed() -> None:
         (Known(replace(FACTS, instance_names=()), "api"), "names no instance"),
         (Known(replace(FACTS, target_primary="pg-2"), "api"), "a switchover is in progress"),
         (Known(replace(FACTS, current_primary="pg-2"), "api"), "a switchover is in progress"),
-        (Known(replace(FACTS, current_primary="", target_primary=""), "api"), "names nobody as its primary"),
+        (Known(replace(FACTS, current_primary="", target_primary=""), "api"), "has no primary yet"),
     ],
 )
 def test_doubts_about_the_cluster(cluster: Reading[ClusterFacts], doubt: str) -> None:

@@ -65,6 +65,8 @@ _NATIVE = (
     Right("get", "postgresql.cnpg.io", "clusters"),
     Right("create", "postgresql.cnpg.io", "backups"),
     Right("get", "postgresql.cnpg.io", "backups"),
+    # to name a Backup that blocks ours
+    Right("list", "postgresql.cnpg.io", "backups", always=False),
 )
 #: the pod of the scratch server
 _EXTRACT = (
@@ -181,18 +183,22 @@ class CnpgEngine(EngineSpec):
     ) -> RepairPlan:
         """Plan the repair of each target, or the promotion of one."""
         from hasteward import Remediation
-        from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
+        from hasteward_cnpg.collect.repair_inputs import check_may_claim, read_repair_inputs
         from hasteward_cnpg.collect.timelines import next_timeline
         from hasteward_cnpg.evidence import Evidence
         from hasteward_cnpg.plan.promote import promotion_plan
         from hasteward_cnpg.plan.repair import repair_plan
+        from hasteward_cnpg.plan.space import SpaceKind
 
         evidence = report.evidence_as(Evidence)
         inputs = read_repair_inputs(context, cluster, evidence)
         if targets[0].remediation is Remediation.PROMOTE:
             timeline = next_timeline(context, cluster, evidence)
             return promotion_plan(cluster, evidence, inputs, targets[0], timeline)
-        return repair_plan(cluster, evidence, inputs, targets)
+        plan = repair_plan(cluster, evidence, inputs, targets)
+        if any(act.kind == SpaceKind.CLAIM for treatment in plan.treatments for act in treatment.acts):
+            check_may_claim(context, cluster)
+        return plan
 
     @hookimpl
     def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:

@@ -24,6 +24,7 @@ MOUNT: Final = "/var/lib/postgresql/data"
 WAL_MOUNT: Final = "/var/lib/postgresql/wal"
 WAL_DIRECTORY: Final = "/var/lib/postgresql/wal/pg_wal"
 TABLESPACE_MOUNT: Final = "/var/lib/postgresql/tablespaces"
+EXTENSION_MOUNT: Final = "/extensions"
 #: certificates for replication in a helper pod
 CA_MOUNT: Final = "/etc/hasteward/ca"
 REPLICATION_MOUNT: Final = "/etc/hasteward/replication"
@@ -31,6 +32,8 @@ REPLICATION_MOUNT: Final = "/etc/hasteward/replication"
 SPARE_MOUNT: Final = "/var/lib/postgresql/hasteward"
 REPLICATION_USER: Final = "streaming_replica"
 PORT: Final = 5432
+#: the default of spec.replicationSlots.highAvailability.slotPrefix
+SLOT_PREFIX: Final = "_cnpg_"
 
 LABEL_CLUSTER: Final = "cnpg.io/cluster"
 LABEL_INSTANCE: Final = "cnpg.io/instanceName"

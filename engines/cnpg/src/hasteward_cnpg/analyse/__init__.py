@@ -35,6 +35,7 @@ class Analysis:
     `primary` accepts writes and is named by the Cluster; it may be empty. `designated` is the named member of
     a replica cluster, where none accepts writes. `questions` are what prevents the proof that the primary has
     the latest data. `recovering` maps members that may recover without a repair to the reason.
+    `illegible` is that of the verdict, once none of those members may still recover.
     """
 
     authority: Authority
@@ -46,6 +47,7 @@ class Analysis:
     newest: tuple[str, ...]
     designated: str = ""
     recovering: Mapping[str, str] = field(default_factory=dict)
+    illegible: tuple[str, ...] = ()
 
     def assessment(self, member: str) -> Assessment | None:
         """The assessment of one member."""
@@ -65,6 +67,8 @@ def analyse(
         assess(evidence, member, primary or designated, verdict, lag_bytes=lag_bytes, patience=patience)
         for member in evidence.members
     )
+    recovering = _recovering(evidence, verdict, assessments)
+    waits = any(name in recovering for name in verdict.illegible)
     return Analysis(
         authority=verdict.authority,
         reason=verdict.reason,
@@ -72,9 +76,10 @@ def analyse(
         assessments=tuple(with_relief(evidence, verdict.standing, one) for one in assessments),
         primary=primary.name if primary is not None else "",
         standing=verdict.standing,
-        newest=verdict.newest,
+        newest=() if waits else verdict.newest,
         designated=designated.name if designated is not None else "",
-        recovering=_recovering(evidence, verdict, assessments),
+        recovering=recovering,
+        illegible=() if waits else verdict.illegible,
     )
 
 

@@ -12,7 +12,16 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import Absent, Authority, Branch, Known, Unread
-from hasteward_cnpg.evidence import ClusterFacts, Comparison, Evidence, MemberEvidence, Position, Tally
+from hasteward_cnpg.evidence import (
+    ClusterFacts,
+    Comparison,
+    Evidence,
+    Illegible,
+    MemberEvidence,
+    Position,
+    Tally,
+    failed,
+)
 from hasteward_cnpg.facts.capacity import counted, human
 from hasteward_cnpg.facts.lineage import Relation, compare
 from hasteward_cnpg.facts.server import not_following
@@ -36,11 +45,15 @@ class Uncertainty(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class OpenQuestion:
-    """Something unknown, or something that speaks against the primary; `text` describes it."""
+    """Something unknown, or something that speaks against the primary; `text` describes it.
+
+    `illegible` is set if everything about `member` was read, and no further reading will answer it.
+    """
 
     kind: Uncertainty
     text: str
     member: str = ""
+    illegible: bool = False
 
 
 class Standing(StrEnum):
@@ -64,10 +77,17 @@ class Standing(StrEnum):
     UNKNOWN = "unknown"
 
 
+#: these have no commit that the reference lacks
+CONTAINED = frozenset({Standing.COMPLETE, Standing.BEHIND, Standing.WITHOUT_COMMITS, Standing.NOTHING})
+
+
 @dataclass(frozen=True, slots=True)
 class Verdict:
     """The answer for the cluster, and the standing of each member. `branches` describes what only one member
     has.
+
+    `illegible` are the members whose files do not tell how they relate to the others, if nothing else is
+    unknown. `newest` then holds among the other members only.
     """
 
     authority: Authority
@@ -76,6 +96,7 @@ class Verdict:
     standing: Mapping[str, Standing]
     branches: Mapping[str, Branch]
     newest: tuple[str, ...]
+    illegible: tuple[str, ...] = ()
 
 
 def cluster_of(evidence: Evidence) -> ClusterFacts | None:
@@ -136,25 +157,42 @@ def judge(evidence: Evidence) -> Verdict:
         results = {m.name: _compare_member(m, reference, reference.position.value) for m in evidence.members}
     else:
         open_questions.append(_no_reference(evidence, reference))
-        results = {m.name: _unproven(m) for m in evidence.members}
+        results = {m.name: _unproven(m, reference) for m in evidence.members}
     open_questions += [result.question for result in results.values() if result.question is not None]
     return _verdict(evidence, reference, results, open_questions)
 
 
-def _unproven(member: MemberEvidence) -> _Result:
+def _unproven(member: MemberEvidence, reference: MemberEvidence | None) -> _Result:
+    """A member with nothing to be compared with. If that is for good, any of its commits may be its own."""
     if member.seeding:
         return _Result(Standing.SEEDING)
+    blind = reference is not None and _is_illegible(reference)
+    if blind and isinstance(member.position, Absent):
+        return _Result(Standing.NOTHING)
+    if blind and isinstance(member.position, Known):
+        position = member.position.value
+        return _Result(
+            Standing.UNKNOWN, branch=Branch(f"timeline {position.timeline} up to {position.end}", None)
+        )
     return _Result(Standing.UNKNOWN, _question_if_unread(member))
+
+
+def _is_illegible(member: MemberEvidence) -> bool:
+    return isinstance(member.position, Illegible)
 
 
 def _no_reference(evidence: Evidence, reference: MemberEvidence | None) -> OpenQuestion:
     cluster = cluster_of(evidence)
     named = cluster.current_primary if cluster is not None else ""
-    if reference is None:
+    if cluster is not None and cluster.creating:
+        text = "the cluster is being created and has no primary yet"
+    elif reference is None:
         text = f"the Cluster names {named or 'nobody'} as its primary, which does not exist"
     else:
         text = f"the data of {named}, which the Cluster names as its primary, could not be read"
-    return OpenQuestion(Uncertainty.NO_PRIMARY, text, named)
+    return OpenQuestion(
+        Uncertainty.NO_PRIMARY, text, named, reference is not None and _is_illegible(reference)
+    )
 
 
 # --- one member against the reference ---------------------------------------------------------------------
@@ -175,7 +213,7 @@ def _question_if_unread(member: MemberEvidence) -> OpenQuestion | None:
             server_reason = member.server.reason if isinstance(member.server, Unread) else ""
             reasons = "; ".join(dict.fromkeys(filter(None, (server_reason, why))))
             text = f"{member.name} could not be read ({reasons}); it may have commits that the primary lacks"
-            return OpenQuestion(kind, text, member.name)
+            return OpenQuestion(kind, text, member.name, _is_illegible(member))
 
 
 def _compare_member(member: MemberEvidence, reference: MemberEvidence, theirs: Position) -> _Result:
@@ -196,7 +234,8 @@ def _compare_member(member: MemberEvidence, reference: MemberEvidence, theirs: P
             f"{member.name} has another system identifier ({member.system_id},"
             f" the primary {reference.system_id})"
         )
-        return _Result(Standing.UNKNOWN, OpenQuestion(Uncertainty.OTHER_SYSTEM, text, member.name))
+        question = OpenQuestion(Uncertainty.OTHER_SYSTEM, text, member.name, illegible=True)
+        return _Result(Standing.UNKNOWN, question)
     return _result_by_wal(member, reference, compare(mine, theirs), mine)
 
 
@@ -218,14 +257,15 @@ def _result_by_wal(
     """The histories diverge, or may: the commits past the fork decide."""
     comparison = member.against(reference.name)
     if comparison is None or comparison.fork != relation.fork:
-        return _unknown(member, f"its WAL was not compared with that of {reference.name}")
+        return _unknown(member, f"its WAL was not compared with that of {reference.name}", None)
     match comparison.alike:
         case Known(alike) if not alike:
-            return _different_wal(member, reference, relation)
+            return _different_wal(member, reference, comparison)
         case Absent(why) | Unread(why) if relation.mine > 0 or member.writes:
             return _unknown(
                 member,
                 f"its WAL up to {relation.fork} could not be compared with that of {reference.name}: {why}",
+                comparison,
             )
         case Known() | Absent() | Unread():
             pass
@@ -250,7 +290,7 @@ def _own_wal(
     where = f"past {relation.fork}, where its WAL diverges from that of {reference.name}"
     match comparison.mine:
         case Absent(why) | Unread(why):
-            return _unknown(member, f"its commits {where}: {why}")
+            return _unknown(member, f"its commits {where}: {why}", comparison)
         case Known(tally) if tally.commits == 0:
             branch = Branch(_describe_branch(mine, relation, tally), 0)
             return _Result(Standing.WITHOUT_COMMITS, branch=branch)
@@ -260,7 +300,7 @@ def _own_wal(
     own = f"{member.name} has {counted(tally.commits, 'commit')} that {reference.name} lacks ({branch.text})"
     match comparison.theirs:
         case Absent(why) | Unread(why) if relation.theirs > 0:
-            lacking = _unknown(member, f"the commits of {reference.name} {where}: {why}")
+            lacking = _unknown(member, f"the commits of {reference.name} {where}: {why}", comparison)
             return _Result(Standing.UNKNOWN, lacking.question, branch)
         case Known(theirs) if relation.theirs > 0 and theirs.commits > 0:
             text = f"{own}, and lacks {counted(theirs.commits, 'commit')} that {reference.name} has"
@@ -276,22 +316,24 @@ def _own_wal(
             )
 
 
-def _different_wal(member: MemberEvidence, reference: MemberEvidence, relation: Relation) -> _Result:
+def _different_wal(member: MemberEvidence, reference: MemberEvidence, comparison: Comparison) -> _Result:
     """The timelines are equal but the WAL differs: both were promoted separately, or one is a copy that kept
     running. Nothing tells where they diverged.
     """
     text = (
-        f"it and {reference.name} have the same timelines up to {relation.fork} but different WAL;"
+        f"it and {reference.name} have the same timelines up to {comparison.fork} but different WAL;"
         " where they diverged is unknown"
     )
-    return _unknown(member, text)
+    return _unknown(member, text, comparison)
 
 
-def _unknown(member: MemberEvidence, text: str) -> _Result:
-    return _Result(
-        Standing.UNKNOWN,
-        OpenQuestion(Uncertainty.NOT_COMPARED, f"unknown for {member.name}: {text}", member.name),
+def _unknown(member: MemberEvidence, text: str, comparison: Comparison | None) -> _Result:
+    """The comparison does not decide. The member is illegible if no read of it has failed."""
+    illegible = comparison is not None and not any(
+        map(failed, (comparison.alike, comparison.mine, comparison.theirs))
     )
+    text = f"unknown for {member.name}: {text}"
+    return _Result(Standing.UNKNOWN, OpenQuestion(Uncertainty.NOT_COMPARED, text, member.name, illegible))
 
 
 def _describe_branch(mine: Position, relation: Relation, tally: Tally) -> str:
@@ -325,24 +367,33 @@ def _verdict(
     branches |= _branch_of_reference(evidence, reference, standing)
     unknown = [q for q in questions if q.kind not in {*_PROOF_AGAINST, Uncertainty.TWO_PRIMARIES}]
     against = [question for question in questions if question.kind in _PROOF_AGAINST]
-    newest: tuple[str, ...] = ()
     leader, others = _leaders(evidence, results)
     unknown += [q for other in others.values() if (q := _open_question(other)) is not None]
+    authority, newest = _among_the_known(standing, leader, others)
+    illegible: tuple[str, ...] = ()
     if unknown or reference is None:
         authority = Authority.UNDETERMINABLE
         reason = "; ".join(question.text for question in dict.fromkeys((*questions, *unknown)))
-    elif Standing.DIVERGED in standing.values():
-        authority = Authority.DIVERGED
-        reason = "; ".join(question.text for question in against)
-    elif leader is not None:
-        authority, newest = _leader_verdict(leader, others)
-        reason = "; ".join(question.text for question in against)
-    else:
-        authority = Authority.PROVABLE
-        complete = {Standing.REFERENCE, Standing.COMPLETE}
-        newest = tuple(name for name, found in standing.items() if found in complete)
+        if all(question.illegible for question in unknown):
+            illegible = tuple(dict.fromkeys(question.member for question in unknown))
+        newest = newest if illegible else ()
+    elif authority is Authority.PROVABLE:
         reason = f"the Cluster names {reference.name}, and no other member has a commit that it lacks"
-    return Verdict(authority, reason, tuple(questions), standing, branches, newest)
+    else:
+        reason = "; ".join(question.text for question in against)
+    return Verdict(authority, reason, tuple(questions), standing, branches, newest, illegible)
+
+
+def _among_the_known(
+    standing: Mapping[str, Standing], leader: MemberEvidence | None, others: Mapping[str, _Result]
+) -> tuple[Authority, tuple[str, ...]]:
+    """The verdict and the members with the latest data, of those that could be compared."""
+    if Standing.DIVERGED in standing.values():
+        return Authority.DIVERGED, ()
+    if leader is not None:
+        return _leader_verdict(leader, others)
+    complete = {Standing.REFERENCE, Standing.COMPLETE}
+    return Authority.PROVABLE, tuple(name for name, found in standing.items() if found in complete)
 
 
 def _branch_of_reference(
@@ -425,7 +476,7 @@ def _role_questions(evidence: Evidence) -> list[OpenQuestion]:
     if cluster is None or not cluster.switching:
         return []
     text = (
-        f"a switchover is in progress: currentPrimary is {cluster.current_primary or 'not set'},"
+        f"a switchover is in progress: currentPrimary is {cluster.current_primary},"
         f" targetPrimary {cluster.target_primary or 'not set'}"
     )
     return [OpenQuestion(Uncertainty.SWITCHOVER, text)]

@@ -44,6 +44,8 @@ def _cluster_change(cluster: ClusterFacts | None, primary: ServerFacts | None) -
     """A recent change that affects every member."""
     if cluster is None:
         return ""
+    if cluster.creating:
+        return "the cluster is being created"
     if cluster.switching and cluster.target_age is not None and cluster.target_age < _SWITCH_SECONDS:
         return f"a switchover started {cluster.target_age:.0f} s ago"
     changed = cluster.primary_age

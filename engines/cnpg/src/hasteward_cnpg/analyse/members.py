@@ -24,6 +24,7 @@ from hasteward_cnpg.evidence import (
     MemberEvidence,
     PodFacts,
     ServerFacts,
+    failed,
 )
 from hasteward_cnpg.facts.capacity import counted, human
 from hasteward_cnpg.facts.names import ordinal_of
@@ -56,6 +57,8 @@ def assess(
     if standing is Standing.WITHOUT_COMMITS and health is not Health.DOWN:
         # a second writable server, or a standby on another timeline: neither streams from the primary
         health, missing = Health.NOT_STREAMING, ()
+    if health is not Health.HEALTHY and member.last_error:
+        more = (*more, f"its log: {member.last_error}")
     found = remedy(member, health, standing, cluster, reference, patience=patience)
     return Assessment(
         member=member.name,
@@ -68,6 +71,7 @@ def assess(
         remediation=found.remediation,
         reason=found.reason,
         branch=verdict.branches.get(member.name),
+        blank=isinstance(member.position, Absent),
     )
 
 
@@ -102,7 +106,7 @@ def readable_when_stopped(
 
 def _runs_unread(member: MemberEvidence, patience: float) -> bool:
     """Whether its container runs and had time to start, but it is not ready and its position is unknown."""
-    if not isinstance(member.position, Unread) or not isinstance(member.pod, Known):
+    if not failed(member.position) or not isinstance(member.pod, Known):
         return False
     pod = member.pod.value
     starting = pod.fresh and (pod.unready is None or pod.unready <= patience)
@@ -190,7 +194,8 @@ def _down_evidence(member: MemberEvidence, facts: PodFacts) -> tuple[str, ...]:
     """Evidence in addition to the state of its pod."""
     if isinstance(member.server, Known):
         return ("its server answered",)
-    return _why(member.server) if facts.container is ContainerState.RUNNING else ()
+    ended = (f"its last container ended with {facts.last}",) if facts.last else ()
+    return (*ended, *(_why(member.server) if facts.container is ContainerState.RUNNING else ()))
 
 
 def _why(server: Reading[ServerFacts]) -> tuple[str, ...]:

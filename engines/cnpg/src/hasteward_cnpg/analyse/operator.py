@@ -1,9 +1,11 @@
-"""Detects an operator that does not work: without it no pod is recreated. Pure."""
+"""What the operator does not do, and what it would do to a member that starts. Pure."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from hasteward import Absent, Known
-from hasteward_cnpg.analyse.authority import cluster_of
+from hasteward_cnpg.analyse.authority import CONTAINED, Standing, cluster_of
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
 from hasteward_cnpg.evidence import Evidence, MemberEvidence
 
@@ -32,3 +34,20 @@ def _not_healthy(member: MemberEvidence) -> str:
             return f"it has not been ready for {pod.unready:.0f} s"
         case _:
             return ""
+
+
+def rewound_at_start(evidence: Evidence, standing: Mapping[str, Standing], fenced: str) -> tuple[str, ...]:
+    """Members that may lose commits of their own when the fence of `fenced` is lifted: the operator rewinds
+    a former primary as it starts. A fence of ``*`` can only be lifted for all.
+    """
+    cluster = cluster_of(evidence)
+    if cluster is None:
+        return ()
+    return tuple(
+        member.name
+        for member in evidence.members
+        if (member.name == fenced or "*" in cluster.fenced)
+        and member.name != cluster.current_primary
+        and standing[member.name] not in CONTAINED
+        and (member.writes or not isinstance(member.position, Known))
+    )

@@ -1,15 +1,19 @@
-"""Decides whether a member may still be promoted, once all servers are stopped. Pure."""
+"""Decides whether a member may be promoted, and how the others can follow it. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
-from hasteward import Authority
-from hasteward_cnpg.analyse.authority import Verdict
+from hasteward import Authority, Known
+from hasteward_cnpg.analyse.authority import CONTAINED, Verdict, follows, reference_of
+from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence
+from hasteward_cnpg.facts.lineage import compare
 
 
 def not_promotable(verdict: Verdict, member: str, captures: Collection[str]) -> str:
     """Why promoting the member would lose commits; "" if every other commit is captured first."""
+    if verdict.illegible:
+        return _not_captured(verdict, member, captures)
     if verdict.authority is Authority.UNDETERMINABLE:
         return verdict.reason
     if verdict.authority is not Authority.DIVERGED and member not in verdict.newest:
@@ -21,3 +25,32 @@ def not_promotable(verdict: Verdict, member: str, captures: Collection[str]) -> 
         if not branch.empty and name not in kept
     ]
     return "; ".join(lost)
+
+
+def _not_captured(verdict: Verdict, member: str, captures: Collection[str]) -> str:
+    """With illegible members, everybody must be captured who is not proven to have nothing of its own."""
+    at_stake = set(verdict.illegible)
+    if member not in verdict.newest:
+        at_stake |= {name for name, found in verdict.standing.items() if found not in CONTAINED}
+    lost = ", ".join(sorted(at_stake - {member, *captures}))
+    return lost and f"{lost} may have commits that would be lost: {verdict.reason}"
+
+
+def rewindable(evidence: Evidence, member: MemberEvidence, promoted: MemberEvidence) -> bool:
+    """Whether the two are proven to have the same WAL up to where their histories part.
+
+    pg_rewind trusts the history files. Members that were promoted separately have equal ones, and it would
+    leave a mixture of both.
+    """
+    mine, theirs, reference = member.position, promoted.position, reference_of(evidence)
+    if not isinstance(mine, Known) or not isinstance(theirs, Known) or reference is None:
+        return False
+    fork = compare(mine.value, theirs.value).fork
+    return _agrees(member, promoted, fork) or all(_agrees(one, reference, fork) for one in (member, promoted))
+
+
+def _agrees(member: MemberEvidence, other: MemberEvidence, until: Lsn) -> bool:
+    if member.name == other.name or follows(member, other):
+        return True
+    found = member.against(other.name)
+    return found is not None and found.fork >= until and isinstance(found.alike, Known) and found.alike.value

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Absent, Health, Known, Reading, Remediation, Unread
-from hasteward_cnpg.analyse.authority import Standing
+from hasteward_cnpg.analyse.authority import CONTAINED, Standing
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, recovery_reason
 from hasteward_cnpg.evidence import (
     ClaimState,
@@ -38,8 +38,6 @@ _USELESS_RESTARTS = 3
 
 _NOTHING = Remedy(Remediation.NONE)
 _SHADOWED = "primary_conninfo in its postgresql.auto.conf overrides the operator's and is removed"
-#: overwriting these loses no commit
-_HARMLESS = frozenset({Standing.COMPLETE, Standing.BEHIND, Standing.WITHOUT_COMMITS})
 
 
 def is_lost(claim: Reading[ClaimState]) -> bool:
@@ -64,14 +62,19 @@ def full_volume(member: MemberEvidence, cluster: ClusterFacts | None) -> str:
     return f"its volume is full: enlarge {' and '.join(sizes)} of the Cluster"
 
 
-def may_be_overwritten(standing: Standing, *, agreed: bool, empty: bool) -> bool:
+def may_be_overwritten(
+    standing: Standing, *, agreed: bool, empty: bool, captured_blind: bool = False
+) -> bool:
     """Whether a member with this standing, read again while its server is stopped, may be overwritten.
 
     `agreed`: its branch is captured first, or its loss was confirmed. `empty`: the plan found no data.
+    `captured_blind`: it is illegible, and its files are captured first.
     """
     if empty or standing is Standing.NOTHING:
         return empty and standing is Standing.NOTHING
-    return standing in _HARMLESS or (agreed and standing is Standing.DIVERGED)
+    if standing is Standing.UNKNOWN:
+        return captured_blind
+    return standing in CONTAINED or (agreed and standing is Standing.DIVERGED)
 
 
 def remediation(
@@ -137,7 +140,7 @@ def _needed(
     if recovering:
         return Remedy(Remediation.WAIT, recovering)
     if standing in {Standing.WITHOUT_COMMITS, Standing.DIVERGED}:
-        return _diverged_timeline(member, standing)
+        return _diverged_timeline(member, standing, primary)
     return _same_timeline(member, health, cluster, primary, patience)
 
 
@@ -161,13 +164,18 @@ def blocked_by(member: MemberEvidence) -> str:
     return f"its pod cannot be scheduled: {member.pod.value.unplaced}" if member.pod.value.unplaced else ""
 
 
-def _diverged_timeline(member: MemberEvidence, standing: Standing) -> Remedy:
+def _diverged_timeline(member: MemberEvidence, standing: Standing, primary: ServerFacts | None) -> Remedy:
     """Its WAL has diverged from the primary's: it must be rewound to the fork, or reseeded."""
     what = (
         "no commits"
         if standing is Standing.WITHOUT_COMMITS
         else "commits of its own, which are captured first"
     )
+    own = member.position.value.timeline if isinstance(member.position, Known) else None
+    if primary is not None and own == primary.timeline:  # pg_rewind would find nothing to do
+        return Remedy(
+            Remediation.RESEED, f"its WAL diverged with {what}, under the primary's timeline number"
+        )
     readable = any(isinstance(comparison.mine, Known) for comparison in member.comparisons)
     if readable and not member.troubles & {Trouble.NO_CHECKPOINT, Trouble.NO_CONTROL}:
         return Remedy(Remediation.REWIND, f"its WAL diverged from the primary's with {what}, and is readable")

@@ -46,6 +46,7 @@ from hasteward import (
 from hasteward_cnpg.collect.files import Place, read_files
 from hasteward_cnpg.evidence import UNREADABLE, FileFacts
 from hasteward_cnpg.facts.capture import NOTE, State, parse_state
+from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.resources import CAPTURE_FILE, CAPTURE_FORMAT, CONTAINER
 from hasteward_sql.postgresql.collect.client import one_line
@@ -145,7 +146,7 @@ def _state(context: EngineContext, place: Place, member: str) -> State:
     if state.running:
         raise Refused(
             f"the server of {member} is running, so its files are not consistent",
-            hint="hasteward backup -i N   (dumps the running server)",
+            hint=f"hasteward backup -i {ordinal_of(member)}   (dumps the running server)",
             code="capture.running",
         )
     return state

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
+from dataclasses import replace
 
 from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
@@ -31,7 +32,6 @@ from hasteward_cnpg.facts.names import claim_of_tablespace
 from hasteward_cnpg.facts.objects import helper_facts, mapping, name_of, parse_pod, parse_volumes
 from hasteward_cnpg.resources import (
     DATA_DIRECTORY,
-    MOUNT,
     TABLESPACE_MOUNT,
     instance_selector,
     pod_of,
@@ -82,24 +82,7 @@ def _helper(
     context: EngineContext, cluster: ClusterRef, member: str, body: Json, pods: dict[str, Json]
 ) -> Helper:
     facts = helper_facts(body, pods.get(member), pods)
-    mounts = [Mount(member, MOUNT)]
-    if facts.wal_volume:
-        mounts.append(Mount(f"{member}-wal", facts.wal_mount))
-    for row in mapping(body.get("spec")).get("tablespaces") or ():
-        name = str(mapping(row).get("name"))
-        mounts.append(Mount(claim_of_tablespace(member, name), f"{TABLESPACE_MOUNT}/{name}"))
-    return Helper(
-        name=f"hasteward-capture-{member}-{context.run.id}",
-        image=facts.image,
-        mounts=tuple(mounts),
-        node=facts.node,
-        user=facts.user,
-        group=facts.group,
-        fs_group=facts.fs_group,
-        account=facts.account,
-        seconds=_DEADLINE_SECONDS,
-        idle=_IDLE_SECONDS,
-        pull_secrets=facts.pull_secrets,
-        tolerations=facts.tolerations,
-        cluster=cluster,
-    )
+    helper = facts.on_volumes(cluster, member, f"hasteward-capture-{member}-{context.run.id}")
+    names = [str(mapping(row).get("name")) for row in mapping(body.get("spec")).get("tablespaces") or ()]
+    spaces = [Mount(claim_of_tablespace(member, name), f"{TABLESPACE_MOUNT}/{name}") for name in names]
+    return replace(helper, mounts=(*helper.mounts, *spaces), seconds=_DEADLINE_SECONDS, idle=_IDLE_SECONDS)

@@ -25,8 +25,9 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse.authority import leader_of, reference_of
 from hasteward_cnpg.analyse.grace import advanced, in_transition
-from hasteward_cnpg.collect.deep import compare_with, deepen, file_reader, log_troubles
+from hasteward_cnpg.collect.deep import compare_with, deepen, file_reader
 from hasteward_cnpg.collect.files import Place, read_files
+from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.server import read_server, server_query
 from hasteward_cnpg.evidence import (
     ClaimState,
@@ -37,6 +38,7 @@ from hasteward_cnpg.evidence import (
     PodFacts,
     ServerFacts,
 )
+from hasteward_cnpg.facts.logs import troubles
 from hasteward_cnpg.facts.objects import (
     Volumes,
     name_of,
@@ -95,7 +97,8 @@ def _settled(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
         for member in between:
             if member.name not in explained:
                 running = isinstance(member.server, Known)
-                explained[member.name] = running and bool(log_troubles(short(context), cluster, member.name))
+                lines = log_lines(short(context), cluster, member.name) if running else ()
+                explained[member.name] = bool(troubles(lines))
         if all(explained[member.name] for member in between):
             break
         context.clock.sleep(pause)

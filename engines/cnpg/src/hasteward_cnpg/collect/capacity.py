@@ -6,7 +6,8 @@ import contextlib
 from collections.abc import Sequence
 
 from hasteward import EngineContext, HastewardError, PodRef, Question, Reading, capture_each
-from hasteward_cnpg.facts.capacity import declared, parse_df
+from hasteward_cnpg.evidence.volumes import VolumeFacts
+from hasteward_cnpg.facts.capacity import parse_volume_facts
 from hasteward_cnpg.resources import DATA_DIRECTORY, TABLESPACE_MOUNT
 from hasteward_sql.postgresql.collect import capacity
 from hasteward_sql.postgresql.facts.capacity import Volume
@@ -22,25 +23,32 @@ def volumes(context: EngineContext, pod: PodRef) -> tuple[Volume, Volume]:
     return capacity.volumes(context, pod, DATA_DIRECTORY)
 
 
-#: $1 data directory if PGDATA is not set, $2 the mount point of tablespaces
+#: $1 data directory if PGDATA is not set, $2 the mount point of tablespaces. Writes nothing; file systems
+#: that do not count inodes report none.
 _ALL = r"""
 d=${PGDATA:-$1}
 for t in "$2"/*/data; do [ ! -d "$t" ] || set -- "$@" "$t"; done
 shift 2
-exec df -Pk "$d" "$d/pg_wal/." "$@"
+df -Pk "$d" "$d/pg_wal/." "$@" || exit
+for t in "$d" "$d/pg_wal/." "$@"; do
+  echo @@
+  if [ ! -w "$t" ]; then echo "it is read-only"; continue; fi
+  case $(stat -f -c '%T %c %d' "$t" 2>/dev/null) in
+    fuse* | *' 0 0') ;;
+    *' 0') echo "it has no free inode" ;;
+  esac
+done
 """
 
 
-def capacity_of_each(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, dict[str, int]]:
-    """Free bytes on every volume of running members, by the field of the Cluster's spec that declares it.
-    Members that do not answer twice are left out, and so are volumes that are the same as that of the data.
-    """
+def capacity_of_each(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, tuple[VolumeFacts, ...]]:
+    """The volumes of running members. Members that do not answer twice are left out."""
     found = _ask(context, pods)
     # a full volume must not be overlooked because one answer was lost
     return found | _ask(context, [pod for pod in pods if pod.name not in found])
 
 
-def _ask(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, dict[str, int]]:
+def _ask(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, tuple[VolumeFacts, ...]]:
     argv = ["env", "LC_ALL=C", "sh", "-c", _ALL, "sh", DATA_DIRECTORY, TABLESPACE_MOUNT]
     answers = capture_each(context, [Question(pod, argv) for pod in pods])
     found = {}
@@ -48,7 +56,7 @@ def _ask(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, dict[str, 
         if isinstance(answer, HastewardError) or answer.exit_status != 0:
             continue
         with contextlib.suppress(ValueError):
-            found[pod.name] = declared(parse_df(answer.stdout.decode("utf-8", "replace")))
+            found[pod.name] = parse_volume_facts(answer.stdout.decode("utf-8", "replace"))
     return found
 
 

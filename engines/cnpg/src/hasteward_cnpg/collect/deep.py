@@ -20,7 +20,6 @@ from hasteward import (
     Helper,
     Json,
     Known,
-    Mount,
     Reading,
     Unread,
     attempt,
@@ -30,6 +29,7 @@ from hasteward_cnpg.analyse.authority import leader_of, needs_comparison, refere
 from hasteward_cnpg.collect.capacity import capacity_of_each
 from hasteward_cnpg.collect.connections import read_connections
 from hasteward_cnpg.collect.files import Place, read_checksum, read_files, read_tally
+from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.collect.wal import read_wal
 from hasteward_cnpg.evidence import (
@@ -44,13 +44,14 @@ from hasteward_cnpg.evidence import (
     Position,
     ServerFacts,
     Trouble,
+    failed,
 )
+from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.lineage import Relation
-from hasteward_cnpg.facts.logs import troubles
+from hasteward_cnpg.facts.logs import failed_write, last_error, troubles
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
-from hasteward_cnpg.resources import CONTAINER, DATA_DIRECTORY, MOUNT, pod_of, volume_selector
+from hasteward_cnpg.resources import CONTAINER, DATA_DIRECTORY, pod_of, volume_selector
 
-_LOG_LINES = 400
 _TRIES = 3
 _DEFAULT_SEGMENT = 16 * 1024 * 1024
 #: the container of a server that cannot start ends within this time
@@ -71,8 +72,8 @@ class Reader:
     pods: Mapping[str, Json]
     stack: ExitStack
     places: dict[str, Place] = field(default_factory=dict)
-    #: bytes free on the volumes of members whose container runs
-    free_space: dict[str, dict[str, int]] = field(default_factory=dict)
+    #: of members whose container runs
+    volumes: dict[str, tuple[VolumeFacts, ...]] = field(default_factory=dict)
 
     def files(self, member: MemberEvidence) -> Reading[FileFacts]:
         """The member's files, if they can be read while nothing writes to them."""
@@ -97,7 +98,7 @@ class Reader:
             if isinstance(found, Known):
                 self.places[member.name] = place
             # the container of a crashing server may have ended before the exec
-            if not isinstance(found, Unread) or not deep or self._runs(self._container(member.name)):
+            if not failed(found) or not deep or self._runs(self._container(member.name)):
                 return found
         if not deep:
             return Unread(f"the server of {member.name} is down; {BY_HELPER}")
@@ -208,39 +209,15 @@ class Reader:
 
     def _helper(self, member: str) -> Helper:
         facts = helper_facts(self.body, self.pods.get(member), self.pods)
-        mounts = [Mount(member, MOUNT)]
-        if facts.wal_volume:
-            mounts.append(Mount(f"{member}-wal", facts.wal_mount))
-        return Helper(
-            name=f"hasteward-{member}-{self.context.run.id}",
-            image=facts.image,
-            mounts=tuple(mounts),
-            node=facts.node,
-            user=facts.user,
-            group=facts.group,
-            fs_group=facts.fs_group,
-            account=facts.account,
-            pull_secrets=facts.pull_secrets,
-            tolerations=facts.tolerations,
-            cluster=self.cluster,
-        )
+        return facts.on_volumes(self.cluster, member, f"hasteward-{member}-{self.context.run.id}")
 
     def free(self, member: MemberEvidence) -> dict[str, int]:
         """Free bytes by volume, from the running container or from when the files were read."""
-        found = self.free_space.get(member.name, {})
+        found = {volume.field: volume.free for volume in member.volumes}
         if found or not isinstance(member.files, Known) or member.files.value.free is None:
             return found
         data, log = member.files.value.free
         return {"storage": data} if data == log else {"storage": data, "walStorage": log}
-
-
-def log_troubles(context: EngineContext, cluster: ClusterRef, member: str) -> frozenset[Trouble]:
-    """The known problems in the log of a member's server; empty if it could not be read."""
-    text = ""
-    with contextlib.suppress(HastewardError):
-        for previous in (True, False):
-            text += context.kubernetes.log(pod_of(cluster, member), previous=previous, lines=_LOG_LINES)
-    return troubles(text.splitlines())
 
 
 def _has_container(member: MemberEvidence) -> bool:
@@ -250,7 +227,7 @@ def _has_container(member: MemberEvidence) -> bool:
 def deepen(reader: Reader, evidence: Evidence) -> Evidence:
     """Add free space, files, logs and WAL comparisons where they can change the answer."""
     running = [pod_of(reader.cluster, member.name) for member in evidence.members if _has_container(member)]
-    reader.free_space = capacity_of_each(reader.context, running)
+    reader.volumes = capacity_of_each(reader.context, running)
     members = tuple(_with_free_space(reader, _with_files(reader, member)) for member in evidence.members)
     evidence = _reread_writers(reader, replace(evidence, members=members))
     evidence = compare_with(reader, evidence, reference_of(evidence))
@@ -283,21 +260,28 @@ def compare_with(reader: Reader, evidence: Evidence, other: MemberEvidence | Non
 
 
 def _with_files(reader: Reader, member: MemberEvidence) -> MemberEvidence:
+    member = replace(member, volumes=reader.volumes.get(member.name, ()))
     if isinstance(member.server, Known):
         server = member.server.value
         reader.places[member.name] = Place(pod_of(reader.cluster, member.name), "")
         following = server.receiver is not None and server.receiver.status == "streaming"
-        if not server.in_recovery or following:
-            return member
-        return replace(member, troubles=log_troubles(reader.context, reader.cluster, member.name))
+        if server.in_recovery:
+            return member if following else _with_log(reader, member)
+        # a quota or a failing disk shows nowhere else
+        lines = log_lines(reader.context, reader.cluster, member.name, previous=False)
+        return replace(member, failed_write=failed_write(lines, reader.context.clock.now()))
     connections = read_connections(reader.context, pod_of(reader.cluster, member.name), member)
     if connections is not None:
         return replace(member, connections=connections)
-    files = reader.files(member)
-    found = log_troubles(reader.context, reader.cluster, member.name)
-    if _without_control(files):
-        found |= {Trouble.NO_CONTROL}
-    return replace(member, files=files, troubles=found)
+    member = _with_log(reader, replace(member, files=reader.files(member)))
+    if _without_control(member.files):
+        return replace(member, troubles=member.troubles | {Trouble.NO_CONTROL})
+    return member
+
+
+def _with_log(reader: Reader, member: MemberEvidence) -> MemberEvidence:
+    lines = log_lines(reader.context, reader.cluster, member.name)
+    return replace(member, troubles=troubles(lines), last_error=last_error(lines))
 
 
 def _without_control(files: Reading[FileFacts]) -> bool:
@@ -380,16 +364,10 @@ def _comparison(mine: _Wal, theirs: _Wal, relation: Relation) -> Comparison:
 
 
 def _alike(mine: Reading[str], theirs: Reading[str]) -> Reading[bool]:
-    for mark in (theirs, mine):
-        match mark:
-            case Absent(why):
-                return Absent(why)
-            case Unread(why):
-                return Unread(why)
-            case Known():
-                pass
-    assert isinstance(mine, Known)  # noqa: S101  the loop above left nothing else
-    assert isinstance(theirs, Known)  # noqa: S101  as above
+    if not isinstance(theirs, Known):
+        return theirs
+    if not isinstance(mine, Known):
+        return mine
     return Known(mine.value == theirs.value, f"{mine.source} and {theirs.source}")
 
 

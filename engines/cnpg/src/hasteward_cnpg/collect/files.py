@@ -21,11 +21,13 @@ from hasteward import (
     Unread,
     capture,
 )
-from hasteward_cnpg.evidence import FileFacts, Lsn, Position, Tally
+from hasteward_cnpg.evidence import FileFacts, Illegible, Lsn, Position, Tally
 from hasteward_cnpg.facts.files import (
     Look,
+    NoPosition,
     Presence,
     control_of,
+    lacks_wal,
     parse_end,
     parse_look,
     parse_tally,
@@ -48,6 +50,7 @@ elif [ -f "$d/global/pg_filenode.map" ] && [ ! -e "$d/backup_label" ] && [ ! -e 
 then p=there
 elif [ ! -e "$d" ] && mountpoint -q "${d%/*}" 2>/dev/null; then p=empty
 elif [ -d "$d" ] && l=$(ls -A "$d" 2>/dev/null) && { [ -z "$l" ] || [ "$l" = lost+found ]; }; then p=empty
+elif [ -f "$d/PG_VERSION" ] && [ -r "$d/global" ]; then p=partial
 else p=unknown; fi
 s=gone w=
 for p2 in /proc/[0-9]*; do
@@ -167,6 +170,8 @@ def _run(context: EngineContext, place: Place, script: str, *arguments: str) -> 
     answer = capture(context, place.pod, argv)
     if answer.exit_status != 0:
         message = one_line(answer.stderr) or "no message"
+        if script is COUNT and lacks_wal(message):
+            raise NoPosition(message)
         raise RunFailed(f"reading the files in {place.pod} exited with {answer.exit_status}: {message}")
     return answer.stdout.decode("utf-8", "replace")
 
@@ -175,20 +180,28 @@ def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
     """The member's files; Absent if its volume is mounted and has no data directory."""
     source = f"the files of {place.pod.name}"
     try:
-        look = parse_look(_run(context, place, LOOK, place.directory))
-        if look.running:
-            return Unread(f"{source}: a server uses them but does not answer")
-        if look.worker:
-            return Unread(f"{source}: {look.worker} is running on them")
-        match look.presence:
-            case Presence.EMPTY:
-                return Absent(f"{source}: the volume is mounted and has no data")
-            case Presence.UNKNOWN:
-                return Unread(f"{source}: it is unknown whether there is a data directory")
-            case Presence.THERE:
-                return Known(_walk(context, place, look), source)
+        return _files(context, place, source)
+    except NoPosition as error:
+        return Illegible(f"{source}: {error}")
     except (HastewardError, ValueError) as error:
         return Unread(f"{source}: {error}")
+
+
+def _files(context: EngineContext, place: Place, source: str) -> Reading[FileFacts]:
+    look = parse_look(_run(context, place, LOOK, place.directory))
+    if look.running:
+        return Unread(f"{source}: a server uses them but does not answer")
+    if look.worker:
+        return Unread(f"{source}: {look.worker} is running on them")
+    match look.presence:
+        case Presence.EMPTY:
+            return Absent(f"{source}: the volume is mounted and has no data")
+        case Presence.UNKNOWN:
+            return Unread(f"{source}: it is unknown whether there is a data directory")
+        case Presence.PARTIAL:
+            return Illegible(f"{source}: the data directory is incomplete")
+        case Presence.THERE:
+            return Known(_walk(context, place, look), source)
 
 
 def _walk(context: EngineContext, place: Place, look: Look) -> FileFacts:
@@ -202,7 +215,7 @@ def _walk(context: EngineContext, place: Place, look: Look) -> FileFacts:
 def _count(
     context: EngineContext, place: Place, position: Position, part: Stretch, segment_bytes: int
 ) -> str:
-    """The commits of one stretch. Raises RunFailed unless all of it was read.
+    """The commits of one stretch. Raises NoPosition if a part of it is gone, RunFailed if a read fails.
 
     A promotion renames the last segment of the old timeline, and starts the new one with a copy of it. On a
     standby, only that copy may be complete.
@@ -221,6 +234,8 @@ def read_tally(
     try:
         texts = [_count(context, place, position, part, segment_bytes) for part in past(position, fork)]
         return Known(parse_tally(texts), source)
+    except NoPosition as error:
+        return Illegible(f"{source}: {error}")
     except (HastewardError, ValueError) as error:
         return Unread(f"{source}: {error}")
 
@@ -233,7 +248,7 @@ def read_checksum(
     last = Lsn(fork.position - 1)
     files = segments_with(position, last, segment_bytes)
     if not files:
-        return Unread(f"{source}: it does not reach back to {fork}")
+        return Illegible(f"{source}: it does not reach back to {fork}")
     count = last.position % _PAGE + 1
     offset = last.position % segment_bytes - count + 1
     argv = ["sh", "-c", BYTES, "sh", place.directory, str(offset), str(count), *files]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
@@ -9,10 +10,12 @@ from typing import Any
 from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
     PODS,
+    ApiForbidden,
     ClusterRef,
     EngineContext,
     Json,
     Known,
+    PermissionDenied,
     Reading,
     Unread,
     attempt,
@@ -57,6 +60,18 @@ def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Ev
         for member in evidence.members
     }
     return replace(parse_repair_inputs(context.run.id, body, members), version=operator_version(pods))
+
+
+def check_may_claim(context: EngineContext, cluster: ClusterRef) -> None:
+    """Raises PermissionDenied without the right to create a volume, which few repairs need."""
+    with contextlib.suppress(ApiForbidden):  # we may have the right, but not the right to ask
+        if not context.kubernetes.may("create", PERSISTENT_VOLUME_CLAIMS, cluster.namespace):
+            raise PermissionDenied(
+                f"a temporary volume is needed, but not allowed in namespace {cluster.namespace}:"
+                " create persistentvolumeclaims",
+                hint="apply deploy/rbac/repair.yaml again",
+                code="permission.missing",
+            )
 
 
 def _uid(body: Json | None) -> str:

@@ -5,11 +5,12 @@ Its answer is a JSON object: ``version``, ``version_number``, ``system_id`` (tex
 ``segment_bytes``, ``timeline`` (null on a standby), ``current`` (null on a standby), ``received``,
 ``replayed``, ``last_replay`` (RFC 3339 or null), ``receiver`` (null or ``status, timeline, sender``),
 ``standbys`` (``name, state, sync_state, sent, written, flushed, replayed``), ``slots`` (``name, kind,
-active, restart, database, wal_status``), ``databases`` (``name, size`` in bytes, ``connectable, comment,
-kept``), ``shadowed`` (whether a primary_conninfo in postgresql.auto.conf overrides the operator's),
+active, restart, database, wal_status, allowance``), ``databases`` (``name, size`` in bytes, ``connectable,
+comment, kept``), ``shadowed`` (whether a primary_conninfo in postgresql.auto.conf overrides the operator's),
 ``replay_paused``, ``replay_delay`` (text with a unit, null if none), ``uptime`` (seconds), ``connections``
-(``limit, reserved, used`` and ``holder``, the role with most of them: ``role, count, idle``) and
-``synchronous`` (``names, commit, waiting, longest`` in seconds).
+(``limit, reserved, used`` and ``holder``, the role with most of them: ``role, count, idle``),
+``synchronous`` (``names, commit, waiting, longest`` in seconds), ``first_segments`` (the oldest WAL file of
+each timeline) and ``archiver`` (``waiting, failing, stalled`` in seconds).
 """
 
 from __future__ import annotations
@@ -33,6 +34,15 @@ SELECT json_build_object(
  'recovery_timeline', (SELECT min_recovery_end_timeline FROM pg_control_recovery()),
  'histories', (SELECT coalesce(json_object_agg(('x' || left(name, 8))::bit(32)::int,
    pg_read_file('pg_wal/' || name)), '{}') FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{8}\.history$'),
+ 'first_segments', (SELECT coalesce(json_agg(first), '[]') FROM (SELECT min(name COLLATE "C") AS first
+   FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$' GROUP BY left(name, 8)) AS timelines),
+ 'archiver', (SELECT json_build_object('waiting', waiting,
+   'failing', coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false),
+   'stalled', extract(epoch FROM clock_timestamp()
+     - greatest(oldest, last_archived_time, pg_postmaster_start_time())))
+   FROM pg_stat_archiver, (SELECT count(*) AS waiting, min(modification) AS oldest
+     FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready') AS ready
+   WHERE current_setting('archive_mode') <> 'off'),
  'timeline', CASE WHEN NOT pg_is_in_recovery()
    THEN ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int END,
  'current', CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_lsn() END,
@@ -48,8 +58,8 @@ SELECT json_build_object(
    'sync_state', sync_state, 'sent', sent_lsn, 'written', write_lsn, 'flushed', flush_lsn,
    'replayed', replay_lsn) ORDER BY application_name), '[]') FROM pg_stat_replication),
  'slots', (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'kind', slot_type,
-   'active', active, 'restart', restart_lsn, 'database', database, 'wal_status', wal_status)
-   ORDER BY slot_name), '[]') FROM pg_replication_slots),
+   'active', active, 'restart', restart_lsn, 'database', database, 'wal_status', wal_status,
+   'allowance', safe_wal_size) ORDER BY slot_name), '[]') FROM pg_replication_slots),
  'shadowed', (SELECT count(*) > 1 AND bool_or(sourcefile LIKE '%/postgresql.auto.conf')
    FROM pg_file_settings WHERE name = 'primary_conninfo'),
  'uptime', extract(epoch FROM clock_timestamp() - pg_postmaster_start_time()),

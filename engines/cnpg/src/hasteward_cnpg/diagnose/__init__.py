@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from hasteward import (
+    Absent,
     Assessment,
     ClusterRef,
     Diagnosis,
@@ -19,8 +20,9 @@ from hasteward import (
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
 from hasteward_cnpg.analyse.authority import accepting_writes
 from hasteward_cnpg.analyse.members import readable_when_stopped
+from hasteward_cnpg.analyse.operator import rewound_at_start
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS
-from hasteward_cnpg.diagnose import availability, commands
+from hasteward_cnpg.diagnose import availability, commands, outlook
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.member import (
     conninfo_shadowed,
@@ -31,7 +33,7 @@ from hasteward_cnpg.diagnose.member import (
     restart_in_vain,
     slot_findings,
 )
-from hasteward_cnpg.evidence import BY_HELPER, DatabaseSize, Evidence, MemberEvidence
+from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, DatabaseSize, Evidence, MemberEvidence
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import RECONCILIATION
 from hasteward_sql.postgresql.facts.quoting import identifier
@@ -66,6 +68,7 @@ def report(
         donors=tuple(one.member for one in analysis.assessments if one.health is Health.HEALTHY),
         evidence=evidence,
         maintenance=_maintenance(evidence),
+        illegible=analysis.illegible,
     )
 
 
@@ -101,6 +104,7 @@ def diagnose(
 ) -> tuple[Diagnosis, ...]:
     """All findings, the most severe first."""
     found = [*availability.findings(cluster, evidence, analysis), *findings(cluster, evidence, analysis)]
+    found += outlook.findings(cluster, evidence, analysis)
     for member in evidence.members:
         found += _of_member(cluster, evidence, analysis, member, patience)
     found += _restore_leftovers(cluster, evidence, analysis)
@@ -124,6 +128,8 @@ def _of_member(
         yield _recovering(cluster, member, recovering)
         return
     heal = commands.repair_for(cluster, analysis.authority, assessed)
+    if member.name in analysis.illegible:
+        heal = commands.repair(cluster)
     primary = evidence.member(analysis.primary)
     reference = primary.server.value if primary is not None and isinstance(primary.server, Known) else None
     yield from log_findings(cluster, member, heal)
@@ -136,7 +142,24 @@ def _of_member(
     yield from never_received(cluster, member, reference, heal)
     if assessed.health is Health.DOWN:
         yield from restart_in_vain(cluster, member, assessed, patience)
-    yield from _state(cluster, evidence, assessed, heal, patience)
+    if assessed.health is Health.DOWN and facts is not None and facts.is_fenced(member.name):
+        yield _fenced(cluster, facts, assessed, rewound_at_start(evidence, analysis.standing, member.name))
+    else:
+        yield from _state(cluster, evidence, assessed, heal, patience)
+
+
+def _fenced(
+    cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment, endangered: tuple[str, ...]
+) -> Diagnosis:
+    """The remedy lifts the fence only if that loses no commit."""
+    name = assessed.member
+    seen, remedy = assessed.evidence, commands.unfence(cluster, facts, name)
+    if endangered:
+        seen = (*seen, f"without the fence, the operator may rewind {', '.join(endangered)} and lose commits")
+        remedy = commands.repair(cluster)
+    severity = Severity.CRITICAL if name == facts.current_primary else Severity.WARNING
+    summary = f"{name} is fenced: its server was stopped on purpose"
+    return Diagnosis("cnpg-member-fenced", severity, summary, seen, remedy, name)
 
 
 def _recovering(cluster: ClusterRef, member: MemberEvidence, why: str) -> Diagnosis:
@@ -240,18 +263,14 @@ def _state(
 def _down(
     cluster: ClusterRef, evidence: Evidence, assessment: Assessment, heal: str, patience: float
 ) -> Diagnosis:
-    name, facts = assessment.member, evidence.cluster.value if isinstance(evidence.cluster, Known) else None
-    severity, remedy = Severity.CRITICAL, heal or _read_more(cluster, evidence, name)
+    name = assessment.member
     identifier, summary = "cnpg-member-down", f"{name} is down"
-    if facts is not None and facts.is_fenced(name):
-        identifier, summary = "cnpg-member-fenced", f"{name} is fenced: its server was stopped on purpose"
-        severity = Severity.CRITICAL if name == facts.current_primary else Severity.WARNING
-        remedy = commands.describe(cluster)
-    elif name in {member.name for member in readable_when_stopped(evidence, patience=patience)}:
+    remedy = heal or _read_more(cluster, evidence, name)
+    if name in {member.name for member in readable_when_stopped(evidence, patience=patience)}:
         identifier = "cnpg-server-hangs"
         summary = f"the server of {name} runs but does not answer, so its data could not be checked"
         remedy = commands.triage(cluster, "--deep=stop")
-    return Diagnosis(identifier, severity, summary, assessment.evidence, remedy, name)
+    return Diagnosis(identifier, Severity.CRITICAL, summary, assessment.evidence, remedy, name)
 
 
 def _read_more(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
@@ -261,6 +280,8 @@ def _read_more(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
     member = evidence.member(name)
     if member is not None and isinstance(member.files, Unread) and BY_HELPER in member.files.reason:
         return commands.repair(cluster)
+    if member is not None and isinstance(member.pod, Absent):
+        return commands.describe(cluster)
     return commands.describe_pod(cluster, name)
 
 
@@ -270,7 +291,7 @@ def _forbidden(evidence: Evidence, name: str) -> bool:
 
 
 def _allow(cluster: ClusterRef) -> str:
-    return f"kubectl auth can-i create pods/exec -n {cluster.namespace}"
+    return f"kubectl auth can-i create pods --subresource=exec -n {cluster.namespace}"
 
 
 def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:

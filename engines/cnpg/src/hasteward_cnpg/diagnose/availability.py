@@ -7,14 +7,16 @@ from collections.abc import Iterator
 from hasteward import ClusterRef, Diagnosis, Known, Remediation, Severity, Unread
 from hasteward_cnpg.analyse import Analysis, Standing
 from hasteward_cnpg.diagnose import commands
+from hasteward_cnpg.diagnose.outlook import nearly_full
 from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
-from hasteward_cnpg.facts.capacity import counted, human
-from hasteward_cnpg.facts.names import SLOT_PREFIX
+from hasteward_cnpg.facts.capacity import counted
 from hasteward_sql.postgresql.facts.quoting import literal
 
 #: a commit that waits longer is not just slow
 _LONG_SECONDS = 10.0
+#: a failed write in the log is reported for this long
+_RECENT_SECONDS = 300.0
 
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
@@ -23,7 +25,7 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
     named = facts.current_primary if facts is not None else ""
     for member in sorted(evidence.members, key=lambda one: one.name != named):
         yield from _full(cluster, facts, analysis, member, primary=member.name == named)
-        yield from _consumers(cluster, member)
+        yield from _writes_fail(cluster, facts, member)
         yield from _out_of_connections(cluster, member)
         if isinstance(member.server, Known) and member.name == analysis.primary:
             yield from _hanging_commits(cluster, facts, member, member.server.value.synchronous)
@@ -73,31 +75,27 @@ def _stopped_with_latest_data(analysis: Analysis, member: MemberEvidence) -> boo
     return isinstance(member.files, Known) and analysis.standing.get(member.name) is Standing.REFERENCE
 
 
-def _consumers(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:
-    """Replication slots that nobody uses and that are no member's, on a full primary. Only a person knows
-    whether their consumers return.
+def _writes_fail(
+    cluster: ClusterRef, facts: ClusterFacts | None, member: MemberEvidence
+) -> Iterator[Diagnosis]:
+    """Writes that fail although the volume is not full. A statement that ran out of space for its own files
+    has freed it again, so that alone is a warning.
     """
-    if Trouble.DISK_FULL not in member.troubles or not isinstance(member.server, Known):
+    if Trouble.DISK_FULL in member.troubles:
         return
-    server = member.server.value
-    for slot in server.slots:
-        if slot.active or slot.restart is None or server.current is None or slot.name.startswith(SLOT_PREFIX):
-            continue
-        kept = server.current - slot.restart
-        if kept < server.segment_bytes:
-            continue
-        owner = f"a consumer of database {slot.database}" if slot.database else "a standby or a WAL receiver"
-        yield Diagnosis(
-            "cnpg-slot-fills-volume",
-            Severity.WARNING,
-            f"slot {slot.name} retains {human(kept)} of WAL on {member.name}, whose volume is full",
-            (
-                f"{slot.kind} slot, inactive: it belongs to {owner}",
-                "start that, or drop the slot; then it has to be set up anew",
-            ),
-            commands.psql(cluster, member.name, f"SELECT pg_drop_replication_slot({literal(slot.name)})"),
-            member.name,
-        )
+    seen = [f"the volume of spec.{volume.field}: {volume.fault}" for volume in member.volumes if volume.fault]
+    grave, remedy = bool(seen), commands.describe_pod(cluster, member.name)
+    write = member.failed_write
+    if write is not None and write.age < _RECENT_SECONDS:
+        seen.append(f"its log, {write.age:.0f} s ago: {write.line}")
+        tightest = min(member.volumes, key=lambda volume: volume.free, default=None)
+        if write.for_space and tightest is not None and not grave:
+            remedy = commands.enlarge(cluster, facts, tightest.field, member.name)
+        grave = grave or not write.for_space or any(map(nearly_full, member.volumes))
+    if seen:
+        severity = Severity.CRITICAL if grave else Severity.WARNING
+        summary = f"writes {'fail' if grave else 'have failed'} on a volume of {member.name}"
+        yield Diagnosis("cnpg-writes-fail", severity, summary, tuple(seen), remedy, member.name)
 
 
 def _out_of_connections(cluster: ClusterRef, member: MemberEvidence) -> Iterator[Diagnosis]:

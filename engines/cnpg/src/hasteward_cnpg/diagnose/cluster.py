@@ -4,21 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import Assessment, Authority, ClusterRef, Diagnosis, Known, Severity
-from hasteward_cnpg.analyse import Analysis, Uncertainty
+from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity
+from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
 from hasteward_cnpg.analyse.operator import operator_inactive
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClaimState, ClusterFacts, Evidence, MemberEvidence
+from hasteward_cnpg.evidence import ClaimState, ClusterFacts, Evidence, MemberEvidence, failed
 from hasteward_cnpg.facts.lineage import rewinds
-from hasteward_cnpg.resources import HIBERNATION, OPERATOR_PODS, RECONCILIATION
+from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_PODS, RECONCILIATION
 
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
     """The findings, those about the latest data first; `diagnose` sorts them by severity."""
     facts = evidence.cluster.value if isinstance(evidence.cluster, Known) else None
-    yield from _authority(cluster, facts, evidence, analysis)
+    yield from _authority(cluster, evidence, analysis)
     yield from _two_primaries(cluster, analysis)
     if facts is not None:
+        yield from _change_of_primary(cluster, facts, evidence, analysis)
         yield from _switches(cluster, facts)
     yield from _operator_inactive(evidence)
     for member in evidence.members:
@@ -26,41 +27,26 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
         yield from _claims(cluster, member)
 
 
-def _choice(cluster: ClusterRef, primary: str, diverged: Assessment) -> str:
-    """Two commands to choose from: one keeps the primary's data, the other that of the diverged member."""
-    theirs = commands.repair(cluster, diverged.ordinal, force=True)
-    own = commands.promote(cluster, diverged.ordinal, force=True)
-    return f"to keep that of {primary}: {theirs}; to keep that of {diverged.member}: {own}"
-
-
-def _authority(
-    cluster: ClusterRef, facts: ClusterFacts | None, evidence: Evidence, analysis: Analysis
-) -> Iterator[Diagnosis]:
+def _authority(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
+    """Where a person must decide, the remedy is a plain repair: that names the choices."""
     against = tuple(q.text for q in analysis.questions if q.kind in {Uncertainty.AHEAD, Uncertainty.DIVERGED})
     match analysis.authority:
         case Authority.LEADER_NOT_PRIMARY:
             yield _ahead(cluster, evidence, analysis, against)
         case Authority.DIVERGED:
-            primary = "" if facts is None else facts.current_primary
-            branches = [
-                one
-                for one in analysis.assessments
-                if one.branch is not None and not one.branch.empty and one.member != primary
-            ]
-            yield Diagnosis(
-                "cnpg-diverged",
-                Severity.CRITICAL,
-                "each branch has commits that the others lack",
-                (
-                    *against,
-                    "decide whose data to keep; a repair captures the other data first",
-                    *(_choice(cluster, primary, one) for one in branches),
-                ),
-                "\n".join(commands.save(cluster, one.ordinal) for one in branches)
-                or commands.save(cluster, None),
-            )
+            summary = "each branch has commits that the others lack"
+            yield Diagnosis("cnpg-diverged", Severity.CRITICAL, summary, against, commands.repair(cluster))
         case Authority.PROVABLE | Authority.UNDETERMINABLE | Authority.MAJORITY_LOST:
-            return
+            pass
+    for name in analysis.illegible:
+        yield Diagnosis(
+            "cnpg-position-unknown",
+            Severity.CRITICAL,
+            f"the files of {name} do not tell whether it has commits that the others lack",
+            tuple(question.text for question in analysis.questions if question.member == name),
+            commands.repair(cluster),
+            name,
+        )
 
 
 def _ahead(
@@ -97,15 +83,40 @@ def _two_primaries(cluster: ClusterRef, analysis: Analysis) -> Iterator[Diagnosi
             yield Diagnosis("cnpg-two-primaries", Severity.CRITICAL, question.text, words, remedy)
 
 
+def _change_of_primary(
+    cluster: ClusterRef, facts: ClusterFacts, evidence: Evidence, analysis: Analysis
+) -> Iterator[Diagnosis]:
+    if facts.creating:
+        summary = "the cluster is being created and has no primary yet"
+        phase = (f"phase: {facts.phase or 'none'}",)
+        yield Diagnosis("cnpg-being-created", Severity.INFO, summary, phase, commands.describe(cluster))
+    if not facts.switching:
+        return
+    old, new = facts.current_primary, evidence.member(facts.target_primary)
+    seen = [f"currentPrimary {old}, targetPrimary {facts.target_primary}"]
+    remedy = commands.describe(cluster)
+    if facts.is_fenced(old):
+        seen.append(f"{old} is fenced and keeps the primary's Lease, so the switchover waits for it")
+        if analysis.standing.get(facts.target_primary) is Standing.COMPLETE and "*" not in facts.fenced:
+            remedy = commands.unfence(cluster, facts, old)
+        elif _not_promoted(new):
+            remedy = commands.cancel_switchover(cluster, old)
+    elif new is not None and not isinstance(new.server, Known) and new.name not in analysis.recovering:
+        seen.append(f"{new.name} is down; without the switchover, {old} becomes the primary again")
+        if _not_promoted(new):
+            remedy = commands.cancel_switchover(cluster, old)
+        elif failed(new.position):
+            remedy = commands.triage(cluster, "--deep")
+    summary = "a switchover is in progress; if it lasts, the target cannot take over"
+    yield Diagnosis("cnpg-switchover-stuck", Severity.WARNING, summary, tuple(seen), remedy)
+
+
+def _not_promoted(target: MemberEvidence | None) -> bool:
+    """Whether the target is proven to be a standby still, so that it has no commits of its own."""
+    return target is not None and isinstance(target.position, Known) and not target.writes
+
+
 def _switches(cluster: ClusterRef, facts: ClusterFacts) -> Iterator[Diagnosis]:
-    if facts.switching:
-        yield Diagnosis(
-            "cnpg-switchover-stuck",
-            Severity.WARNING,
-            "a switchover is in progress; if it lasts, the target cannot take over",
-            (f"currentPrimary {facts.current_primary}, targetPrimary {facts.target_primary}",),
-            commands.describe(cluster),
-        )
     if facts.reconciliation_off:
         yield Diagnosis(
             "cnpg-reconciliation-off",
@@ -128,7 +139,7 @@ def _switches(cluster: ClusterRef, facts: ClusterFacts) -> Iterator[Diagnosis]:
             Severity.WARNING,
             "the list of fenced instances is invalid, so the operator ignores it",
             (facts.fence_note,),
-            commands.describe(cluster),
+            commands.annotate(cluster, f"{FENCED_INSTANCES}-"),
         )
 
 

@@ -10,7 +10,7 @@ from hasteward import Assessment, Authority, ClusterRef, Remediation
 from hasteward_cnpg.evidence import ClusterFacts
 from hasteward_cnpg.facts.connections import TITLES
 from hasteward_cnpg.facts.names import claim_of_tablespace
-from hasteward_cnpg.resources import CONTAINER, SUPERUSER, UNRECOVERABLE
+from hasteward_cnpg.resources import CONTAINER, FENCED_INSTANCES, LABEL_CLUSTER, LABEL_INSTANCE, SUPERUSER
 from hasteward_sql.formatting import doubled
 
 #: characters without a meaning inside double quotes
@@ -30,10 +30,10 @@ def triage(cluster: ClusterRef, depth: str = "") -> str:
     return f"hasteward triage {cluster.flags} {depth}".rstrip()
 
 
-def repair(cluster: ClusterRef, ordinal: int | None = None, *, force: bool = False) -> str:
+def repair(cluster: ClusterRef, ordinal: int | None = None) -> str:
     """Repair the cluster, or one member."""
     option = "" if ordinal is None else f" -i {ordinal}"
-    return f"hasteward repair {cluster.flags}{option}{' --force' if force else ''}"
+    return f"hasteward repair {cluster.flags}{option}"
 
 
 def promote(cluster: ClusterRef, ordinal: int | None, *, force: bool = False) -> str:
@@ -67,9 +67,32 @@ def annotate(cluster: ClusterRef, change: str) -> str:
     return f"kubectl annotate {_KIND} {cluster.name} -n {cluster.namespace} {change}"
 
 
-def mark_unrecoverable(cluster: ClusterRef, member: str) -> str:
-    """Have the operator delete a member with its volumes and clone it again."""
-    return f"kubectl annotate pod {member} -n {cluster.namespace} {UNRECOVERABLE}=true"
+def unfence(cluster: ClusterRef, facts: ClusterFacts, member: str) -> str:
+    """Lift the fence of a member; a fence of ``*`` is lifted for all."""
+    left = sorted(facts.fenced - {member})
+    if not left or "*" in left:
+        return annotate(cluster, f"{FENCED_INSTANCES}-")
+    return annotate(cluster, f"--overwrite {FENCED_INSTANCES}={shlex.quote(json.dumps(left))}")
+
+
+def cancel_switchover(cluster: ClusterRef, primary: str) -> str:
+    """Make the current primary the target again, unless the switchover has ended meanwhile."""
+    change = [
+        {"op": "test", "path": "/status/currentPrimary", "value": primary},
+        {"op": "replace", "path": "/status/targetPrimary", "value": primary},
+    ]
+    return f"{patch(cluster, change)} --subresource=status"
+
+
+def destroy(cluster: ClusterRef, member: str) -> str:
+    """Delete what is left of a member, as ``kubectl cnpg destroy`` does, which needs a plugin."""
+    labels = f"{LABEL_CLUSTER}={cluster.name},{LABEL_INSTANCE}={member}"
+    return f"kubectl delete pods,jobs,persistentvolumeclaims -n {cluster.namespace} -l {labels}"
+
+
+def events(cluster: ClusterRef, name: str) -> str:
+    """Show the events of an object, whether it exists or not."""
+    return f"kubectl get events -n {cluster.namespace} --field-selector involvedObject.name={name}"
 
 
 def psql(cluster: ClusterRef, member: str, sql: str) -> str:
@@ -142,10 +165,5 @@ def repair_for(cluster: ClusterRef, authority: Authority, assessed: Assessment) 
         return repair(cluster, None if authority is Authority.PROVABLE else assessed.ordinal)
     if assessed.remediation not in {Remediation.RESTART, Remediation.REWIND, Remediation.RESEED}:
         return ""
-    match authority:
-        case Authority.PROVABLE:
-            return repair(cluster)
-        case Authority.DIVERGED:
-            return repair(cluster, assessed.ordinal, force=True)
-        case Authority.LEADER_NOT_PRIMARY | Authority.MAJORITY_LOST | Authority.UNDETERMINABLE:
-            return ""
+    # where the members have diverged, a repair names the choices; none of them is ours to make
+    return repair(cluster) if authority in {Authority.PROVABLE, Authority.DIVERGED} else ""

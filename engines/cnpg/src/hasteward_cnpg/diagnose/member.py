@@ -8,7 +8,7 @@ from hasteward import Assessment, ClusterRef, Diagnosis, Known, Severity
 from hasteward_cnpg.analyse.remedy import never_streamed, restart_useless
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import MemberEvidence, ServerFacts, Trouble
-from hasteward_cnpg.facts.names import ordinal_of, slot_name
+from hasteward_cnpg.facts.names import slot_name
 
 #: readiness probes run every ten seconds, and a pod becomes unready after three failures
 _UNREADY_SECONDS = 60.0
@@ -62,10 +62,9 @@ def log_findings(cluster: ClusterRef, member: MemberEvidence, heal: str) -> Iter
 
 
 def _manual_remedy(cluster: ClusterRef, member: MemberEvidence, trouble: Trouble) -> str:
-    """If its data cannot be checked, the files are saved before the operator clones the member again."""
-    if trouble in {Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT}:
-        saved = commands.save(cluster, ordinal_of(member.name))
-        return f"{saved}\n{commands.mark_unrecoverable(cluster, member.name)}"
+    """A repair reads files that a plain triage does not, and names the choices if they give no position."""
+    if trouble in {Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT} and not isinstance(member.position, Known):
+        return commands.repair(cluster)
     return commands.logs(cluster, member.name)
 
 
@@ -114,12 +113,14 @@ def restart_in_vain(
     useless = restart_useless(member, patience)
     if not useless or not assessed.reason.startswith(useless):
         return
+    restarted = isinstance(member.pod, Known) and member.pod.value.restarts > 0
+    log = commands.logs(cluster, member.name, previous=restarted)
     yield Diagnosis(
         "cnpg-restart-in-vain",
         Severity.CRITICAL,
         f"{member.name} does not become ready, and another restart would not help",
         (useless, "a repair of this member reseeds it"),
-        f"{commands.logs(cluster, member.name, previous=True)}\n{commands.repair(cluster, assessed.ordinal)}",
+        f"{log}\n{commands.repair(cluster, assessed.ordinal)}",
         member.name,
     )
 

@@ -8,7 +8,19 @@ from enum import StrEnum
 from hasteward import Absent, Known, Reading, Unread
 from hasteward_cnpg.evidence.lsn import Lsn as Lsn
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
-from hasteward_cnpg.evidence.wal import WalFacts
+from hasteward_cnpg.evidence.volumes import FailedWrite, VolumeFacts
+from hasteward_cnpg.evidence.wal import Archiver, WalFacts
+from hasteward_cnpg.resources import SLOT_PREFIX
+
+
+@dataclass(frozen=True, slots=True)
+class Illegible(Unread):
+    """The read succeeded, but the files do not hold the answer, so reading again does not help."""
+
+
+def failed(reading: Reading[object]) -> bool:
+    """Whether the read failed, so that another one may tell more."""
+    return isinstance(reading, Unread) and not isinstance(reading, Illegible)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +101,10 @@ class Standby:
 
 @dataclass(frozen=True, slots=True)
 class Slot:
-    """A row of pg_replication_slots; `database` is empty for a physical slot."""
+    """A row of pg_replication_slots; `database` is empty for a physical slot.
+
+    `allowance` is how many more bytes of WAL it may retain; None without max_slot_wal_keep_size.
+    """
 
     name: str
     kind: str
@@ -97,6 +112,7 @@ class Slot:
     restart: Lsn | None
     database: str
     wal_status: str
+    allowance: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,8 +133,8 @@ class DatabaseSize:
 class ServerFacts:
     """The state of a running server, from one query.
 
-    `timeline` is the one that a primary writes or a standby receives; without either, the latest that
-    pg_control has, which may be outdated. `checkpoint_timeline` is that of the last checkpoint.
+    `timeline` is the one that a primary writes or a standby receives; without either, the one that it
+    last replayed. `checkpoint_timeline` is that of the last checkpoint.
     """
 
     version: str
@@ -148,6 +164,7 @@ class ServerFacts:
     synchronous: Synchronous | None = None
     #: recovery_min_apply_delay of a standby, with its unit; "" if it has none
     replay_delay: str = ""
+    archiver: Archiver | None = None
 
     @property
     def position(self) -> Position | None:
@@ -285,11 +302,20 @@ class ClusterFacts:
     reported_ready: frozenset[str] = frozenset()
     #: whether WAL is archived: a declared archive must not get a gap
     archives: bool = True
+    #: the message of the condition ContinuousArchiving while that is False
+    archive_error: str = ""
+    #: what the names of the members' replication slots begin with
+    slot_prefix: str = SLOT_PREFIX
+
+    @property
+    def creating(self) -> bool:
+        """Whether the first primary is still being set up."""
+        return not self.current_primary
 
     @property
     def switching(self) -> bool:
         """Whether a switchover is in progress."""
-        return self.current_primary != self.target_primary
+        return not self.creating and self.current_primary != self.target_primary
 
     def is_fenced(self, member: str) -> bool:
         """Whether the annotation fences the member, by name or with ``*``."""
@@ -329,6 +355,11 @@ class MemberEvidence:
     advancing: bool = False
     #: the pod that is to seed it, if the scheduler finds no node for that
     unplaced_job: str = ""
+    #: the line of its log that says why it is down or does not stream, without values; "" if none does
+    last_error: str = ""
+    #: empty unless its container runs
+    volumes: tuple[VolumeFacts, ...] = ()
+    failed_write: FailedWrite | None = None
 
     @property
     def position(self) -> Reading[Position]:
@@ -336,7 +367,7 @@ class MemberEvidence:
         match self.server:
             case Known(server, source):
                 if server.position is None:
-                    return Unread(f"{source} does not show its timeline history")
+                    return Illegible(f"{source} does not show its timeline history")
                 return Known(server.position, source)
             case Absent() | Unread():
                 pass

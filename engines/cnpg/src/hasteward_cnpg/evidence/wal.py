@@ -28,3 +28,16 @@ class WalFacts:
     slots: tuple[WalSlot, ...]
     special: tuple[str, ...] = ()
     keep: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Archiver:
+    """pg_stat_archiver, and the `waiting` files of archive_status.
+
+    `failing` is set if the last attempt failed. `stalled` are the seconds for which files have waited
+    without any of them being archived.
+    """
+
+    waiting: int
+    failing: bool
+    stalled: float

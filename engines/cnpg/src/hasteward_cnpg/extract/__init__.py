@@ -119,6 +119,7 @@ def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, 
         labels={LABEL_SCRATCH: cluster.name},
         cluster=cluster,
         idle=_IDLE_SECONDS,
+        provisions=facts.provisions,
     )
     with helper_pod(context, cluster.namespace, helper) as pod:
         _unpack(context, pod, source, found)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
 
+from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.postgresql.facts.capacity import (
     LEAST_MEMORY,
@@ -19,25 +20,33 @@ __all__ = [
     "MIB",
     "Volume",
     "counted",
-    "declared",
     "human",
     "parse_df",
     "parse_memory",
+    "parse_volume_facts",
     "producer_limit",
 ]
 
 
-def declared(volumes: Sequence[Volume]) -> dict[str, int]:
-    """Free bytes by the field of the Cluster's spec that declares the volume.
+#: the blocks that are used, in a line of ``df -Pk``
+_BLOCKS = re.compile(r"\s(\d+)\s+-?\d+\s+\d+%\s")
 
-    `volumes` are those of the data, the WAL and the tablespaces. One on the same volume as the data is left
-    out.
+
+def parse_volume_facts(text: str) -> tuple[VolumeFacts, ...]:
+    """Parse ``df -Pk`` of data, WAL and tablespaces, followed by ``@@`` and the fault of each.
+
+    A volume that is the same as that of the data is left out. Raises ValueError as `parse_df` does.
     """
-    data, wal, *spaces = volumes
-    found = {"storage": data.free}
-    if wal.device != data.device or wal.mount != data.mount:
-        found["walStorage"] = wal.free
-    for one in spaces:
-        if one.mount != data.mount:
-            found[f"tablespaces {one.mount.rpartition('/')[2]}"] = one.free
-    return found
+    table, *faults = text.split("@@")
+    volumes = parse_df(table)
+    found: dict[str, VolumeFacts] = {}
+    for place, (volume, line) in enumerate(zip(volumes, table.splitlines()[1:], strict=True)):
+        field = "walStorage" if place == 1 else f"tablespaces {volume.mount.rpartition('/')[2]}"
+        if (volume.device, volume.mount) == (volumes[0].device, volumes[0].mount):
+            field = "storage"
+        used = _BLOCKS.search(line)
+        size = volume.free + (int(used[1]) * 1024 if used else 0)
+        fault = faults[place].strip() if place < len(faults) else ""
+        if field not in found or fault:
+            found[field] = VolumeFacts(field, size, volume.free, fault)
+    return tuple(found.values())

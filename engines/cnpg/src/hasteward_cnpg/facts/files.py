@@ -45,12 +45,28 @@ _NO_FILE = re.compile(r'could not (?:find|open) file "?(?:[^"]*/)?([0-9A-F]{24})
 _COMMIT_TIME = re.compile(
     r"desc: COMMIT(?:_PREPARED)? (?:[^;]*?)(\d{4}-\d\d-\d\d [0-9:.]+(?: [A-Z+\-0-9:]+)?)"
 )
+#: pg_waldump has read the WAL, and what it needs is missing or damaged
+_LACKING = re.compile(
+    r"could not find (?:file|any WAL file|a valid record)|could not open file .*No such file"
+    r"|error in WAL record at|WAL segment size|is not there"
+)
+
+
+class NoPosition(ValueError):
+    """The files were read, and do not say where the member's WAL ends."""
+
+
+def lacks_wal(message: str) -> bool:
+    """Whether pg_waldump stopped because of the WAL itself, and not because a read failed."""
+    return _LACKING.search(message) is not None
 
 
 class Presence(StrEnum):
-    """Three values, because a failed mount looks like an empty directory."""
+    """What is in the data directory. A failed mount looks like an empty one, so it may be unknown."""
 
     THERE = "there"
+    #: files of a server, but no control file: an unfinished clone, or the remains of pg_upgrade
+    PARTIAL = "partial"
     EMPTY = "empty"
     UNKNOWN = "unknown"
 
@@ -69,6 +85,7 @@ class Look:
     worker: str = ""
     #: system identifier and segment size from a WAL header, if the control file is broken
     header: str = ""
+    broken: bool = False
 
 
 def parse_look(text: str) -> Look:
@@ -97,6 +114,7 @@ def parse_look(text: str) -> Look:
         free=_free(sections.get("room", [])),
         worker=(sections.get("worker") or [""])[0].strip(),
         header=" ".join(sections.get("header", [])),
+        broken="header" in sections,
     )
 
 
@@ -112,17 +130,17 @@ def _free(lines: list[str]) -> tuple[int, int] | None:
 def control_of(look: Look) -> ControlFacts:
     """The facts of the control file; if that is broken, those of the WAL, which is still readable.
 
-    Raises ValueError if neither is.
+    Raises NoPosition if neither is.
     """
-    if not look.header:
+    if not look.header and not look.broken:
         return parse_control(look.control)
     words = look.header.split()
     if len(words) != 2 or not all(word.isdigit() and int(word) for word in words):  # noqa: PLR2004  explained by its context
-        raise ValueError("its control file is broken, and its WAL has no valid header")
+        raise NoPosition("its control file is broken, and its WAL has no valid header")
     timelines = {int(name[:8], 16) for name in look.segments}
     known = [timeline for timeline in timelines if timeline == 1 or timeline in look.histories]
     if not known:
-        raise ValueError("its control file is broken, and the history file of its timeline is missing")
+        raise NoPosition("its control file is broken, and the history file of its timeline is missing")
     segment_bytes = int(words[1])
     own = sorted(name for name in look.segments if int(name[:8], 16) == max(known))
     first = segment_start(own[0], segment_bytes)
@@ -162,7 +180,7 @@ def start_of(control: ControlFacts, look: Look) -> Start:
     """Find the member's timeline: the latest with WAL that continues from its last checkpoint.
 
     A standby that was following a promotion has WAL of the new timeline, while its control file still names
-    the old one. Raises ValueError if the history file of that timeline is missing.
+    the old one. Raises NoPosition if the history file of that timeline is missing.
     """
     held = {int(name[:8], 16) for name in look.segments}
     for timeline in sorted(held, reverse=True):
@@ -175,7 +193,7 @@ def start_of(control: ControlFacts, look: Look) -> Start:
         through = [fork for fork in forks if fork.timeline == control.timeline]
         if through and through[0].at >= control.redo:
             return Start(timeline, forks[-1].at, forks)
-    raise ValueError(f"there is no WAL of timeline {control.timeline}, which has its last checkpoint")
+    raise NoPosition(f"there is no WAL of timeline {control.timeline}, which has its last checkpoint")
 
 
 def _history(timeline: int, look: Look) -> tuple[Fork, ...]:
@@ -183,7 +201,7 @@ def _history(timeline: int, look: Look) -> tuple[Fork, ...]:
         return ()
     text = look.histories.get(timeline)
     if text is None:
-        raise ValueError(f"the history file of its timeline {timeline} is missing")
+        raise NoPosition(f"the history file of its timeline {timeline} is missing")
     return parse_history(text)
 
 
@@ -197,7 +215,8 @@ def parse_end(start: Start, message: str, segment_bytes: int) -> Position:
         end = segment_start(match[1], segment_bytes)
         if end > start.at:
             return Position(start.timeline, end, start.ancestors)
-    raise ValueError(f"the end of its WAL was not found: {' '.join(message.split()) or 'no message'}")
+    kind = NoPosition if lacks_wal(message) else ValueError
+    raise kind(f"the end of its WAL was not found: {' '.join(message.split()) or 'no message'}")
 
 
 def _end_of(message: str, segment_bytes: int) -> Lsn | None:

@@ -1,4 +1,4 @@
-"""Finds known problems in a server's log. Pure.
+"""Finds known problems in a server's log, and the line that says why it is down. Pure.
 
 Only FATAL and PANIC lines count, by their text: messages like "invalid record length" appear at the end of
 every normal recovery. PostgreSQL's lines are JSON records with the level info; the real severity is inside.
@@ -7,10 +7,16 @@ every normal recovery. PostgreSQL's lines are JSON records with the level info; 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
+from enum import IntEnum
 from typing import Any
 
 from hasteward_cnpg.evidence import Trouble
+from hasteward_cnpg.evidence.volumes import FailedWrite
+from hasteward_cnpg.facts.ages import age_of
+from hasteward_cnpg.facts.redaction import without_secrets
 
 #: text of a FATAL or PANIC message or its detail, in PostgreSQL 14 to 18
 _SERVER_MESSAGES: tuple[tuple[str, Trouble], ...] = (
@@ -38,6 +44,81 @@ _REWIND = "pg_rewind"
 _READY = "database system is ready to accept"
 #: it streams; a rejected receiver logs this too, with the error right after it
 _STREAMS = "started streaming WAL from primary"
+#: an error in plain text, from a server whose log is not collected yet, or from a tool
+_PLAIN_ERROR = re.compile(r"\b(?:FATAL|PANIC):  .*|^(?:pg_\w+|postgres): (?:error: |fatal: |could not ).*")
+#: what a server says at every start and stop
+_ROUTINE = re.compile(r"the database system is |terminating .*due to ")
+_CRASH = re.compile(r"\(PID \d+\) was terminated by signal")
+_NO_SPACE = "No space left on device"
+_WRITE_ERROR = re.compile(
+    r"could not (?:write|extend|create|fsync|fdatasync|flush|truncate|rename|open)\b.*: "
+    rf"({_NO_SPACE}|Disk quota exceeded|Read-only file system|Input/output error)"
+)
+
+
+class _Weight(IntEnum):
+    """How well a line explains that a server is down."""
+
+    #: the instance manager mostly repeats that the server has ended
+    MANAGER = 1
+    RECEIVER = 2
+    #: follows a PANIC, but is all there is if the process was killed
+    CRASH = 3
+    SERVER = 4
+
+
+def last_error(lines: Iterable[str]) -> str:
+    """The line that best explains why the server is down or does not stream; "" if there is none.
+
+    Only the message is taken, and of clients' sessions only a PANIC: details, statements and the errors of
+    sessions contain rows.
+    """
+    weight, text = 0, ""
+    for entry in _entries(lines):
+        record = entry.get("record")
+        message = str(record.get("message", "")) if isinstance(record, Mapping) else ""
+        if _READY in message or _STREAMS in message:
+            weight, text = 0, ""
+        found = _record_error(record) if isinstance(record, Mapping) else _plain_error(entry)
+        if found is not None and found[0] >= weight and not _ROUTINE.search(found[1]):
+            weight, text = found
+    return without_secrets(text)
+
+
+def _record_error(record: Mapping[str, Any]) -> tuple[_Weight, str] | None:
+    severity, message = record.get("error_severity"), str(record.get("message", ""))
+    if severity != "PANIC" and (record.get("user_name") or record.get("connection_from")):
+        return None
+    if severity in _FATAL:
+        receiver = record.get("backend_type") == "walreceiver"
+        return _Weight.RECEIVER if receiver else _Weight.SERVER, f"{severity}: {message}"
+    return (_Weight.CRASH, message) if _CRASH.search(message) else None
+
+
+def _plain_error(entry: Mapping[str, Any]) -> tuple[_Weight, str] | None:
+    text = str(entry.get("msg", ""))
+    if found := _PLAIN_ERROR.search(text):
+        return _Weight.SERVER, found[0]
+    if any(words in text for words, _ in _MANAGER_MESSAGES):
+        return _Weight.CRASH, text
+    if entry.get("level") == "error":
+        return _Weight.MANAGER, ": ".join(filter(None, (text, str(entry.get("error", "")))))
+    return None
+
+
+def failed_write(lines: Iterable[str], now: datetime) -> FailedWrite | None:
+    """The last write that the file system has refused since the server became ready."""
+    found = None
+    for entry in _entries(lines):
+        record = entry.get("record")
+        if not isinstance(record, Mapping):
+            continue
+        message, age = str(record.get("message", "")), age_of(entry.get("ts"), now)
+        if _READY in message:
+            found = None
+        elif age is not None and (error := _WRITE_ERROR.match(message)):
+            found = FailedWrite(without_secrets(error[0]), age, for_space=error[1] == _NO_SPACE)
+    return found
 
 
 def troubles(lines: Iterable[str]) -> frozenset[Trouble]:

@@ -6,8 +6,7 @@ import re
 from collections.abc import Iterable
 from itertools import count
 
-#: the default of spec.replicationSlots.highAvailability.slotPrefix
-SLOT_PREFIX = "_cnpg_"
+from hasteward_cnpg.resources import SLOT_PREFIX
 
 
 def slot_name(member: str, prefix: str = SLOT_PREFIX) -> str:

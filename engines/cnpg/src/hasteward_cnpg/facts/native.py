@@ -8,7 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from hasteward import ClusterRef, Json, Plan, Step
-from hasteward_cnpg.facts.objects import mapping
+from hasteward_cnpg.facts.objects import mapping, name_of
 
 #: fields of a completed backup's status that are reported
 _DETAILS = (
@@ -100,8 +100,10 @@ def backup_body(cluster: ClusterRef, name: str, method: Declared, run: str) -> J
 class Phase(StrEnum):
     """The progress of a Backup."""
 
-    #: not started: another backup runs, its member is not ready, or WAL archiving fails
+    #: not started: another backup runs, or its member is not ready
     WAITING = "waiting"
+    #: WAL archiving failed: the operator never takes it up again, and starts no later one while it exists
+    STUCK = "stuck"
     WORKING = "working"
     COMPLETED = "completed"
     FAILED = "failed"
@@ -110,7 +112,7 @@ class Phase(StrEnum):
 _PHASES = {
     "": Phase.WAITING,
     "pending": Phase.WAITING,
-    "walArchivingFailing": Phase.WAITING,
+    "walArchivingFailing": Phase.STUCK,
     "started": Phase.WORKING,
     "running": Phase.WORKING,
     "finalizing": Phase.WORKING,
@@ -153,6 +155,16 @@ def parse_backup(body: Mapping[str, Any]) -> BackupState:
         started=text("startedAt"),
         stopped=text("stoppedAt"),
         details=details,
+    )
+
+
+def stuck_backups(cluster: ClusterRef, backups: Sequence[Mapping[str, Any]]) -> list[str]:
+    """The names of the cluster's Backups that keep all later ones from starting."""
+    return sorted(
+        name_of(body)
+        for body in backups
+        if mapping(mapping(body.get("spec")).get("cluster")).get("name") == cluster.name
+        and parse_backup(body).phase is Phase.STUCK
     )
 
 

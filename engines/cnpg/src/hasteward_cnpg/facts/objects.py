@@ -8,14 +8,20 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from hasteward import ClusterRef, Helper, Mount, Provisions
 from hasteward_cnpg.evidence import ClaimState, ClusterFacts, ContainerState, PodFacts
+from hasteward_cnpg.facts.ages import age_of
+from hasteward_cnpg.facts.redaction import without_secrets
 from hasteward_cnpg.resources import (
     CONTAINER,
+    EXTENSION_MOUNT,
     FENCED_INSTANCES,
     HIBERNATION,
     LABEL_INSTANCE,
     LABEL_JOB_ROLE,
+    MOUNT,
     RECONCILIATION,
+    SLOT_PREFIX,
     VOLUME_STATUS,
     WAL_MOUNT,
 )
@@ -23,8 +29,6 @@ from hasteward_cnpg.resources import (
 _ENDED = frozenset({"Succeeded", "Failed"})
 #: the operator's default, unless postgresUID and postgresGID are set
 _USER = 26
-#: a timestamp further in the future cannot be compared with our clock
-_SKEW_SECONDS = 60.0
 #: The kubelet sets startTime and the first Ready condition together, with a resolution of a second. No server
 #: becomes ready and unready again within that time.
 _FIRST_SECONDS = 2.0
@@ -40,6 +44,7 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
     status, spec = mapping(body.get("status")), mapping(body.get("spec"))
     annotations = mapping(mapping(body.get("metadata")).get("annotations"))
     fenced, note = parse_fences(str(annotations.get(FENCED_INSTANCES, "")))
+    slots = mapping(mapping(spec.get("replicationSlots")).get("highAvailability"))
     return ClusterFacts(
         instances=int(spec.get("instances") or 0),
         instance_names=tuple(str(name) for name in status.get("instanceNames") or ()),
@@ -50,21 +55,31 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         fence_note=note,
         hibernated=str(annotations.get(HIBERNATION, "")).lower() == "on",
         reconciliation_off=str(annotations.get(RECONCILIATION, "")).lower() == "disabled",
-        primary_age=_age(status.get("currentPrimaryTimestamp"), now),
-        target_age=_age(status.get("targetPrimaryTimestamp"), now),
+        primary_age=age_of(status.get("currentPrimaryTimestamp"), now),
+        target_age=age_of(status.get("targetPrimaryTimestamp"), now),
         source=replica_source(body) or "",
         sizes=_sizes(spec),
         legacy_synchronous=bool(spec.get("minSyncReplicas")),
         reported_ready=frozenset(mapping(status.get("instancesStatus")).get("healthy") or ()),
         archives=_archives(spec),
+        archive_error=_archive_error(_condition(status, "ContinuousArchiving")),
+        slot_prefix=str(slots.get("slotPrefix") or SLOT_PREFIX),
     )
 
 
 def _archives(spec: Mapping[str, Any]) -> bool:
-    """Whether the operator archives WAL; otherwise its archive_command succeeds without doing anything."""
-    plugins = [mapping(row) for row in spec.get("plugins") or ()]
-    by_plugin = any(row.get("isWALArchiver") and row.get("enabled", True) for row in plugins)
+    """Whether the operator may archive WAL; otherwise its archive_command succeeds without doing anything.
+
+    It offers each segment to every enabled plugin, whether that is marked with isWALArchiver or not.
+    """
+    by_plugin = any(mapping(row).get("enabled", True) for row in spec.get("plugins") or ())
     return by_plugin or bool(mapping(spec.get("backup")).get("barmanObjectStore"))
+
+
+def _archive_error(condition: Mapping[str, Any]) -> str:
+    if condition.get("status") != "False":
+        return ""
+    return without_secrets(str(condition.get("message") or condition.get("reason") or "no message"))
 
 
 def _sizes(spec: Mapping[str, Any]) -> tuple[tuple[str, str], ...]:
@@ -85,18 +100,6 @@ def replica_source(body: Mapping[str, Any]) -> str | None:
     primary = str(replica.get("primary") or "")
     follows = bool(enabled) if enabled is not None else bool(primary) and primary != itself
     return str(replica.get("source") or primary or "another one") if follows else None
-
-
-def _age(moment: Any, now: datetime | None) -> float | None:
-    """Seconds since a timestamp of the API; None if it is missing, invalid or in the future."""
-    try:
-        then = datetime.fromisoformat(str(moment))
-    except ValueError:
-        return None
-    if now is None or then.tzinfo is None:
-        return None
-    seconds = (now - then).total_seconds()
-    return max(0.0, seconds) if seconds > -_SKEW_SECONDS else None
 
 
 def parse_fences(text: str) -> tuple[frozenset[str], str]:
@@ -130,8 +133,8 @@ def parse_pod(body: Mapping[str, Any], now: datetime | None = None) -> PodFacts:
         reason=str(detail.get("reason") or status.get("reason") or ""),
         ready=entry.get("ready") is True,
         restarts=int(entry.get("restartCount") or 0),
-        age=_age(mapping(state.get("running")).get("startedAt"), now),
-        unready=_age(since, now),
+        age=age_of(mapping(state.get("running")).get("startedAt"), now),
+        unready=age_of(since, now),
         fresh=_fresh(status),
         last=_ended(mapping(mapping(entry.get("lastState")).get("terminated"))),
         unplaced=_unplaced(_condition(status, "PodScheduled")),
@@ -276,6 +279,35 @@ class HelperFacts:
     pull_secrets: tuple[str, ...]
     tolerations: tuple[Mapping[str, Any], ...]
     fs_group: int | None = None
+    provisions: Provisions = field(default_factory=Provisions)
+
+    def on_volumes(self, cluster: ClusterRef, member: str, name: str, *, read_only: bool = True) -> Helper:
+        """A pod called `name` on the member's volumes of data and WAL, set up like the member's own."""
+        claims = {member: MOUNT} | ({f"{member}-wal": self.wal_mount} if self.wal_volume else {})
+        return Helper(
+            name=name,
+            image=self.image,
+            mounts=tuple(Mount(claim, path, read_only=read_only) for claim, path in claims.items()),
+            node=self.node,
+            user=self.user,
+            group=self.group,
+            fs_group=self.fs_group,
+            account=self.account,
+            pull_secrets=self.pull_secrets,
+            tolerations=self.tolerations,
+            cluster=cluster,
+            provisions=self.provisions,
+        )
+
+
+def _declared_pod(spec: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The resources and extension images of a member's pod as the Cluster declares them, if none exists."""
+    rows = [mapping(row) for row in mapping(spec.get("postgresql")).get("extensions") or ()]
+    mounts = [{"name": row["name"], "mountPath": f"{EXTENSION_MOUNT}/{row['name']}"} for row in rows]
+    return {
+        "containers": [{"name": CONTAINER, "resources": spec.get("resources"), "volumeMounts": mounts}],
+        "volumes": [{"name": row["name"], "image": row.get("image")} for row in rows],
+    }
 
 
 def _identity(
@@ -320,4 +352,5 @@ def helper_facts(
         wal_mount=WAL_MOUNT,
         pull_secrets=tuple(str(mapping(one).get("name")) for one in model.get("imagePullSecrets") or ()),
         tolerations=tuple(mapping(one) for one in model.get("tolerations") or ()),
+        provisions=Provisions.of(model or _declared_pod(spec), CONTAINER),
     )

@@ -7,6 +7,8 @@ from typing import Any
 
 from hasteward_cnpg.evidence import DatabaseSize, Fork, Lsn, Receiver, ServerFacts, Slot, Standby
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
+from hasteward_cnpg.evidence.wal import Archiver
+from hasteward_cnpg.facts.files import segment_start
 from hasteward_cnpg.facts.lineage import parse_history
 from hasteward_sql.postgresql.facts.marks import marked_loading, read_kept
 
@@ -66,8 +68,8 @@ def _parse(body: Mapping[str, Any]) -> ServerFacts:
     elif receiver is not None and receiver.timeline:
         timeline = max(receiver.timeline, checkpoint)
     else:
-        # without a receiver, the timeline last replayed; pg_control has it since the last restart point
-        timeline = max(checkpoint, _integer(body["recovery_timeline"], "recovery_timeline"))
+        control = max(checkpoint, _integer(body["recovery_timeline"], "recovery_timeline"))
+        timeline = _replayed_timeline(control, body)
     current = _lsn(body["current"])
     if not in_recovery and current is None:
         raise ValueError("a primary returned no position")
@@ -103,7 +105,35 @@ def _parse(body: Mapping[str, Any]) -> ServerFacts:
         uptime=None if body.get("uptime") is None else float(body["uptime"]),
         connections=_connections(body.get("connections")),
         synchronous=_synchronous(body.get("synchronous"), _rows(body, "standbys")),
+        archiver=_archiver(body.get("archiver")),
     )
+
+
+def _replayed_timeline(control: int, body: Mapping[str, Any]) -> int:
+    """The timeline of a standby without a WAL receiver.
+
+    pg_control learns of a new timeline only when a page or a restart point is written, which may take
+    minutes. But a standby gets WAL of a later timeline only by following it. A history file alone proves
+    nothing: a standby that is past the fork fetches that too.
+    """
+    replayed, size = _lsn(body["replayed"]), _integer(body["segment_bytes"], "segment_bytes")
+    for name in sorted(map(str, body.get("first_segments") or ()), reverse=True):
+        timeline = int(name[:8], 16)
+        forks = _ancestors(timeline, body["histories"]) if timeline > control else None
+        if not forks or replayed is None or control not in {fork.timeline for fork in forks}:
+            continue
+        if forks[-1].at < replayed and segment_start(name, size) < replayed:
+            return timeline
+    return control
+
+
+def _archiver(row: Any) -> Archiver | None:
+    if row is None:
+        return None
+    facts = _object(row, "archiver")
+    waiting = _integer(facts["waiting"], "files to archive")
+    stalled = float(facts["stalled"]) if waiting else 0.0
+    return Archiver(waiting, _boolean(facts["failing"], "failing"), stalled)
 
 
 def _connections(row: Any) -> Connections | None:
@@ -179,6 +209,7 @@ def _slot(row: Mapping[str, Any]) -> Slot:
         restart=_lsn(row["restart"]),
         database=_text(row["database"]),
         wal_status=_text(row["wal_status"]),
+        allowance=None if row.get("allowance") is None else _integer(row["allowance"], "safe_wal_size"),
     )
 
 

@@ -133,7 +133,7 @@ class ClusterClient:
             raise self.refused(
                 "primary", f"{member} is the current or the next primary, which is never repaired"
             )
-        if facts.current_primary != facts.target_primary:
+        if facts.switching:
             raise self.refused(
                 "switchover",
                 f"a switchover from {facts.current_primary} to {facts.target_primary} is in progress:"

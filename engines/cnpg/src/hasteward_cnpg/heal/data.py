@@ -175,11 +175,14 @@ class Verify(_VolumeStep):
             evidence = reread(context, self.volumes.client.cluster, act.member, Place(pod, act.args["data"]))
             verdict = judge(evidence)
             standing = verdict.standing.get(act.member, Standing.UNKNOWN)
-            if standing is not Standing.UNKNOWN:
+            if standing is not Standing.UNKNOWN or verdict.illegible:
                 break
             context.clock.sleep(POLL_SECONDS)
         agreed = record.target.capture or bool(record.target.gives_up)
-        if may_be_overwritten(standing, agreed=agreed, empty=act.args["empty"] == "yes"):
+        blind = record.target.capture and act.member in verdict.illegible
+        if may_be_overwritten(
+            standing, agreed=agreed, empty=act.args["empty"] == "yes", captured_blind=blind
+        ):
             return
         if standing is Standing.NOTHING:
             raise self.volumes.client.refused(
@@ -269,33 +272,43 @@ class Empty(_VolumeStep):
 
 
 class Rewind(_VolumeStep):
-    """Rewinds the member to where its WAL diverged from the primary's; clones it if that fails."""
+    """Rewinds the member to where its WAL diverged from the primary's; clones it if that fails, or if the
+    step says `clone`.
+    """
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """A directory from an interrupted rewind is in an unknown state, so the member is cloned."""
         del memo
         pod = self.volumes.isolate(context, record)
-        conninfo, algorithm = self.volumes.source(context, pod, record)
+        source = self.volumes.source(context, pod, record)
+        if "clone" not in act.args:
+            why = self._rewind(context, act, pod, *source)
+            if not why:
+                return
+            text = f"{act.member} cannot be rewound ({why}); cloning it"
+            context.reporter.emit(Warned("heal.rewind_failed", text))
+            # pg_rewind may have taken long
+            self.volumes.isolate(context, record)
+        context.check_lease()
+        run_script(context, pod, shell.script(shell.EMPTY, *arguments(act)), what="deleting the data")
+        _clone(context, self.volumes, act, record)
+
+    def _rewind(
+        self, context: EngineContext, act: Act, pod: PodRef, conninfo: str, algorithm: Algorithm
+    ) -> str:
+        """Run pg_rewind. Returns why only a clone helps; "" if it has succeeded."""
         context.check_lease()
         argv = shell.script(shell.REWIND, *arguments(act, conninfo))
         status, message = run_tool(context, pod, argv, what="pg_rewind", algorithm=algorithm)
         if status == 0:
-            return
+            return ""
         if status not in {shell.BROKEN, shell.FAILED}:
             raise RunFailed(
                 f"rewinding {act.member} failed with {status}: {message or 'no message'}",
                 hint=f"hasteward repair {self.volumes.client.cluster.flags}",
                 code="heal.rewind",
             )
-        why = message if status == shell.FAILED else "an earlier attempt was interrupted"
-        context.reporter.emit(
-            Warned("heal.rewind_failed", f"{act.member} cannot be rewound ({why}); cloning it")
-        )
-        # pg_rewind may have taken long
-        self.volumes.isolate(context, record)
-        context.check_lease()
-        run_script(context, pod, shell.script(shell.EMPTY, *arguments(act)), what="deleting the data")
-        _clone(context, self.volumes, act, record)
+        return (message or "no message") if status == shell.FAILED else "an earlier attempt was interrupted"
 
 
 class Adopt(_VolumeStep):

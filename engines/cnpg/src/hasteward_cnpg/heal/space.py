@@ -15,13 +15,11 @@ from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
     Act,
     ApiConflict,
-    ApiForbidden,
     ApiNotFound,
     Captures,
     ClusterRef,
     EngineContext,
     Memo,
-    PermissionDenied,
     PhaseStarted,
     PodRef,
     Record,
@@ -84,19 +82,8 @@ class PausePrimary(Pause):
     client: PrimaryClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the cluster has changed, or if somebody else has paused reconciliation. It is the first
-        step, so the right to create the temporary volume is checked here.
-        """
+        """Refused if the cluster has changed, or if somebody else has paused reconciliation."""
         del act
-        namespace = self.client.cluster.namespace
-        with contextlib.suppress(ApiForbidden):  # we may have the right, but not the right to ask
-            if not context.kubernetes.may("create", PERSISTENT_VOLUME_CLAIMS, namespace):
-                raise PermissionDenied(
-                    f"a temporary volume is needed, but not allowed in namespace {namespace}:"
-                    " create persistentvolumeclaims",
-                    hint="apply deploy/rbac/repair.yaml again",
-                    code="permission.missing",
-                )
         self.client.check_primary(context, record)
         return self.current(context)
 

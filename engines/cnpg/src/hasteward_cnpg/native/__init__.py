@@ -15,26 +15,31 @@ from hasteward import (
     EngineContext,
     HastewardError,
     Json,
+    Known,
     NativeOutcome,
     PhaseStarted,
     Refused,
     RunFailed,
     StepDone,
     Warned,
+    attempt,
 )
 from hasteward_cnpg.collect import cluster_body
+from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.facts.native import (
     BackupState,
     Declared,
+    Method,
     Phase,
     backup_body,
     backup_name,
     declared,
     native_plan,
     parse_backup,
+    stuck_backups,
 )
 from hasteward_cnpg.facts.objects import mapping, parse_cluster
-from hasteward_cnpg.resources import BACKUPS
+from hasteward_cnpg.resources import BACKUPS, HIBERNATION
 
 _POLL_SECONDS = 1.0
 #: seconds between progress messages
@@ -44,15 +49,23 @@ _REPORT_SECONDS = 60.0
 def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
     """Create a Backup with the declared method and wait for its end."""
     body = cluster_body(context, cluster)
-    if parse_cluster(body).hibernated:
+    facts = parse_cluster(body)
+    if facts.hibernated:
         raise Refused(
             f"cluster {cluster.namespace}/{cluster.name} is hibernated, so its operator makes no backups",
-            hint=f"kubectl annotate cluster {cluster.name} -n {cluster.namespace} --overwrite"
-            " cnpg.io/hibernation=off",
+            hint=commands.annotate(cluster, f"--overwrite {HIBERNATION}=off"),
             code="native.hibernated",
         )
     methods = declared(body)
     method = _chosen(context, cluster, methods)
+    if method.method is Method.OBJECT_STORE and facts.archive_error:
+        raise Refused(
+            f"WAL archiving of cluster {cluster.namespace}/{cluster.name} fails ({facts.archive_error}), so a"
+            " Backup would never start, and would block later ones",
+            hint=commands.triage(cluster),
+            code="native.archive_failing",
+        )
+    _check_not_blocked(context, cluster)
     name = backup_name(cluster, context.run.job)
     others = [one for one in methods if one != method]
     if not context.approve(native_plan(cluster, name, method, others)):
@@ -67,6 +80,24 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
         raise
     member, details = state.member, state.details
     return NativeOutcome(name, method.method.value, member, state.started, state.stopped, details)
+
+
+def _check_not_blocked(context: EngineContext, cluster: ClusterRef) -> None:
+    """Raises RunFailed if a Backup is stuck. If the Backups cannot be listed, ours is tried."""
+    listed = attempt("the Backups", lambda: context.kubernetes.list(BACKUPS, cluster.namespace))
+    names = stuck_backups(cluster, listed.value) if isinstance(listed, Known) else []
+    if names:
+        raise _stuck(cluster, names)
+
+
+def _stuck(cluster: ClusterRef, names: Sequence[str]) -> RunFailed:
+    delete = f"kubectl delete backups.postgresql.cnpg.io {' '.join(names)} -n {cluster.namespace}"
+    return RunFailed(
+        f"Backup {', '.join(names)} is in walArchivingFailing: it has saved nothing and never starts, even"
+        " when WAL archiving works again, and no later Backup starts until it is deleted",
+        hint=delete,
+        code="native.stuck",
+    )
 
 
 def _chosen(context: EngineContext, cluster: ClusterRef, methods: Sequence[Declared]) -> Declared:
@@ -84,7 +115,7 @@ def _chosen(context: EngineContext, cluster: ClusterRef, methods: Sequence[Decla
         )
     raise Refused(
         f"{where} declares no backup method in spec.plugins or spec.backup",
-        hint="hasteward backup --method dump   (into the restic repository)",
+        hint=f"hasteward backup {cluster.flags} --method dump   (into the restic repository)",
         code="native.not_declared",
     )
 
@@ -141,6 +172,8 @@ class _Watch:
                         return state
                     case Phase.FAILED:
                         self._failed(state)
+                    case Phase.STUCK:
+                        raise _stuck(self._cluster, [self._name])
                     case Phase.WAITING:
                         self._expect_begin(state)
                     case Phase.WORKING:
@@ -183,6 +216,7 @@ class _Watch:
         waited = self._context.clock.monotonic() - self._begun
         if waited < self._context.tuning.heal_seconds:
             return
+        _check_not_blocked(self._context, self._cluster)
         why = f" ({state.error})" if state.error else ""
         raise RunFailed(
             f"the operator has not started Backup {self._name} within {waited:.0f} s: it is"

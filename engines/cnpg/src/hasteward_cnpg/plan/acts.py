@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
 from hasteward import (
     CAPTURE,
+    MANIFEST,
     RELEASE,
     Act,
     ClusterRef,
@@ -28,7 +29,6 @@ from hasteward_cnpg.resources import (
     DATA_DIRECTORY,
     FENCED_INSTANCES,
     LABEL_CLUSTER,
-    MOUNT,
     RECONCILIATION,
     REPLICATION_MOUNT,
     WAL_DIRECTORY,
@@ -98,6 +98,15 @@ class Place:
             self._act(Kind.REMOVE, remove, Reversal.REVERSIBLE, {}),
         ]
 
+    def stop_to_read(self) -> list[Act]:
+        """`stop`, with the pod that then reads its files, which is tried before anything is stopped."""
+        *first, last = self.stop()
+        reader = self.facts.on_volumes(
+            self.cluster, self.member, f"hasteward-{self.member}-{self.inputs.run}"
+        )
+        pod = json.dumps(manifest(self.cluster.namespace, reader, self.inputs.run))
+        return [*first, replace(last, args={MANIFEST: pod})]
+
     def quiesce(self, *, empty: bool) -> list[Act]:
         """Get exclusive use of the volumes, and read the member's data again."""
         name = self.member
@@ -113,33 +122,24 @@ class Place:
 
     def helper(self) -> Helper:
         """The pod that gets exclusive use of the volumes."""
-        name, facts = self.member, self.facts
-        mounts = [Mount(name, MOUNT, read_only=False)]
-        if facts.wal_volume:
-            mounts.append(Mount(f"{name}-wal", facts.wal_mount, read_only=False))
+        name = self.member
+        pod = f"hasteward-heal-{name}-{self.inputs.run}"
+        helper = self.facts.on_volumes(self.cluster, name, pod, read_only=False)
+        mounts = list(helper.mounts)
         for folder in self.inputs.tablespaces:
             mount = folder.removesuffix("/data")
             mounts.append(Mount(claim_of_tablespace(name, mount.rpartition("/")[2]), mount, read_only=False))
-        return Helper(
-            name=f"hasteward-heal-{name}-{self.inputs.run}",
-            image=facts.image,
+        return replace(
+            helper,
             mounts=tuple(mounts),
-            node=facts.node,
-            user=facts.user,
-            group=facts.group,
-            fs_group=facts.fs_group,
-            account=facts.account,
             seconds=_HELPER_SECONDS,
             scratch=self.scratch,
-            pull_secrets=facts.pull_secrets,
-            tolerations=facts.tolerations,
             secrets=(
                 SecretMount(self.inputs.ca_secret, CA_MOUNT, ("ca.crt",)),
                 SecretMount(self.inputs.replication_secret, REPLICATION_MOUNT, ("tls.crt", "tls.key")),
             ),
             # network policies often allow only pods of the cluster to connect
             labels={LABEL_CLUSTER: self.cluster.name},
-            cluster=self.cluster,
         )
 
     def capture(self) -> Act:

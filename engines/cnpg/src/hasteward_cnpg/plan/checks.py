@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Known, Refused
-from hasteward_cnpg.analyse.operator import operator_inactive
+from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.operator import operator_inactive, rewound_at_start
+from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClusterFacts, Evidence
+from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_PODS, RECONCILIATION
 
 
@@ -25,8 +28,7 @@ class Checked:
         )
 
     def _annotate(self, change: str) -> str:
-        name, namespace = self._cluster.name, self._cluster.namespace
-        return f"kubectl annotate clusters.postgresql.cnpg.io {name} -n {namespace} {change}"
+        return commands.annotate(self._cluster, change)
 
     def _cluster_facts(self) -> ClusterFacts:
         if not isinstance(self._evidence.cluster, Known):
@@ -65,9 +67,11 @@ class Checked:
     def _check_fence(self, member: str) -> None:
         """Refused if somebody has fenced the member: it would not start after the repair."""
         if self._facts.is_fenced(member):
+            endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)
+            saved = [commands.save(self._cluster, ordinal_of(name)) for name in endangered]
             raise self._refuse(
                 "fenced",
                 f"{member} is fenced (annotation {FENCED_INSTANCES}) and would not start after a repair;"
                 " remove the fence first",
-                f"kubectl cnpg fencing off {self._cluster.name} {member} -n {self._cluster.namespace}",
+                "\n".join((*saved, commands.unfence(self._cluster, self._facts, member))),
             )

@@ -25,8 +25,11 @@ from hasteward import (
     Scratch,
     Target,
     Treatment,
+    why_not,
 )
-from hasteward_cnpg.evidence import ClaimState, ContainerState, Evidence, MemberEvidence
+from hasteward_cnpg.analyse.promotion import rewindable
+from hasteward_cnpg.diagnose import commands
+from hasteward_cnpg.evidence import ClaimState, ContainerState, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
@@ -68,6 +71,16 @@ class _Promotion(Checked):
         self._places = {member.name: self._place(member) for member in evidence.members}
         if target.member not in self._places:
             raise self._refuse("unknown_member", f"{target.member} is no longer a member")
+        self._members = {member.name: member for member in evidence.members}
+        self._check_recovers(self._members[target.member])
+
+    def _check_recovers(self, member: MemberEvidence) -> None:
+        """Refused unless a server can recover the member's files to a known position."""
+        damage = ", ".join(sorted(member.troubles & {Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT}))
+        why = why_not(member.position) or damage
+        if why:
+            text = f"{member.name} cannot be promoted, because its data does not recover: {why}"
+            raise self._refuse("no_recovery", text, commands.repair(self._cluster))
 
     @property
     def _others(self) -> list[str]:
@@ -84,7 +97,7 @@ class _Promotion(Checked):
         if inputs is None or not bound or member.seeding:
             text = f"{name} has no data yet, so the members cannot be compared" if member.seeding else ""
             text = text or f"{name} has no volume: remove it, and the operator creates a new member later"
-            command = f"kubectl cnpg destroy {self._cluster.name} {name} -n {self._cluster.namespace}"
+            command = commands.destroy(self._cluster, name)
             raise self._refuse("no_claim", text, "" if member.seeding else command)
         scratch = (_SCRATCH,) if name == self._target.member else ()
         return Place(
@@ -163,7 +176,8 @@ class _Promotion(Checked):
         return dict(self._places[self._target.member].capture().args)
 
     def _histories(self) -> str:
-        positions = [member.position for member in self._evidence.members]
+        # where two members have a timeline of the same number, that of the promoted one counts
+        positions = [self._members[name].position for name in (self._target.member, *self._others)]
         known = [position.value for position in positions if isinstance(position, Known)]
         return json.dumps(history_files(known, self._timeline))
 
@@ -193,7 +207,14 @@ class _Promotion(Checked):
     def _follow(self, name: str) -> list[Act]:
         rewind, adopt = self._places[name].rewind()
         args = {**rewind.args, "histories": self._histories()}
-        return [_named(replace(rewind, args=args)), _named(adopt)]
+        new = self._target.member
+        if rewindable(self._evidence, self._members[name], self._members[new]):
+            return [_named(replace(rewind, args=args)), _named(adopt)]
+        text = f"delete the data of {name} and clone {new} (pg_basebackup): where they diverged is not proven"
+        return [
+            _named(replace(rewind, text=text, args={**args, "clone": "yes"})),
+            _named(replace(adopt, text=f"rename the clone to the data directory of {name}")),
+        ]
 
     def _release(self, name: str, kind: Kind) -> Act:
         acts = {act.args["of"]: act for act in self._places[name].release()}

@@ -23,6 +23,7 @@ from hasteward import (
     Reversal,
     Target,
     Treatment,
+    why_not,
 )
 from hasteward_cnpg.analyse import Analysis, Standing, analyse
 from hasteward_cnpg.analyse.members import readable_when_stopped
@@ -127,10 +128,21 @@ class _Planner(Checked):
         known = self._preconditions(member, inputs)
         if not target.remediation.overwrites:
             return Treatment(target, self._restart(target, inputs), known)
+        self._check_comparable(target.member)
         why = self._why_by_operator(target, member, inputs)
         if why:
             return Treatment(target, self._mark_unrecoverable(target, why), known)
         return Treatment(target, self._in_place(target, inputs), known)
+
+    def _check_comparable(self, name: str) -> None:
+        """Refuse now what the comparison would refuse once the member is stopped."""
+        primary = self._evidence.member(self._analysis.primary)
+        if primary is not None and not isinstance(primary.position, Known):
+            text = f"no standby can follow {primary.name}: {why_not(primary.position)}"
+            raise self._refuse("no_history", text, commands.repair(self._cluster))
+        if self._analysis.standing.get(name) is Standing.AHEAD:
+            text = f"{name} has every commit of the primary and more, so it is never overwritten"
+            raise self._refuse("ahead", text, commands.repair(self._cluster))
 
     def stop(self, member: MemberEvidence) -> Treatment:
         """The steps that only stop one member."""
@@ -147,7 +159,7 @@ class _Planner(Checked):
         )
         reason = "its server runs but does not answer, so its data can only be read while it is stopped"
         target = Target(member.name, ordinal, Remediation.NONE, reason)
-        return Treatment(target, tuple(place.stop()), self._preconditions(member, inputs))
+        return Treatment(target, tuple(place.stop_to_read()), self._preconditions(member, inputs))
 
     def _preconditions(self, member: MemberEvidence, inputs: MemberInputs) -> Mapping[str, str]:
         """What `heal` checks again before it destroys anything."""
@@ -175,8 +187,7 @@ class _Planner(Checked):
             raise self._refuse(
                 "no_pod",
                 f"{name} has no pod to restart, and the operator has not created one",
-                f"kubectl get events -n {self._cluster.namespace}"
-                f" --field-selector involvedObject.name={name}",
+                commands.events(self._cluster, name),
             )
         text = f"delete pod {name}; the operator recreates it on the same volumes"
         return (Act("restart", Kind.RESTART, name, text, Reversal.FORWARD_ONLY), self._rejoin(name))
@@ -207,8 +218,7 @@ class _Planner(Checked):
                     f"{target.member} has no volume, and the operator (version {found}) replaces a member"
                     " only"
                     " since 1.28, and only while the pods of all other members run",
-                    f"kubectl cnpg destroy {self._cluster.name} {target.ordinal}"
-                    f" -n {self._cluster.namespace}",
+                    commands.destroy(self._cluster, target.member),
                 )
             return ""
         return "its volume is lost" if lost else "it has no data"

@@ -1,0 +1,191 @@
+"""Findings about what fills a volume, while the cluster still serves. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward_cnpg.analyse import Analysis
+from hasteward_cnpg.analyse.authority import cluster_of, reference_of
+from hasteward_cnpg.analyse.members import server_of
+from hasteward_cnpg.diagnose import commands
+from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Slot, Trouble
+from hasteward_cnpg.evidence.volumes import VolumeFacts
+from hasteward_cnpg.facts.capacity import MIB, counted, human
+from hasteward_cnpg.facts.names import slot_name
+from hasteward_sql.postgresql.facts.quoting import literal
+
+#: PostgreSQL retries a failed archive_command after a minute at the latest
+_RETRY_SECONDS = 60.0
+#: no segment takes this long to be archived
+_HANGS_SECONDS = 600.0
+#: a slot in use retains a few segments at any time
+_USUAL_SEGMENTS = 4
+#: shares of a volume
+_NOTABLE, _LARGE = 0.1, 0.25
+#: a tenth of a large volume is still plenty
+_PLENTY = 1024 * MIB
+
+
+def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
+    """The WAL archive, replication slots, and volumes with little space."""
+    facts, primary = cluster_of(evidence), reference_of(evidence)
+    if facts is None or facts.hibernated:
+        return
+    if primary is not None:
+        yield from _archive(cluster, facts, primary)
+    yield from _slots(cluster, facts, evidence, analysis)
+    for member in evidence.members:
+        yield from _low_space(cluster, facts, member)
+
+
+def nearly_full(volume: VolumeFacts) -> bool:
+    """Whether less than a tenth is free, and that is not plenty."""
+    return volume.free < min(volume.size * _NOTABLE, _PLENTY)
+
+
+def _low_space(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence) -> Iterator[Diagnosis]:
+    for volume in member.volumes:
+        if nearly_full(volume) and volume.field not in member.full:
+            yield Diagnosis(
+                "cnpg-disk-low",
+                Severity.WARNING,
+                f"a volume of {member.name} is nearly full",
+                (f"spec.{volume.field}: {_space(volume)}",),
+                commands.enlarge(cluster, facts, volume.field, member.name),
+                member.name,
+            )
+
+
+def _wal_volume(member: MemberEvidence) -> VolumeFacts | None:
+    volumes = {volume.field: volume for volume in member.volumes}
+    return volumes.get("walStorage") or volumes.get("storage")
+
+
+def _space(volume: VolumeFacts) -> str:
+    return f"{human(volume.free)} of {human(volume.size)} free"
+
+
+def _archive(cluster: ClusterRef, facts: ClusterFacts, primary: MemberEvidence) -> Iterator[Diagnosis]:
+    """The Cluster's condition changes only with the next attempt, and an attempt may fail once during a
+    switchover. So the server must agree with the condition, or go on failing.
+    """
+    server, volume = server_of(primary), _wal_volume(primary)
+    archiver = None if server is None else server.archiver
+    seen = [f"condition ContinuousArchiving is False: {facts.archive_error}"] if facts.archive_error else []
+    if server is None:
+        grave = bool(seen)
+    elif archiver is not None and archiver.waiting:
+        lasting = archiver.stalled > (_RETRY_SECONDS if archiver.failing else _HANGS_SECONDS)
+        grave = lasting or (archiver.failing and bool(seen))
+        if grave or seen:
+            seen.append(
+                f"pg_stat_archiver: {counted(archiver.waiting, 'file')} waiting, none archived for"
+                f" {archiver.stalled:.0f} s{', and the last attempt failed' if archiver.failing else ''}"
+            )
+    else:
+        grave, seen = False, seen if archiver is not None else []
+    if not seen:
+        return
+    yield Diagnosis(
+        "cnpg-archive-failing",
+        Severity.CRITICAL if grave else Severity.WARNING,
+        f"WAL archiving fails: the archive falls behind, and WAL fills the volume of {primary.name}"
+        if grave
+        else "WAL archiving has failed, and has not been reported as working since",
+        (*seen, *(() if volume is None else (f"its WAL volume: {_space(volume)}",))),
+        commands.logs(cluster, primary.name)
+        if isinstance(primary.pod, Known)
+        else commands.describe(cluster),
+        primary.name,
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Retained:
+    """The WAL that one slot retains on one member."""
+
+    member: MemberEvidence
+    slot: Slot
+    size: int
+    segment_bytes: int
+
+    @property
+    def pressing(self) -> bool:
+        """Whether the volume is full, or will be before the slot retains twice as much."""
+        volume = _wal_volume(self.member)
+        if Trouble.DISK_FULL in self.member.troubles:
+            return self.size >= self.segment_bytes
+        return volume is not None and self._takes(volume.free)
+
+    @property
+    def severity(self) -> Severity | None:
+        """None if it is no danger. A slot in use may catch up, so it counts less."""
+        volume = _wal_volume(self.member)
+        if self.pressing:
+            return Severity.CRITICAL
+        if volume is not None and self._takes(volume.size * _LARGE):
+            return Severity.WARNING if self.slot.active else Severity.CRITICAL
+        notable = volume is not None and self._takes(volume.size * _NOTABLE)
+        return Severity.WARNING if notable and not self.slot.active else None
+
+    def _takes(self, size: float) -> bool:
+        """Whether it retains this much, and max_slot_wal_keep_size lets it take the rest of the volume."""
+        volume, allowance = _wal_volume(self.member), self.slot.allowance
+        limited = volume is not None and allowance is not None and allowance < volume.free
+        return not limited and self.size >= max(size, _USUAL_SEGMENTS * self.segment_bytes)
+
+    def __str__(self) -> str:
+        volume = _wal_volume(self.member)
+        return f"{self.member.name}: {human(self.size)} retained{f', {_space(volume)}' if volume else ''}"
+
+
+def _slots(
+    cluster: ClusterRef, facts: ClusterFacts, evidence: Evidence, analysis: Analysis
+) -> Iterator[Diagnosis]:
+    """One finding for each slot, with the copies that the operator keeps on the standbys."""
+    by_name: dict[str, list[_Retained]] = {}
+    for member in sorted(evidence.members, key=lambda one: one.name != facts.current_primary):
+        server = server_of(member)
+        if server is None or server.reached is None:
+            continue
+        for slot in server.slots:
+            size = 0 if slot.restart is None else max(0, server.reached - slot.restart)
+            by_name.setdefault(slot.name, []).append(_Retained(member, slot, size, server.segment_bytes))
+    for original, *copies in by_name.values():
+        # a copy is never in use and is advanced only now and then, so it counts when space runs out
+        worst = next((one for one in (original, *copies) if one.pressing), original)
+        if worst.severity is None:
+            continue
+        full = ", whose volume is full" if Trouble.DISK_FULL in worst.member.troubles else ""
+        whose, remedy = _owner(cluster, facts, analysis, original)
+        yield Diagnosis(
+            "cnpg-slot-fills-volume",
+            worst.severity,
+            f"slot {worst.slot.name} retains {human(worst.size)} of WAL on {worst.member.name}{full}",
+            (*whose, str(original), *(f"its copy on {copy}" for copy in copies)),
+            remedy,
+            worst.member.name,
+        )
+
+
+def _owner(
+    cluster: ClusterRef, facts: ClusterFacts, analysis: Analysis, retained: _Retained
+) -> tuple[tuple[str, ...], str]:
+    """Whose slot it is, and the remedy. Only a person knows whether a consumer returns."""
+    slot, where = retained.slot, retained.member.name
+    state = f"{slot.kind} slot, {'in use' if slot.active else 'inactive'}"
+    for assessed in analysis.assessments:
+        if slot.name == slot_name(assessed.member, facts.slot_prefix):
+            heal = commands.repair_for(cluster, analysis.authority, assessed)
+            return (f"{state}: it belongs to {assessed.member}",), heal or commands.triage(cluster, "--deep")
+    owner = f"a consumer of database {slot.database}" if slot.database else "a standby or a WAL receiver"
+    if slot.active:
+        which = f"SELECT active_pid FROM pg_replication_slots WHERE slot_name = {literal(slot.name)}"  # noqa: S608  quoted
+        sql = f"SELECT * FROM pg_stat_replication WHERE pid IN ({which})"  # noqa: S608  as above
+        advice = "that is connected, but does not confirm what it has received"
+    else:
+        sql = f"SELECT pg_drop_replication_slot({literal(slot.name)})"
+        advice = "start that, or drop the slot; then it has to be set up anew"
+    return (f"{state}: it belongs to {owner}", advice), commands.psql(cluster, where, sql)

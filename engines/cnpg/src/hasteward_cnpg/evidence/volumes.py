@@ -1,0 +1,27 @@
+"""The volumes of a running member, and writes that failed on them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeFacts:
+    """A volume, by the `field` of the Cluster's spec that declares it; `size` and `free` are bytes.
+
+    `fault` says why it takes no writes whatever is free; "" if nothing shows that.
+    """
+
+    field: str
+    size: int
+    free: int
+    fault: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class FailedWrite:
+    """The last write that the file system refused, from the server's log. `age` is in seconds."""
+
+    line: str
+    age: float
+    for_space: bool
