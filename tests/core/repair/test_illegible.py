@@ -10,10 +10,13 @@ from typing import Any
 import pytest
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
 from hasteward.repair.decision import Decision, Refusal, Rule
+from hasteward.repair.feasible import feasible
 from hasteward.repair.gates import decide
+from hasteward.testing import ToyWorld
 
 REPAIR = "hasteward repair -e toy -c box -n db"
 UNKNOWN = "whatever only box-3 has (its files give no position)"
@@ -89,6 +92,36 @@ def test_a_full_primary_gets_space_so_that_there_is_a_donor() -> None:
 
 def test_a_number_that_no_member_has_is_named() -> None:
     assert refusal(SERVING, RepairRequest(9, force=True)).rule is Rule.UNKNOWN_MEMBER
+
+
+def test_a_choice_that_the_engine_cannot_carry_out_has_the_reason_and_no_command(world: ToyWorld) -> None:
+    world.harm("illegible", "box-3")
+
+    with pytest.raises(Refused) as caught:
+        world.repair(world.engine, RepairRequest())
+
+    assert caught.value.hint.splitlines() == [
+        f"overwrite box-3, which gives up {UNKNOWN} (captured first): {REPAIR} -i 3 --force",
+        "not possible now: to keep the data of box-3 (the first member is always the primary)",
+    ]
+
+
+def test_if_the_engine_can_carry_out_no_choice_its_reason_and_its_hint_are_given(world: ToyWorld) -> None:
+    world.harm("illegible", "box-3")
+    found = refusal(DEAD, RepairRequest())
+
+    told = feasible(world.engine, world.context(), DEAD, found)
+
+    assert told.choices == ()
+    assert told.message.endswith("; the first member is always the primary")
+
+
+def test_a_member_that_could_not_be_read_closes_the_way(world: ToyWorld) -> None:
+    world.harm("illegible", "box-3")
+    world.harm("hanging", "box-2")
+
+    with pytest.raises(Refused, match="--force does not override this"):
+        world.repair(world.engine, RepairRequest(3, force=True))
 
 
 def reports() -> Iterator[TriageReport]:

@@ -26,9 +26,13 @@ class TestToy(
 ):
     engine = ToyEngine()
     stride = 2
-    states = ("torn", "stopped", "diverged", "newer", "hanging")
+    states = ("torn", "stopped", "diverged", "newer", "hanging", "illegible")
     hangs = ("hanging",)
-    repairs: ClassVar = {"torn": RepairRequest(), "diverged": RepairRequest(instance=3, force=True)}
+    repairs: ClassVar = {
+        "torn": RepairRequest(),
+        "diverged": RepairRequest(instance=3, force=True),
+        "illegible": RepairRequest(instance=3, force=True),
+    }
 
     def world(self, state: str = HEALTHY) -> ToyWorld:
         return ToyWorld(state)

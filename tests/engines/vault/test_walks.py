@@ -110,7 +110,7 @@ def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
 @pytest.mark.parametrize(
     "harm",
     [
-        pytest.param(taken_out, marks=pytest.mark.wide),
+        taken_out,
         *(
             pytest.param(one, marks=pytest.mark.long)
             for one in (sealed, all_sealed, dead_peer, majority_lost, damaged, full)

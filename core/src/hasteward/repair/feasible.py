@@ -14,8 +14,8 @@ from hasteward.repair.decision import Choice, Refusal
 
 
 def feasible(engine: Engine, context: EngineContext, report: TriageReport, refusal: Refusal) -> Refusal:
-    """The refusal without the choices whose plan the engine refuses. If none is left, the hint is that of the
-    engine, which names what is in the way.
+    """The refusal, in which the choices whose plan the engine refuses have the reason instead of a command.
+    If none is left, the hint is that of the engine, which names what is in the way.
     """
     if not refusal.choices:
         return refusal
@@ -23,7 +23,12 @@ def feasible(engine: Engine, context: EngineContext, report: TriageReport, refus
     left = tuple(one for one, why in zip(refusal.choices, objections, strict=True) if why is None)
     first = objections[0]
     if left or first is None:
-        return replace(refusal, hint=offered(left), choices=left)
+        barred = [
+            f"not possible now: to {one.text.partition(', ')[0]} ({why.message})"
+            for one, why in zip(refusal.choices, objections, strict=True)
+            if why is not None
+        ]
+        return replace(refusal, hint="\n".join([offered(left), *barred]), choices=left)
     return Refusal(refusal.rule, f"{refusal.message}; {first.message}", first.hint or refusal.hint)
 
 

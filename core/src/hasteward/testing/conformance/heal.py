@@ -9,10 +9,13 @@ from dataclasses import replace
 from functools import partial
 from types import MappingProxyType
 
+import pytest
+
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.plugins import Engine
+from hasteward.ports.context import Depth
 from hasteward.testing.conformance.base import Conformance, everything, kills
 from hasteward.testing.reporter import Approval
 from hasteward.testing.world import World
@@ -31,13 +34,23 @@ class HealConformance(Conformance):
             yield state, request, engine
 
     def test_a_repair_makes_it_healthy_and_keeps_the_data(self) -> None:
-        """The data is unchanged, and no journal, helper pod or residue is left."""
+        """The data is unchanged, and no journal, helper pod or residue is left. Where members are
+        illegible, the repair is refused without force or without escrow, and their files are captured.
+        """
         for state, request, engine in self._repairs():
+            illegible = set(self.world(state).triage(engine, Depth.DEEP).illegible)
+            for careless in (
+                (replace(request, force=False), replace(request, escrow=False)) if illegible else ()
+            ):
+                with pytest.raises(Refused):
+                    self.world(state).repair(engine, careless)
             world = self.world(state)
             content, residue = world.content(), world.residue()
 
             result = world.repair(engine, request)
 
+            given_up = {name for one in result.treated for name in (one.member, *one.captures)}
+            assert illegible & given_up <= {one.member for one in result.saved}, state
             assert world.triage(engine).healthy, state
             assert result.treated, state
             assert (world.content(), world.residue()) == (content, residue), state

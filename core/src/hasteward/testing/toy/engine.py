@@ -147,6 +147,8 @@ class ToyEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, report: TriageReport, targets: tuple[Target, ...]
     ) -> RepairPlan:
         """Copy the data of each target from the primary, or only start its server."""
+        if any(one.remediation is Remediation.PROMOTE for one in targets):
+            raise Refused("the first member is always the primary")
         (source,) = report.primaries
         return RepairPlan(
             tuple(Treatment(one, acts(one, source, keeps_old=self.keeps_old)) for one in targets)

@@ -25,6 +25,8 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef
 
 #: the ConfigMap whose ``names`` are the fenced members
 FENCES = "fences"
+#: the first line of files that cannot be compared with any others
+GARBLED = b"\x00?"
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +92,7 @@ def judge(cluster: ClusterRef, members: Sequence[Member], fenced: Collection[str
         newest=tuple(ahead) or same,
         primaries=(primary.name,),
         donors=tuple(one.member for one in assessments if one.health is Health.HEALTHY),
+        illegible=tuple(one.member for one in unread) if all(one.details for one in unread) else (),
     )
 
 
@@ -105,6 +108,9 @@ def _assess(one: Member, primary: Member, fenced: Collection[str]) -> Assessment
         why = next(each.read.reason for each in (one, primary) if isinstance(each.read, Unread))
         return Assessment(one.name, role, Health.UNDETERMINABLE, (), (why,), ordinal=ordinal)
     (runs, lines), (_, wanted) = one.read.value, primary.read.value
+    if lines[:1] == (GARBLED,):
+        why, details = "its files give no position", {"lacks": len(wanted)}
+        return Assessment(one.name, role, Health.DOWN, (), (why,), details, ordinal, Remediation.RESEED, why)
     own, lacks = Counter(lines) - Counter(wanted), (Counter(wanted) - Counter(lines)).total()
     commits = sum(count for line, count in own.items() if not line.startswith(b"--"))
     remediation, reason = _remedy(runs=runs, same=not own and not lacks, fenced=one.name in fenced)

@@ -19,7 +19,7 @@ from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import BOXES, ToyEngine
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT
 from hasteward.testing.toy.servers import END, ROWS, ToyServers
-from hasteward.testing.toy.triage import FENCES
+from hasteward.testing.toy.triage import FENCES, GARBLED
 from hasteward.testing.world import Picture, World
 
 CLUSTER = ClusterRef("toy", "db", "box")
@@ -131,6 +131,11 @@ def _newer(servers: ToyServers, name: str) -> None:
     servers.files[name]["live"] = f"a row that only {name} has\n".encode() + servers.live
 
 
+def _illegible(servers: ToyServers, name: str) -> None:
+    """The member's files can be read, but not understood."""
+    servers.files[name]["live"] = GARBLED + b"\n" + END
+
+
 def _hanging(servers: ToyServers, name: str) -> None:
     """The server answers nothing until it was fenced."""
     servers.hanging.add(name)
@@ -144,4 +149,5 @@ STATES: Mapping[str, Callable[[ToyServers, str], None]] = {
     "diverged": _diverged,
     "newer": _newer,
     "hanging": _hanging,
+    "illegible": _illegible,
 }
