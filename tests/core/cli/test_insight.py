@@ -107,6 +107,7 @@ def test_backups_as_metrics_are_the_newest_proven_of_each_cluster(cli: Any, stor
     assert samples == [
         f"hasteward_backup_last_success_timestamp{labels} {(FIRST + DAY).timestamp():.0f}",
         f"hasteward_backup_size_bytes{labels} 11",
+        'hasteward_repository_damage_known{repository="fake"} 0',
     ]
 
 
@@ -160,7 +161,7 @@ def test_check_shortens_long_lists() -> None:
 def test_check_reports_damage_that_affects_no_backup() -> None:
     data = whole(whole=False, findings=("lock 12: its file is damaged",), read=ShareData((), 0))
     assert next(iter(check(data, Paint()))) == (
-        "Damaged, but all 2 backups can be restored; no data was read, only the structure"
+        "Damaged, but no backup is known to be hurt (2 backups); no data was read, only the structure"
     )
 
 

@@ -43,13 +43,26 @@ def days(cli: Any) -> Any:
 def test_a_dry_run_lists_what_goes_and_what_stays_with_the_reasons(days: Any) -> None:
     said = days("prune", *STORE, "--dry-run", *ONLY_LAST, "2").out.splitlines()
 
-    assert [line.split(maxsplit=8)[3:] for line in said[1:5]] == [
+    assert [line.split(maxsplit=8)[3:] for line in said[2:6]] == [
         ["00000000", "backup", "db", "box", "unproven", "keep    last"],
         ["11111111", "backup", "db", "box", "proven", "keep    last, newest proven"],
         ["22222222", "backup", "db", "box", "proven", "keep    last"],
         ["33333333", "backup", "db", "box", "proven", "remove  older than the policy reaches"],
     ]
-    assert said[5:] == ["Dry run: nothing was changed; 1 would be removed, 3 stay."]
+    assert said[0] == (
+        "Policy: --keep-last 2 --keep-daily 0 --keep-weekly 0 --keep-monthly 0 --keep-yearly 0"
+        " --min-backups 1"
+    )
+    assert said[6:] == ["Dry run: nothing was changed; 1 would be removed, 3 stay."]
+
+
+def test_the_policy_is_printed_with_the_defaults_that_nobody_typed(days: Any) -> None:
+    said = days("prune", *STORE, "--dry-run", "--keep-daily", "3", "--keep-within", "2d").out
+
+    assert said.splitlines()[0] == (
+        "Policy: --keep-last 7 --keep-daily 3 --keep-weekly 12 --keep-monthly 24 --keep-yearly 0"
+        " --keep-within 2d --min-backups 1"
+    )
 
 
 def test_json_has_the_same_lists(days: Any) -> None:
@@ -68,6 +81,8 @@ def test_json_has_the_same_lists(days: Any) -> None:
         "proven": True,
         "verified": False,
         "reasons": ["older than the policy reaches"],
+        "damaged": False,
+        "selection": [],
     }
 
 
@@ -110,9 +125,9 @@ def test_a_run_lists_what_it_removed() -> None:
     assert list(prune(PruneData("f" * 64, (gone,), (kept,), 3, dry_run=False), Paint())) == [
         "TIME                     ID        TYPE    NAMESPACE  CLUSTER  PROOF             WHY",
         "2026-01-02 03:04:05 UTC  aaaaaaaa  backup  db         box      verified  remove  " + why[0],
-        "Pruned: 1 removed, 1 stay",
-        "The object locks of 3 files were extended",
+        "Pruned: 1 removed, 1 stays",
+        "Object locks were extended for 3 files",
     ]
     assert list(prune(PruneData("f" * 64, (), (kept,), 0, dry_run=False), Paint())) == [
-        "Pruned: 0 removed, 1 stay"
+        "Pruned: 0 removed, 1 stays"
     ]

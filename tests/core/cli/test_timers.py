@@ -7,7 +7,9 @@ import os
 import shutil
 import subprocess
 import sys
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from zoneinfo import ZoneInfo, available_timezones
 
 import pytest
 
@@ -51,10 +53,20 @@ def service() -> configparser.SectionProxy:
 
 
 def test_cron_and_the_timer_start_the_same() -> None:
-    *variables, line = (DEPLOY / "cron" / "hasteward").read_text().splitlines()[1:]
+    *variables, line = (DEPLOY / "cron" / "hasteward").read_text().splitlines()
 
     assert line.split(maxsplit=6)[5:] == ["root", service()["ExecStart"]]
     assert service()["Environment"] in variables
+
+
+def test_their_time_exists_in_every_night_of_every_time_zone() -> None:
+    minute, hour, *_ = (DEPLOY / "cron" / "hasteward").read_text().splitlines()[-1].split()
+    assert f"OnCalendar=*-*-* {hour:0>2}:{minute}\n" in SERVICE.with_suffix(".timer").read_text()
+
+    for name in available_timezones():
+        first = datetime(2025, 1, 1, int(hour), int(minute), tzinfo=ZoneInfo(name))
+        nights = (first + timedelta(days=day) for day in range(365))
+        assert all(one.astimezone(UTC).astimezone(one.tzinfo).hour == one.hour for one in nights), name
 
 
 @pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="systemd is not installed here")

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from hasteward.domain.damage import DamagedBackup, Lack, by_cluster, damaged
@@ -32,7 +33,7 @@ def test_each_backup_is_told_with_what_it_lacks_newest_first() -> None:
     there = [*_backup(1), *_backup(2), _snapshot("backup", 3), _snapshot("manifest", 4)]
     other = _snapshot("backup", 5, proof="")
 
-    assert _lacks(damaged([*there, other], ("backup1", "manifest2"))) == [
+    assert _lacks(damaged([*there, other], ("backup1", "manifest2"), seen=["manifest4"])) == [
         ("manifest4", Lack.SNAPSHOT),
         ("backup3", Lack.MANIFEST),
         ("backup2", Lack.MANIFEST),
@@ -54,7 +55,7 @@ def test_a_copy_in_the_same_repository_shares_the_damage() -> None:
 def test_a_cluster_has_what_is_left_of_what_was_made() -> None:
     other = _snapshot("backup", 5, proof="")
     there = [*_backup(1), *_backup(2), _snapshot("manifest", 3), other]
-    (left,) = by_cluster(there, damaged(there, ("backup2",)))
+    (left,) = by_cluster(there, damaged(there, ("backup2",), seen=["manifest3"]))
 
     assert (left.engine, left.namespace, left.cluster, left.count) == ("toy", "db", "box", 3)
     assert [one.id for one in left.whole] == ["backup1"]
@@ -63,6 +64,20 @@ def test_a_cluster_has_what_is_left_of_what_was_made() -> None:
 def test_a_backup_of_which_only_the_manifest_is_left_is_counted_and_not_whole() -> None:
     there = [*_backup(1), _snapshot("manifest", 2)]
 
-    (cluster,) = by_cluster(there, damaged(there, ()))
+    (cluster,) = by_cluster(there, damaged(there, (), seen=["manifest2"]))
 
     assert (cluster.count, cluster.whole) == (2, (there[1],))
+
+
+def test_the_manifest_of_a_run_that_never_became_a_backup_is_no_damage() -> None:
+    there = [*_backup(1), _snapshot("manifest", 2)]
+
+    assert damaged(there, (), seen=["manifest1"]) == []
+    assert [one.count for one in by_cluster(there, [])] == [1]
+
+
+def test_a_verdict_shows_that_a_manifest_had_a_backup() -> None:
+    verdict = _snapshot("verdict", 3)
+    verdict = replace(verdict, tags=replace(verdict.tags, subject="tree of backup2-tree of manifest2"))
+
+    assert _lacks(damaged([_snapshot("manifest", 2), verdict], ())) == [("manifest2", Lack.SNAPSHOT)]

@@ -129,6 +129,20 @@ def test_a_server_with_data_refuses_anothers_and_names_the_command(shared: Share
     assert shared.warned == ["snapshot.other_cluster"] * 2
 
 
+def test_the_backup_of_a_server_without_data_does_not_pass_for_that_of_its_predecessor(
+    shared: Shared,
+) -> None:
+    full = shared.backup("1", PROD)
+    shared.world.clock.sleep(60)
+    shared.data = False
+    empty = shared.backup("2", STAGING)
+
+    for who in ("2", "3"):
+        with pytest.raises(Refused, match=f"{empty[:8]} .* held no data; .* {full[:8]} "):
+            shared.restore(who)
+    assert shared.restore("2", full) == PROD
+
+
 def test_a_server_made_anew_just_works_and_says_whose_it_has(shared: Shared) -> None:
     shared.backup("1", PROD)
     shared.data = False

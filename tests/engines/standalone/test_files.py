@@ -272,6 +272,8 @@ def test_what_cannot_be_is_refused_by_name(keeper: Any, data: Path, tmp_path: Pa
     keeper.backup()
     (tmp_path / "other").mkdir()
     with pytest.raises(InvalidInput, match=r"the snapshot has no directory .*other"):
+        keeper.restore(snapshot=keeper.repository.listed[-1].id, path=(str(tmp_path / "other"),))
+    with pytest.raises(InvalidInput, match=r"no proven backup of .* with .*other"):
         keeper.restore(path=(str(tmp_path / "other"),))
 
 

@@ -129,3 +129,15 @@ def test_a_directory_that_the_user_cannot_move_is_refused_before_anything_moves(
             run()
 
     assert picture(data) == before
+
+
+def test_what_a_restore_of_root_has_kept_is_closed_but_hinders_no_backup(keeper: Any, data: Path) -> None:
+    keeper.backup()
+    user, keeper.via = keeper.via, standalone_kit.HostRef()
+    keeper.restore()
+    keeper.via = user
+
+    with pytest.raises(Refused, match="restore of another user"):
+        keeper.undo()
+    saved = keeper.backup()
+    assert keeper.restore().snapshot == saved.snapshot

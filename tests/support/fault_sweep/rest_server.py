@@ -49,8 +49,9 @@ class Backend:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.accident: Accident | None = None
-        #: names of files that it has, and cannot read: it answers 500 for each
+        #: names of files that it has, and cannot read: it answers `unreadable_code` for each
         self.unreadable: frozenset[str] = frozenset()
+        self.unreadable_code = 500
         self.log: list[tuple[str, str, int]] = []
         #: what the requests said of who sends them
         self.shown: set[str] = set()
@@ -117,7 +118,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(accident.code, b"an accident")
             return
         if name in self.home.unreadable:
-            self._answer(500, b"an unreadable file")
+            self._answer(self.home.unreadable_code, b"an unreadable file")
             return
         self._do(kind, name, body)
 

@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import rights
 from hasteward.app.document import Shape
+from hasteward.app.report import error_data
 from hasteward.app.request import ClusterRequest, RepositoryRequest
-from hasteward.app.results import ClusterData, PlanData
+from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.snapshot import SnapshotType
+from hasteward.domain.units import size
 from hasteward.operations.backup import BackupOptions
 from hasteward.operations.native import native_backup
 from hasteward.repair.member import save_member
@@ -58,6 +60,19 @@ class BackupData(Shape):
     def status(self) -> ExitCode:
         """PARTIAL if the backup is much smaller than usual."""
         return ExitCode.OK if self.shrunk_from is None else ExitCode.PARTIAL
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """That it is much smaller than usual."""
+        if self.shrunk_from is None:
+            return ()
+        error = RunFailed(
+            f"snapshot {self.snapshot[:8]} is saved, but has only {size(self.size)};"
+            f" {size(self.shrunk_from)} are usual for {self.path}",
+            hint="if this is not expected, check the database before older backups are removed",
+            code="backup.shrunk",
+        )
+        return (error_data(error),)
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Shape
 from hasteward.app.request import RepositoryRequest
-from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.operations.catalog import backups
+from hasteward.domain.records import known_damage
+from hasteward.domain.snapshot import SnapshotFilter, entries
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -22,6 +22,10 @@ class SnapshotData(Shape):
     `identity` are the identifiers of the cluster by kind, empty if they were not recorded. `verdict` is the
     result of the last drill (``verified``, ``sealed``, ``differs``) and `verdictTime` its time, null if there
     was none. `forecastSeconds` estimates the duration of a restore from earlier drills.
+
+    `damaged` means that a check has found that it cannot be restored. `selection` is what it holds, empty if
+    that is the whole cluster or was not recorded. If it is of an empty or much smaller successor of another
+    cluster, `predecessor` is the id of the last backup of that one.
     """
 
     id: str
@@ -40,15 +44,21 @@ class SnapshotData(Shape):
     verdict: str | None
     verdict_time: datetime | None
     forecast_seconds: float | None
+    damaged: bool = False
+    selection: tuple[str, ...] = ()
+    predecessor: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class BackupsData(Shape):
-    """All snapshots that match, newest first."""
+    """All snapshots that match, newest first. `damageFound` is the time when a check found damage in the
+    repository that is still there, else null.
+    """
 
     repository: str
     location: str
     backups: tuple[SnapshotData, ...]
+    damage_found: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +77,8 @@ class BackupsRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         wanted = SnapshotFilter(self._engine(run), self.namespace, self.cluster, self.type)
-        info = repository.open()
+        info, snapshots = repository.open(), repository.snapshots()
+        damage = known_damage(snapshots)
         rows = tuple(
             SnapshotData(
                 id=entry.snapshot.id,
@@ -86,10 +97,14 @@ class BackupsRequest:
                 verdict=entry.verdict.result if entry.verdict else None,
                 verdict_time=entry.verdict.time if entry.verdict else None,
                 forecast_seconds=None if entry.forecast is None else round(entry.forecast, 1),
+                damaged=entry.damaged,
+                selection=entry.snapshot.selection,
+                predecessor=entry.predecessor.id if entry.predecessor else "",
             )
-            for entry in backups(repository, wanted)
+            for entry in entries(snapshots)
+            if wanted.matches(entry.snapshot)
         )
-        return BackupsData(info.id, info.location, rows)
+        return BackupsData(info.id, info.location, rows, damage.found if damage else None)
 
     def _engine(self, run: Execution) -> str:
         """The engine in lower case, unless an installed engine has exactly this name."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shlex
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -10,23 +9,26 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
+from hasteward.app.check_memory import CheckMemory
 from hasteward.app.document import Shape
 from hasteward.app.execution import launcher_of
+from hasteward.app.report import error_data
 from hasteward.app.request import RepositoryRequest
-from hasteward.domain.damage import DamagedBackup, Lack, by_cluster, damaged
+from hasteward.app.results import ErrorData
+from hasteward.domain.damage import DamagedBackup, Lack, by_cluster, damaged, orphaned_manifests
 from hasteward.domain.errors import ExitCode, HastewardError, Unproven
 from hasteward.domain.events import PhaseStarted, Progress
-from hasteward.domain.rotation import EVERYTHING, Share, share_due
-from hasteward.domain.snapshot import Snapshot, SnapshotTags, SnapshotType
+from hasteward.domain.records import short
+from hasteward.domain.rotation import EVERYTHING, NOTHING, Share, share_again, share_due
+from hasteward.domain.snapshot import Snapshot, entries
+from hasteward.domain.units import counted
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.check import AccessDamage, Findings
     from hasteward.adapters.restic.process import Launcher
     from hasteward.app.execution import Execution
-    from hasteward.ports.repository import Repository
 
-#: the file in the repository that records a check without findings, for all machines
-_NOTE = "hasteward/check.json"
+_AGAIN = ", and the files in which damage was found before"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +78,9 @@ class RepositoryCheckData(Shape):
 
     `findings` are restic's messages, and `next` says what to do. `clusters` shows how many backups each has
     left. `last` is the time of the last check before this one that read data and found no damage.
+
+    `readAgain` is true if the files in which an earlier check found damage were read as well. `leftovers` is
+    the number of manifests without a backup that are no damage: those of runs that failed or have not ended.
     """
 
     repository: str
@@ -88,11 +93,31 @@ class RepositoryCheckData(Shape):
     next: tuple[str, ...]
     damaged: tuple[DamagedBackupData, ...]
     clusters: tuple[ClusterBackupsData, ...]
+    read_again: bool = False
+    leftovers: int = 0
+
+    @property
+    def backups(self) -> int:
+        """The number of backups, whole or not."""
+        return sum(one.backups for one in self.clusters)
 
     @property
     def status(self) -> ExitCode:
         """UNPROVEN if anything is damaged."""
         return ExitCode.OK if self.whole else ExitCode.UNPROVEN
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """That there is damage."""
+        if self.whole:
+            return ()
+        lost = f"{counted(len(self.damaged), 'backup')} cannot be restored"
+        error = Unproven(
+            f"the repository at {self.location} is damaged: {lost if self.damaged else self.findings[0]}",
+            hint="; ".join(self.next),
+            code="check.damaged",
+        )
+        return (error_data(error),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +133,9 @@ class CheckRequest:
     everything: bool = False
 
     def perform(self, run: Execution) -> RepositoryCheckData:
-        """Check it. A check without findings is recorded in the repository; nothing else is changed."""
+        """Check it, and read the files again in which damage was found before. The result is recorded in the
+        repository; nothing else is changed.
+        """
         from hasteward.adapters.restic.check import examine
 
         repository = run.repository(self.repository)
@@ -116,46 +143,51 @@ class CheckRequest:
         with _telling_damage(self.repository.location):
             info, launcher = repository.open(), launcher_of(repository)
         before = repository.snapshots()
-        notes = (one.time for one in before if one.tags.type == SnapshotType.CHECK)
-        last = max(notes, default=None)
-        share = EVERYTHING if self.everything else share_due(run.begun, last, self.days)
+        memory = CheckMemory(run, repository, self.repository.stall_seconds, before)
+        share, again = self._shares(run, memory)
         what = f"the structure and {share} of the data" if share.parts else "the structure"
-        run.recorder.emit(PhaseStarted("check", f"checking {what}"))
-        subsets = [f"{part}/{share.of}" for part in share.parts] or [""]
+        run.recorder.emit(PhaseStarted("check", f"checking {what}{_AGAIN if memory.packs else ''}"))
+        subsets = [f"{part}/{one.of}" for one in (share, again) for part in one.parts] or [""]
         access, found = examine(launcher, subsets, lambda count: run.recorder.emit(Progress("check", count)))
         broken = _broken(run, launcher, found, before)
+        # a check that ended early has not shown that the damage of before is gone
+        finished = not (found.undelivered or found.no_index)
+        if not finished:
+            broken |= {one.snapshot.id for one in entries(before) if one.damaged}
         # list the snapshots again, because the manifest of a running backup is saved before the backup;
         # leave out damaged ones, which this machine's cache may still have
         snapshots = [one for one in repository.snapshots() if one.short_id not in found.snapshots]
-        lacking = damaged(snapshots, broken, no_index=found.no_index)
+        alone = {short(one.id) for one in orphaned_manifests(snapshots)}
+        seen = alone if found.snapshots or not alone else memory.seen()
+        lacking = damaged(snapshots, broken, no_index=found.no_index, seen=seen)
         findings = (*_access_findings(access), *found.messages)
-        if (whole := not findings and not lacking) and share.parts:
-            self._remember(run, repository, share)
-        return RepositoryCheckData(
+        if whole := not findings and not lacking:
+            memory.sound(share, snapshots)
+        else:
+            memory.damaged(lacking, found.suspects if finished else found.suspects | memory.packs)
+        data = RepositoryCheckData(
             repository=info.id,
             location=info.location,
             time=run.begun,
             whole=whole,
             read=ShareData(share.parts, share.of),
-            last=last,
+            last=memory.last,
             findings=findings,
             next=tuple(_next(info.location, access, found, lacking)),
             damaged=tuple(_damaged_data(one) for one in lacking),
             clusters=_clusters(snapshots, lacking),
+            read_again=bool(memory.packs),
+            leftovers=len(alone - {short(one.snapshot.id) for one in lacking}),
         )
+        if whole and not data.backups:
+            run.warn("check.empty", f"the repository at {info.location} holds no backup of hasteward")
+        return data
 
-    def _remember(self, run: Execution, repository: Repository, share: Share) -> None:
-        """Record the check, so that the next one, on any machine, knows which parts are due."""
-        tags = SnapshotTags(engine="", cluster="", namespace="", type=SnapshotType.CHECK)
-        note = json.dumps({"run": run.run.id, "parts": share.parts, "of": share.of}).encode()
-        stall = self.repository.stall_seconds
-        try:
-            with repository.save(_NOTE, tags, run.run.started, stall_seconds=stall) as stream:
-                stream.write(note)
-                stream.commit()
-        except HastewardError as error:
-            text = f"this check cannot be recorded, so the next one does not know it: {error.message}"
-            run.warn("check.not_remembered", text)
+    def _shares(self, run: Execution, memory: CheckMemory) -> tuple[Share, Share]:
+        """The data that is due, and that which has to be read again in addition."""
+        share = EVERYTHING if self.everything else share_due(run.begun, memory.last, self.days)
+        again = share_again(memory.packs, share)
+        return (again, NOTHING) if again.whole else (share, again)
 
 
 @contextmanager

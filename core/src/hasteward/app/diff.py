@@ -89,7 +89,9 @@ class DiffRequest:
             return chosen
         newest = chosen[0].snapshot
         for one in found:
-            same = (one.snapshot.path, one.snapshot.tags.engine) == (newest.path, newest.tags.engine)
+            same = one.snapshot.path == newest.path and one.snapshot.tags.engine == newest.tags.engine
+            # a backup from before selections were recorded may be of any
+            same = same and one.snapshot.tags.selection in {"", newest.tags.selection}
             if one.proven and same and one.snapshot.time < newest.time:
                 return [one, chosen[0]]
         raise _too_few(f"there is no proven backup of {newest.path} before {newest.short_id}")

@@ -17,6 +17,7 @@ from hasteward.domain.units import size
 from hasteward.operations.catalog import LATEST, LATEST_VERIFIED, find
 from hasteward.operations.export import ExportResult, export
 from hasteward.operations.extract import choose, extract, is_capture, wanted_snapshot
+from hasteward.operations.owner import succession
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -111,9 +112,19 @@ class ExportRequest:
             if self.snapshot not in {LATEST, LATEST_VERIFIED}:
                 # an id can also name other files of a member, for example WAL that a repair has saved
                 wanted = replace(wanted, path="")
-            return find(repository, self.snapshot, wanted)
+            return find(repository, self.snapshot, wanted, tell=run.recorder.emit)
         layout = engine.layout(self.cluster.options)
-        entry = choose(engine, repository, self.snapshot, layout, cluster=cluster, instance=instance)
+        entry = choose(
+            engine,
+            repository,
+            self.snapshot,
+            layout,
+            cluster=cluster,
+            instance=instance,
+            tell=run.recorder.emit,
+        )
+        if entry.predecessor and self.snapshot in {LATEST, LATEST_VERIFIED}:
+            run.warn("snapshot.successor", succession(entry.snapshot, entry.predecessor))
         if not is_capture(engine, entry):
             return entry
         rights.require(run, self.cluster, engine, Capability.EXTRACT)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
@@ -12,15 +13,25 @@ from hasteward.adapters.restic import prune as restic
 from hasteward.app.clusters import Search
 from hasteward.app.document import Shape
 from hasteward.app.execution import launcher_of
-from hasteward.app.immutable import extend_locks
+from hasteward.app.immutable import keep_locked
 from hasteward.app.request import RepositoryRequest
+from hasteward.app.results import ErrorData
 from hasteward.app.retentions import Retentions, key_of, read_retentions
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, InvalidInput, PermissionDenied, Refused, RunFailed
+from hasteward.domain.errors import (
+    ExitCode,
+    HastewardError,
+    InvalidInput,
+    PermissionDenied,
+    Refused,
+    RunFailed,
+)
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.retention import Decision, Policy, decide, leftovers
-from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
+from hasteward.domain.snapshot import RECORDS, Snapshot, SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.units import counted
+from hasteward.operations.catalog import with_selection
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -28,6 +39,8 @@ if TYPE_CHECKING:
 
 #: errors of restic if it was not allowed to remove a snapshot; it may also report success
 _REFUSED = frozenset({"restic.denied", "restic.failed"})
+#: each restic process uses a CPU core
+_AT_ONCE = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +57,24 @@ class PrunedData(Shape):
     proven: bool
     verified: bool
     reasons: tuple[str, ...]
+    damaged: bool = False
+    selection: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class RetentionInEffectData(Shape):
+    """The values of the ``--keep`` options that were applied. `cluster` is ``ENGINE/NAMESPACE/NAME`` if each
+    cluster has its own policy, else empty.
+    """
+
+    cluster: str
+    last: int
+    daily: int
+    weekly: int
+    monthly: int
+    yearly: int
+    within: str
+    min_backups: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +82,8 @@ class PruneData(Shape):
     """The snapshots, newest first. In a dry run, `removed` are those that would be removed.
 
     `locked` is the number of files whose object lock was extended. `left_alone` are the clusters, as
-    ``ENGINE/NAMESPACE/NAME``, that have backups but no active policy.
+    ``ENGINE/NAMESPACE/NAME``, that have backups but no active policy. `policies` are those in effect.
+    `lockError` says why object locks were not extended (exit status 5), else it is null.
     """
 
     repository: str
@@ -60,6 +92,18 @@ class PruneData(Shape):
     locked: int
     dry_run: bool
     left_alone: tuple[str, ...] = ()
+    policies: tuple[RetentionInEffectData, ...] = ()
+    lock_error: ErrorData | None = None
+
+    @property
+    def status(self) -> ExitCode:
+        """PARTIAL if object locks were not extended."""
+        return ExitCode.PARTIAL if self.lock_error else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """Why object locks were not extended."""
+        return (self.lock_error,) if self.lock_error else ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,13 +136,14 @@ class PruneRequest:
         left_alone = tuple(sorted(_names(everything) - _names(found))) if rules else ()
         self._require_meant(run, sorted({one.snapshot.cluster for one in there}), left_alone)
         data = [one for one in there if self.type in {"", one.snapshot.tags.type}]
+        data = _with_selections(run, repository, data)
         now = run.clock.now()
         decisions = rules.decide(data, now) if rules else decide(data, self.policy, now)
         gone = [entry.snapshot.id for one in decisions if not one.kept for entry in one.entries]
-        locked = 0
+        locked, lock_error = 0, None
         if run.approve(_plan(decisions, by_cluster=rules is not None)):
             self._remove(run, repository, rules, found, gone)
-            locked = self._extend_locks(run)
+            locked, lock_error = keep_locked(self.repository, run)
         return PruneData(
             info.id,
             removed=tuple(_data(one for one in decisions if not one.kept)),
@@ -106,16 +151,17 @@ class PruneRequest:
             locked=locked,
             dry_run=run.dry_run,
             left_alone=left_alone,
+            policies=self._in_effect(rules, there),
+            lock_error=lock_error,
         )
 
-    def _extend_locks(self, run: Execution) -> int:
-        """Extend the locks of the remaining files, because new backups also need old files."""
-        try:
-            return extend_locks(self.repository, run.clock.now())
-        except HastewardError as error:
-            # some S3-compatible stores do not support locks, and each reports that differently
-            run.warn("prune.locks", f"the locks of files were not extended: {error.message}")
-            return 0
+    def _in_effect(
+        self, rules: Retentions | None, there: Sequence[SnapshotEntry]
+    ) -> tuple[RetentionInEffectData, ...]:
+        if rules is None:
+            return (RetentionInEffectData("", **asdict(self.policy)),)
+        clusters = sorted({key_of(one.snapshot) for one in there})
+        return tuple(RetentionInEffectData("/".join(key), **asdict(rules.policies[key])) for key in clusters)
 
     def _matching(self, repository: Repository) -> list[Snapshot]:
         """All matching snapshots of every type, including manifests and records of checks."""
@@ -124,8 +170,7 @@ class PruneRequest:
         return [
             one
             for one in repository.snapshots()
-            if one.tags.type == SnapshotType.CHECK
-            or (wanted.matches(one) and engine in {"", one.tags.engine.lower()})
+            if one.tags.type in RECORDS or (wanted.matches(one) and engine in {"", one.tags.engine.lower()})
         ]
 
     def _require_meant(self, run: Execution, clusters: Sequence[str], left_alone: Sequence[str]) -> None:
@@ -166,7 +211,7 @@ class PruneRequest:
         launcher = launcher_of(repository)
         removed = set(gone)
         alone = leftovers([one for one in found if one.id not in removed])
-        run.recorder.emit(PhaseStarted("prune", f"{_count(len(gone), 'snapshot')} to remove"))
+        run.recorder.emit(PhaseStarted("prune", f"{counted(len(gone), 'snapshot')} to remove"))
         refusal: HastewardError | None = None
         try:
             if gone:
@@ -187,6 +232,26 @@ class PruneRequest:
         restic.prune(launcher)
 
 
+def _with_selections(
+    run: Execution, repository: Repository, found: Sequence[SnapshotEntry]
+) -> list[SnapshotEntry]:
+    """Add the selections of backups that are older than that tag, so that each counts in its own series."""
+    selections = {name: engine.info.selections for name, engine in run.plugins.engines.items()}
+
+    def completed(entry: SnapshotEntry) -> SnapshotEntry:
+        return with_selection(repository, entry, selections[entry.snapshot.tags.engine])
+
+    old = [
+        one
+        for one in found
+        if not one.snapshot.tags.selection
+        and one.snapshot.tags.format in selections.get(one.snapshot.tags.engine, ())
+    ]
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        known = {one.snapshot.id: one for one in pool.map(completed, old)}
+    return [known.get(one.snapshot.id, one) for one in found]
+
+
 def _not_removed(location: str, still: int, asked: int) -> HastewardError:
     if still == asked:
         return PermissionDenied(
@@ -204,7 +269,7 @@ def _covered(found: list[Snapshot], rules: Retentions | None) -> list[Snapshot]:
     """Leave out snapshots of clusters without rules. Records of checks belong to no cluster and stay."""
     if rules is None:
         return found
-    return [one for one in found if one.tags.type == SnapshotType.CHECK or rules.covers(one)]
+    return [one for one in found if one.tags.type in RECORDS or rules.covers(one)]
 
 
 def _names(found: Iterable[Snapshot]) -> set[str]:
@@ -220,19 +285,19 @@ def _plan(decisions: Sequence[Decision], *, by_cluster: bool) -> Plan:
         counts[name][one.kept] += len(one.entries)
     steps = [
         Step(
-            f"{name}{': ' if name else ''}remove {_count(count[False], 'snapshot')}, keep {count[True]}",
+            f"{name}{': ' if name else ''}remove {counted(count[False], 'snapshot')}, keep {count[True]}",
             Reversal.FORWARD_ONLY,
         )
         for name, count in sorted(counts.items())
         if count[False]
     ]
     free = Step("delete the data that no snapshot needs any more", Reversal.FORWARD_ONLY)
-    stay = (f"{name}: all {count[True]} stay" for name, count in sorted(counts.items()) if not count[False])
+    stay = (
+        f"{name}: keep all of {counted(count[True], 'snapshot')}"
+        for name, count in sorted(counts.items())
+        if not count[False]
+    )
     return Plan("prune the repository", (*steps, free), notes=tuple(stay) if by_cluster else ())
-
-
-def _count(number: int, what: str) -> str:
-    return f"{number} {what}" if number == 1 else f"{number} {what}s"
 
 
 def _data(decisions: Iterable[Decision]) -> Iterator[PrunedData]:
@@ -250,4 +315,6 @@ def _data(decisions: Iterable[Decision]) -> Iterator[PrunedData]:
                 proven=entry.proven,
                 verified=entry.verified,
                 reasons=decision.reasons,
+                damaged=entry.damaged,
+                selection=snapshot.selection,
             )

@@ -14,6 +14,7 @@ from hasteward.app.report import known
 from hasteward.app.request import Access, RepositoryRequest
 from hasteward.app.resources.kinds import REPOSITORIES, location_of
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import SnapshotType, entries
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, Json
 
@@ -37,7 +38,9 @@ class RepositoryData(Shape):
 
     `name` is the name of its table in the configuration file, ``kubernetes:NAME`` for a BackupRepository, or
     empty. `backups` is the number of proven backups, and `size` the size of their dumps. `checked` is the
-    time of the last check that read data and found no damage. Values that are not known are null.
+    time of the last check that read data and found no damage. `damageFound` is the time when a check found
+    damage that is still there, and `damaged` the number of backups that it hurts; `newest` is none of those.
+    Values that are not known are null.
     """
 
     name: str
@@ -49,6 +52,8 @@ class RepositoryData(Shape):
     size: int | None = None
     newest: datetime | None = None
     checked: datetime | None = None
+    damage_found: datetime | None = None
+    damaged: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,7 +173,8 @@ def _look(run: Execution, name: str, asked: RepositoryRequest | HastewardError) 
         info, snapshots = repository.open(), repository.snapshots()
     except Exception as failure:  # noqa: BLE001  a broken one must not hide the others
         return RepositoryData(name, redact_location(asked.location), "", State.FAILED, known(failure).message)
-    backups = [entry.snapshot for entry in entries(snapshots) if entry.proven]
+    listed, damage = entries(snapshots), known_damage(snapshots)
+    backups = [entry.snapshot for entry in listed if entry.proven]
     checks = [one.time for one in snapshots if one.tags.type == SnapshotType.CHECK]
     return RepositoryData(
         name=name,
@@ -178,6 +184,8 @@ def _look(run: Execution, name: str, asked: RepositoryRequest | HastewardError) 
         reason="",
         backups=len(backups),
         size=sum(one.size or 0 for one in backups),
-        newest=backups[0].time if backups else None,
+        newest=next((one.snapshot.time for one in listed if one.proven and not one.damaged), None),
         checked=max(checks, default=None),
+        damage_found=damage.found if damage else None,
+        damaged=sum(one.damaged for one in listed),
     )

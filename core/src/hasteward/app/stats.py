@@ -12,6 +12,7 @@ from hasteward.app.document import Shape
 from hasteward.app.execution import launcher_of
 from hasteward.app.request import RepositoryRequest
 from hasteward.domain.growth import growth, sizes
+from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
 
 if TYPE_CHECKING:
@@ -52,7 +53,11 @@ class ClusterStatsData(Shape):
 
 @dataclass(frozen=True, slots=True)
 class StatsData(Shape):
-    """The clusters by namespace and name. `total` and `stored` always apply to the whole repository."""
+    """The clusters by namespace and name. `total` and `stored` always apply to the whole repository.
+
+    So do `damageFound`, the time when a check found damage that is still there, else null, and `damaged`, the
+    number of backups that it hurts.
+    """
 
     repository: str
     location: str
@@ -60,6 +65,8 @@ class StatsData(Shape):
     total: int
     stored: int
     clusters: tuple[ClusterStatsData, ...]
+    damage_found: datetime | None = None
+    damaged: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +89,9 @@ class StatsRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         info, launcher = repository.open(), launcher_of(repository)
-        every = [entry.snapshot for entry in entries(repository.snapshots()) if entry.proven]
+        snapshots = repository.snapshots()
+        listed, damage = entries(snapshots), known_damage(snapshots)
+        every = [entry.snapshot for entry in listed if entry.proven]
         wanted = SnapshotFilter(self.engine.lower(), self.namespace, self.cluster)
         found: dict[tuple[str, str, str], list[Snapshot]] = {}
         for one in every if self.clusters else ():
@@ -99,6 +108,8 @@ class StatsRequest:
             total=_total(every),
             stored=whole,
             clusters=tuple(_cluster(found[name], size) for name, size in zip(chosen, taken, strict=True)),
+            damage_found=damage.found if damage else None,
+            damaged=sum(entry.damaged for entry in listed),
         )
 
 

@@ -194,6 +194,7 @@ def _prune(data: PruneData) -> Facts:
 def _check(data: RepositoryCheckData) -> Facts:
     return {
         "whole": data.whole,
+        "backups": data.backups,
         "damaged": len(data.damaged),
         "findings": data.findings,
         "parts": len(data.read.parts),
@@ -202,7 +203,13 @@ def _check(data: RepositoryCheckData) -> Facts:
 
 
 def _stats(data: StatsData) -> Facts:
-    return {"backups": data.backups, "total": data.total, "stored": data.stored}
+    return {
+        "backups": data.backups,
+        "total": data.total,
+        "stored": data.stored,
+        "damageFound": stamp(data.damage_found) if data.damage_found else None,
+        "damaged": data.damaged,
+    }
 
 
 _FACTS: Mapping[str, Callable[[Any], Facts]] = {

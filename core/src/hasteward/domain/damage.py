@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from hasteward.domain.records import short
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotEntry, SnapshotType, entries, manifest_path
 
 
@@ -33,9 +34,17 @@ class DamagedBackup:
 
 
 def damaged(
-    snapshots: Sequence[Snapshot], broken: Collection[str], *, no_index: bool = False
+    snapshots: Sequence[Snapshot],
+    broken: Collection[str],
+    *,
+    no_index: bool = False,
+    seen: Collection[str] = (),
 ) -> list[DamagedBackup]:
-    """The damaged backups, newest first. `broken` are the ids of snapshots that have unreadable files."""
+    """The damaged backups, newest first. `broken` are the ids of snapshots that have unreadable files.
+
+    A manifest is saved first, so one without data may be of a run that never became a backup. It only counts
+    if the backup is known to have existed: it has a verdict, or the manifest's `short` id is among `seen`.
+    """
     # snapshots with the same tree share their files, and so the damage
     trees = {one.tree for one in snapshots if one.id in broken}
     found = [
@@ -43,7 +52,12 @@ def damaged(
         for entry in entries(snapshots)
         if (lack := Lack.INDEX if no_index else _lack(entry, trees))
     ]
-    found += [DamagedBackup(one, Lack.SNAPSHOT) for one in _orphaned_manifests(snapshots)]
+    tried = {one.tags.subject.partition("-")[2] for one in snapshots if one.tags.type == SnapshotType.VERDICT}
+    found += [
+        DamagedBackup(one, Lack.SNAPSHOT)
+        for one in orphaned_manifests(snapshots)
+        if short(one.id) in seen or one.tree in tried
+    ]
     return sorted(found, key=lambda one: (one.snapshot.time, one.snapshot.id), reverse=True)
 
 
@@ -55,14 +69,14 @@ def _lack(entry: SnapshotEntry, trees: Collection[str]) -> Lack | None:
     return Lack.MANIFEST if entry.snapshot.tags.proof == PROOF else None
 
 
-def _orphaned_manifests(snapshots: Sequence[Snapshot]) -> Iterable[Snapshot]:
+def orphaned_manifests(snapshots: Sequence[Snapshot]) -> list[Snapshot]:
     """Manifests whose data snapshot is missing."""
     there = {(one.tags.run, manifest_path(one.path)) for one in snapshots}
-    return (
+    return [
         one
         for one in snapshots
         if one.tags.type == SnapshotType.MANIFEST and (one.tags.run, one.path) not in there
-    )
+    ]
 
 
 @dataclass(frozen=True, slots=True)

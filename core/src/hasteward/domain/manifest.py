@@ -51,7 +51,7 @@ class Manifest:
 
     `size` is in bytes; times are RFC 3339 in UTC. The engine decides what `catalog` holds (names, counts),
     but never a secret. `identity` are the cluster's identifiers (see `domain.identity`); manifests of old
-    versions have none.
+    versions have none. `selection` and `zone` are as in the snapshot's tags.
     """
 
     run: str
@@ -72,6 +72,8 @@ class Manifest:
     catalog: Mapping[str, Any] = field(default_factory=dict)
     schema: int = SCHEMA
     identity: Mapping[str, str] = field(default_factory=dict)
+    selection: tuple[str, ...] = ()
+    zone: str = ""
 
     def section(self, key: str) -> Section | None:
         """The section with this `key`, or None."""

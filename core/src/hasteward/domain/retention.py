@@ -6,9 +6,12 @@ have one. These rules are different:
 - The snapshots of one job count as one and are kept or removed together.
 - Each cluster is counted separately, even if another has the same name. After a change (a major upgrade, a
   new resource) a cluster continues its count; a copy that is backed up at the same time does not.
-- A worse backup never displaces a better one. Unproven snapshots, those that a drill found to differ, and
-  those with an impossible date count as worse. Each is counted only with those that are at least as good.
-- The newest proven and the newest verified backup of a cluster are always kept.
+- Each selection of a cluster is a series of its own.
+- A worse backup never displaces a better one. Damaged and unproven snapshots, those that a drill found to
+  differ, those with an impossible date and those of an empty successor count as worse. Each is counted only
+  with those that are at least as good.
+- The newest proven and the newest verified backup of a series are always kept.
+- A backup belongs to the day that it was made on in the time zone that it records.
 """
 
 from __future__ import annotations
@@ -19,8 +22,11 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
+from hasteward.domain import zone
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.identity import Kinship, kinship
+from hasteward.domain.records import open_records
+from hasteward.domain.series import series_of
 from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotEntry, SnapshotType, manifest_path
 from hasteward.domain.verdict import VerdictResult
 
@@ -71,8 +77,8 @@ class Decision:
     reasons: tuple[str, ...]
 
 
-#: (unproven, found to differ, impossible date): the greater, the worse
-_Rank = tuple[bool, bool, bool]
+#: (damaged, unproven, found to differ, impossible date, of an empty successor): the greater, the worse
+_Rank = tuple[bool, bool, bool, bool, bool]
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,17 +88,18 @@ class _Job:
     entries: tuple[SnapshotEntry, ...]
     best: Snapshot
     rank: _Rank
+    #: the time in the zone of the backup
+    local: datetime
 
 
 def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[Decision]:
     """The decision for every job in `found`, newest first."""
     series: dict[Hashable, list[_Job]] = defaultdict(list)
     for job in sorted(_jobs(found, now), key=lambda job: (job.best.time, job.best.id), reverse=True):
-        tags = job.best.tags
         # each kind of backup has its own file and is counted separately; captures of a repair count together
-        diverged = tags.type == SnapshotType.DIVERGED
+        diverged = job.best.tags.type == SnapshotType.DIVERGED
         files = () if diverged else tuple(sorted({entry.snapshot.path for entry in job.entries}))
-        series[tags.engine, tags.namespace, tags.cluster, tags.type, files].append(job)
+        series[series_of(job.best), files].append(job)
     decisions = [one for jobs in series.values() for one in _judge(jobs, policy, now)]
     return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
 
@@ -103,12 +110,19 @@ def _jobs(found: Sequence[SnapshotEntry], now: datetime) -> Iterator[_Job]:
     for entry in found:
         snapshot = entry.snapshot
         differs = entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
-        rank = not entry.proven, differs, snapshot.id in misdated
+        rank = (
+            entry.damaged,
+            not entry.proven,
+            differs,
+            snapshot.id in misdated,
+            entry.predecessor is not None,
+        )
         # include the cluster: two with the same name may have been backed up in the same second
         groups[_cluster_key(snapshot), snapshot.tags.job or snapshot.id].append((rank, entry))
     for ranked in groups.values():
         rank, best = min(ranked, key=lambda pair: pair[0])
-        yield _Job(tuple(entry for _, entry in ranked), best.snapshot, rank)
+        local = best.snapshot.time.astimezone(zone.from_tag(best.snapshot.tags.zone))
+        yield _Job(tuple(entry for _, entry in ranked), best.snapshot, rank, local)
 
 
 def _misdated(found: Iterable[Snapshot], now: datetime) -> set[str]:
@@ -126,8 +140,7 @@ def _misdated(found: Iterable[Snapshot], now: datetime) -> set[str]:
 
 
 def _cluster_key(snapshot: Snapshot) -> Hashable:
-    tags = snapshot.tags
-    return tags.engine, tags.namespace, tags.cluster, tags.type, tags.identity
+    return series_of(snapshot), snapshot.tags.identity
 
 
 def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Decision]:
@@ -191,16 +204,16 @@ def _count(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[tupl
     )
     for count, rule, period, of in rules:
         left = count
-        kept: Snapshot | None = None
+        kept: _Job | None = None
         for place, job in enumerate(jobs):
-            same = kept is not None and of(kept.time) == of(job.best.time)
+            same = kept is not None and of(kept.local) == of(job.local)
             # if there are fewer than the rule asks for, also keep the oldest, as restic does
             if left > 0 and (not same or place == len(jobs) - 1):
                 keeps[place].append(f"oldest {rule}" if same else rule)
-                kept = job.best
+                kept = job
                 left -= 1
             elif same and kept is not None:
-                instead.setdefault(place, f"{kept.short_id} is kept for that {period}")
+                instead.setdefault(place, f"{kept.best.short_id} is kept for that {period}")
             else:
                 break
     for place, job in enumerate(jobs):
@@ -221,14 +234,16 @@ def before(moment: datetime, span: str) -> datetime:
 
 
 def leftovers(found: Sequence[Snapshot]) -> set[str]:
-    """The ids of manifests and verdicts whose data snapshot is not in `found`, and of all checks but the
-    last.
+    """The ids of manifests and verdicts whose data snapshot is not in `found`, of all checks but the
+    last, and of the records of damage that is settled.
     """
     data = [one for one in found if one.tags.type not in BESIDE]
     manifests = {(one.tags.run, manifest_path(one.path)) for one in data}
     trees = {one.tree for one in data}
     checks = sorted((one.time, one.id) for one in found if one.tags.type == SnapshotType.CHECK)
-    return {identity for _, identity in checks[:-1]} | {
+    damage = {one.id for one in found if one.tags.type == SnapshotType.DAMAGE}
+    records = {identity for _, identity in checks[:-1]} | (damage - {one.id for one in open_records(found)})
+    return records | {
         one.id
         for one in found
         if (one.tags.type == SnapshotType.MANIFEST and (one.tags.run, one.path) not in manifests)

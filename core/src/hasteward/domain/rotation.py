@@ -6,11 +6,14 @@ check reads the parts of all days since the last check without findings, and so 
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 #: restic assigns files to parts by the first byte of their names
 _MOST_PARTS = 256
+#: with more parts to read again than this, all data is read
+_MOST_AGAIN = 16
 _EPOCH = datetime.fromtimestamp(0, UTC)
 
 
@@ -53,3 +56,10 @@ def share_due(now: datetime, last: datetime | None, days: int) -> Share:
     if 2 * (today - read) > of:
         return EVERYTHING
     return Share(tuple(sorted(number % of + 1 for number in range(read + 1, today + 1))), of)
+
+
+def share_again(packs: Collection[str], due: Share) -> Share:
+    """The smallest parts that hold the files whose names begin with `packs`, unless they are in `due`."""
+    firsts = sorted(int(one, 16) for one in packs)
+    parts = tuple(first + 1 for first in firsts if not due.parts or first % due.of + 1 not in due.parts)
+    return EVERYTHING if len(parts) > _MOST_AGAIN else Share(parts, _MOST_PARTS)

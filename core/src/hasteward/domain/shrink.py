@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from statistics import median_low
+from typing import TYPE_CHECKING
 
 from hasteward.domain.identity import Kinship, kinship
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
+
+if TYPE_CHECKING:
+    from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 
 #: how many earlier backups are compared, and below which part of their size a dump is suspicious
 COMPARED = 5

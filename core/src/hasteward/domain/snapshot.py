@@ -13,6 +13,7 @@ from dataclasses import dataclass, fields, replace
 from datetime import datetime
 from enum import StrEnum
 
+from hasteward.domain import records, series
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.identity import from_tag
 from hasteward.domain.verdict import Verdict, VerdictResult, subject
@@ -31,18 +32,25 @@ class SnapshotType(StrEnum):
     VERDICT = "verdict"
     #: a check of the repository without findings; belongs to no cluster
     CHECK = "check"
+    #: damage that a check has found, or found to be gone (see `domain.records`); belongs to no cluster
+    DAMAGE = records.TYPE
 
 
+#: types of snapshots that are about the repository
+RECORDS = frozenset({SnapshotType.CHECK, SnapshotType.DAMAGE})
 #: types of snapshots that hold no data
-BESIDE = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, SnapshotType.CHECK})
+BESIDE = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, *RECORDS})
+#: the `data` tag of a backup of a server that held no user data
+NO_DATA = "none"
 
 
 @dataclass(frozen=True, slots=True)
 class SnapshotTags:
     """The tags of a snapshot. They are set when it is created and never change.
 
-    `identity` holds the cluster's identifiers, encoded by `domain.identity.to_tag`. The last three belong to
-    verdicts: the snapshot it is about, the result, and how many seconds the restore took.
+    `identity` holds the cluster's identifiers, encoded by `domain.identity.to_tag`. Verdicts have `subject`,
+    `verdict` and `seconds`: the snapshot it is about, the result, and how long the restore took. For
+    `selection` see `domain.series`, for `zone` `domain.zone`, and for `packs` and `settles` `domain.records`.
     """
 
     engine: str
@@ -58,6 +66,11 @@ class SnapshotTags:
     subject: str = ""
     verdict: str = ""
     seconds: str = ""
+    selection: str = ""
+    zone: str = ""
+    data: str = ""
+    packs: str = ""
+    settles: str = ""
 
     def pairs(self) -> list[str]:
         """``key=value`` strings in a fixed order, without empty values."""
@@ -103,6 +116,16 @@ class Snapshot:
         """The cluster's identifiers by kind; empty if they were not recorded."""
         return from_tag(self.tags.identity)
 
+    @property
+    def selection(self) -> tuple[str, ...]:
+        """What it holds; empty if that is the whole cluster, or was not recorded."""
+        return series.from_tag(self.tags.selection)
+
+    @property
+    def empty(self) -> bool:
+        """Whether its server is known to have held no user data."""
+        return self.tags.data == NO_DATA
+
 
 @dataclass(frozen=True, slots=True)
 class SnapshotEntry:
@@ -110,6 +133,9 @@ class SnapshotEntry:
 
     `manifest_id` and `manifest_tree` are empty if it is unproven. `forecast` is the expected duration of a
     restore in seconds, from its own drill, or from the newest drill at the same path, scaled by size.
+
+    `damaged` means that a check has found that it cannot be restored. If it is of an empty or much smaller
+    successor of another cluster, `predecessor` is the last backup of that one.
     """
 
     snapshot: Snapshot
@@ -118,6 +144,8 @@ class SnapshotEntry:
     manifest_tree: str = ""
     verdict: Verdict | None = None
     forecast: float | None = None
+    damaged: bool = False
+    predecessor: Snapshot | None = None
 
     @property
     def verified(self) -> bool:
@@ -127,7 +155,10 @@ class SnapshotEntry:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFilter:
-    """Selects data snapshots. An empty field matches everything; one of `clusters` must match."""
+    """Selects data snapshots. An empty field matches everything; one of `clusters` must match.
+
+    A snapshot matches `selection` if it holds all of it.
+    """
 
     engine: str = ""
     namespace: str = ""
@@ -136,11 +167,14 @@ class SnapshotFilter:
     path: str = ""
     reason: str = ""
     clusters: tuple[ClusterRef, ...] = ()
+    selection: tuple[str, ...] = ()
 
     def matches(self, snapshot: Snapshot) -> bool:
         """Whether all given fields match."""
         tags = snapshot.tags
         if self.clusters and ClusterRef(tags.engine, tags.namespace, tags.cluster) not in self.clusters:
+            return False
+        if self.selection and tags.selection and not set(self.selection) <= set(snapshot.selection):
             return False
         pairs = (
             (self.engine, tags.engine),
@@ -165,7 +199,7 @@ def manifest_path(path: str) -> str:
 
 
 def entries(snapshots: Sequence[Snapshot]) -> list[SnapshotEntry]:
-    """All data snapshots, newest first, with their manifests and verdicts."""
+    """All data snapshots, newest first, with their manifests, verdicts and known damage."""
     manifests = {
         (s.tags.run, s.path): s
         for s in snapshots
@@ -188,17 +222,37 @@ def entries(snapshots: Sequence[Snapshot]) -> list[SnapshotEntry]:
             )
         )
     found.sort(key=lambda entry: (entry.snapshot.time, entry.snapshot.id), reverse=True)
-    return _with_forecasts(found)
+    damage = records.known_damage(snapshots)
+    return _completed(found, damage.hurt if damage else frozenset())
 
 
-def _with_forecasts(found: Sequence[SnapshotEntry]) -> list[SnapshotEntry]:
-    """Add forecasts. `found` is newest first."""
+def _completed(found: Sequence[SnapshotEntry], hurt: frozenset[str]) -> list[SnapshotEntry]:
+    """Add what is known from other snapshots. `found` is newest first."""
+    # a damaged snapshot file is recorded by its manifest, and may still be listed from restic's cache
+    damaged = {
+        one.snapshot.id
+        for one in found
+        if records.short(one.snapshot.id) in hurt or records.short(one.manifest_id) in hurt
+    }
+    predecessors = series.predecessors(
+        one.snapshot
+        for one in found
+        if one.proven and one.snapshot.tags.type == SnapshotType.BACKUP and one.snapshot.id not in damaged
+    )
     rates = {
         one.snapshot.path: one.verdict.seconds / one.snapshot.size
         for one in reversed(found)
         if one.verdict and one.verdict.seconds and one.snapshot.size
     }
-    return [replace(one, forecast=_forecast(one, rates.get(one.snapshot.path))) for one in found]
+    return [
+        replace(
+            one,
+            forecast=_forecast(one, rates.get(one.snapshot.path)),
+            damaged=one.snapshot.id in damaged,
+            predecessor=predecessors.get(one.snapshot.id),
+        )
+        for one in found
+    ]
 
 
 def _forecast(one: SnapshotEntry, rate: float | None) -> float | None:

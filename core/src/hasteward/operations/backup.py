@@ -7,11 +7,12 @@ only then let restic save the data snapshot. If the process is killed earlier, t
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward import __version__
+from hasteward.domain import series
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, SourceLost, Unproven
@@ -19,9 +20,12 @@ from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.identity import from_tag, to_tag
 from hasteward.domain.manifest import Manifest, covers
 from hasteward.domain.reading import why_not
+from hasteward.domain.records import known_damage
 from hasteward.domain.shrink import has_shrunk, usual_size
 from hasteward.domain.snapshot import (
+    NO_DATA,
     PROOF,
+    Snapshot,
     SnapshotFilter,
     SnapshotTags,
     SnapshotType,
@@ -121,7 +125,8 @@ def backup(
     with contextlib.ExitStack() as stack:
         leased = leased_on_approval(context, cluster, stack)
         identity = found.identifiers if found else {}
-        result = save_dump(engine, leased, cluster, repository, options, identity=identity)
+        empty = found is not None and found.empty
+        result = save_dump(engine, leased, cluster, repository, options, identity=identity, empty=empty)
     if found and not identity and not result.dry_run:
         text = f"the snapshot does not identify its cluster: {why_not(found.data)}"
         context.reporter.emit(Warned("backup.unidentified", text))
@@ -136,10 +141,12 @@ def save_dump(
     options: BackupOptions,
     *,
     identity: Mapping[str, str] | None = None,
+    empty: bool = False,
 ) -> BackupResult:
     """Save the dump, for a caller that holds the Lease and has an approved plan.
 
-    `identity` are the cluster's identifiers, if the caller has read them already.
+    `identity` are the cluster's identifiers, if the caller has read them already. `empty` means that its
+    server holds no user data.
     """
     layout = engine.layout(context.options)
     path = data_path(cluster, layout.file, options.instance)
@@ -154,6 +161,8 @@ def save_dump(
         proof=PROOF,
         reason=options.reason,
         identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
+        selection=series.to_tag(layout.selection),
+        data=NO_DATA if empty else "",
     )
     spec = engine.require(Capability.DUMP)
     member = options.source if options.instance is None else options.instance
@@ -183,6 +192,7 @@ def save(
     Its time is the start of the run, or `time` if the data is older.
     """
     time = time or context.run.started
+    tags = replace(tags, zone=tags.zone or context.run.zone)
     begun = context.clock.monotonic()
     with contextlib.ExitStack() as stack:
         stall = context.tuning.stall_seconds
@@ -210,7 +220,9 @@ def save(
         saved = data.commit()
         context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
         seconds = context.clock.monotonic() - begun
-        shrunk_from = _shrunk_from(context, repository, tags, path, saved)
+        listed = _listed(context, repository)
+        shrunk_from = _shrunk_from(context, listed, tags, path, saved)
+        _warn_of_damage(context, listed)
     return BackupResult(
         snapshot=saved.snapshot_id,
         manifest=manifest.snapshot_id,
@@ -224,21 +236,36 @@ def save(
     )
 
 
-def _shrunk_from(
-    context: EngineContext, repository: Repository, tags: SnapshotTags, path: str, saved: Saved
-) -> int | None:
-    """The usual size, if the new dump is much smaller. The snapshot is kept: it is complete,
-    only suspicious.
-    """
-    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
+def _listed(context: EngineContext, repository: Repository) -> Sequence[Snapshot]:
+    """The snapshots. The backup is saved, so a failure to list them is only a warning."""
     try:
-        usual = usual_size(
-            entries(repository.snapshots()), wanted, saved.snapshot_id, from_tag(tags.identity)
-        )
+        return repository.snapshots()
     except HastewardError as error:
         text = f"the size could not be compared with earlier backups: {error.message}"
         context.reporter.emit(Warned("backup.not_compared", text))
-        return None
+        return ()
+
+
+def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
+    """Restic does not store data again that it believes to have, even if that is damaged."""
+    damage = known_damage(listed)
+    if damage and damage.packs:
+        text = (
+            f"a check has found damage in the repository on {damage.found:%Y-%m-%d}, and this snapshot"
+            " may need the damaged data too: `hasteward check` tells"
+        )
+        context.reporter.emit(Warned("repository.damaged", text))
+
+
+def _shrunk_from(
+    context: EngineContext, listed: Sequence[Snapshot], tags: SnapshotTags, path: str, saved: Saved
+) -> int | None:
+    """The usual size of its series, if the new dump is much smaller. The snapshot is kept: it is complete,
+    only suspicious.
+    """
+    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
+    alike = [one for one in entries(listed) if one.snapshot.tags.selection == tags.selection]
+    usual = usual_size(alike, wanted, saved.snapshot_id, from_tag(tags.identity))
     if not has_shrunk(saved.size, usual):
         return None
     text = (
@@ -268,4 +295,6 @@ def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: Dump
         tool_version=__version__,
         catalog=proof.catalog,
         identity=from_tag(tags.identity),
+        selection=series.from_tag(tags.selection),
+        zone=tags.zone,
     )

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import functools
 import json
-from collections.abc import Callable, Sequence
-from dataclasses import asdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
-from hasteward.domain.errors import InvalidInput, Refused, Unproven
+from hasteward.domain import series
+from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
+from hasteward.domain.events import Event, Warned
 from hasteward.domain.manifest import SCHEMA, Manifest, covers
 from hasteward.domain.snapshot import (
     Snapshot,
     SnapshotEntry,
     SnapshotFilter,
+    SnapshotType,
     entries,
     manifest_path,
     newest_proven,
@@ -38,39 +41,111 @@ def backups(repository: Repository, wanted: SnapshotFilter) -> list[SnapshotEntr
 Choose = Callable[[Sequence[SnapshotEntry], Sequence[SnapshotFilter]], SnapshotEntry | None]
 
 
-def find(
-    repository: Repository, reference: str, *wanted: SnapshotFilter, chosen: Choose | None = None
-) -> SnapshotEntry:
-    """The snapshot that `reference` means: ``latest`` (the newest proven one that matches),
-    ``latest-verified`` (the newest verified one) or the beginning of an id.
+#: by format, how to find the selection in the manifest of a backup that has no tag for it
+Selections = Mapping[str, Callable[[Manifest], tuple[str, ...]]]
 
-    If several of `wanted` match snapshots of the same job, the first one is preferred. Raises InvalidInput if
-    there is no such snapshot, if the id is ambiguous, or if the snapshot does not match `wanted`.
+
+def find(
+    repository: Repository,
+    reference: str,
+    *wanted: SnapshotFilter,
+    chosen: Choose | None = None,
+    selections: Selections | None = None,
+    tell: Callable[[Event], None] = lambda _: None,
+) -> SnapshotEntry:
+    """The snapshot that `reference` means: ``latest`` (the newest proven one that matches and is not known to
+    be damaged), ``latest-verified`` (the newest of those that is verified) or the beginning of an id.
+
+    If several of `wanted` match snapshots of the same job, the first one is preferred. `tell` receives
+    warnings about damage. Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the
+    snapshot does not match `wanted`; Unproven if all that ``latest`` could mean are damaged.
     """
     found = entries(repository.snapshots())
     what = " or ".join(dict.fromkeys(one.path or f"{one.namespace}/{one.cluster}" for one in wanted))
     if reference in {LATEST, LATEST_VERIFIED}:
         verified = reference == LATEST_VERIFIED
         found = [one for one in found if one.verified or not verified]
+        if wanted[0].selection:
+            found = list(_holding(repository, found, wanted, selections or {}))
+            what += f" with {', '.join(wanted[0].selection)}"
         entry = chosen(found, wanted) if chosen else newest_proven(found, *wanted)
         if entry is None:
             raise InvalidInput(
-                f"the repository holds no {'verified' if verified else 'proven'}"
-                f" {wanted[0].type or 'backup'} of {what}",
+                f"the repository holds no {'verified' if verified else 'proven'} {_noun(wanted[0].type)}"
+                f" of {what}",
                 hint="hasteward verify" if verified else "hasteward get backups",
                 code="snapshot.none",
             )
-        return entry
+        return _instead_of(entry, found, wanted, tell) if entry.damaged else entry
     entry = called(found, reference)
-    if not any(one.matches(entry.snapshot) for one in wanted):
-        have = entry.snapshot
+    have = entry.snapshot
+    # the engine says what a snapshot lacks of a selection
+    if not any(replace(one, selection=()).matches(have) for one in wanted):
         raise InvalidInput(
-            f"snapshot {have.short_id} is a {have.tags.type} of {have.tags.engine}/{have.cluster}"
+            f"snapshot {have.short_id} is a {_noun(have.tags.type)} of {have.tags.engine}/{have.cluster}"
             f" at {have.path}, not of {what}",
             hint="hasteward get backups",
             code="snapshot.other",
         )
+    if entry.damaged:
+        tell(Warned("snapshot.damaged", f"a check has found snapshot {have.short_id} to be damaged"))
     return entry
+
+
+def _noun(kind: str) -> str:
+    return "diverged snapshot" if kind == SnapshotType.DIVERGED else kind or "backup"
+
+
+def _instead_of(
+    damaged: SnapshotEntry,
+    found: Sequence[SnapshotEntry],
+    wanted: Sequence[SnapshotFilter],
+    tell: Callable[[Event], None],
+) -> SnapshotEntry:
+    """The newest sound snapshot of the very cluster that `damaged` is of."""
+    newest = damaged.snapshot
+    own = (one for one in found if not one.damaged and one.snapshot.tags.identity == newest.tags.identity)
+    entry = newest_proven(own, *wanted)
+    if entry is None:
+        raise Unproven(
+            f"a check has found snapshot {newest.short_id} to be damaged, and its cluster has no sound one",
+            hint="hasteward get backups   (--snapshot ID takes any of them; a copy may have a sound one)",
+            code="snapshot.damaged",
+        )
+    taken = entry.snapshot
+    text = f"a check has found snapshot {newest.short_id} to be damaged, so an older one is used"
+    tell(Warned("snapshot.damaged", f"{text}: {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"))
+    return entry
+
+
+def _holding(
+    repository: Repository,
+    found: Sequence[SnapshotEntry],
+    wanted: Sequence[SnapshotFilter],
+    selections: Selections,
+) -> Iterator[SnapshotEntry]:
+    """`found`, with their selections down to the first one that can be used, because each takes a read."""
+    searching = True
+    for entry in found:
+        if searching and newest_proven([entry], *wanted):
+            known = with_selection(repository, entry, selections)
+            searching = known.damaged or not newest_proven([known], *wanted)
+            yield known
+        else:
+            yield entry
+
+
+def with_selection(repository: Repository, entry: SnapshotEntry, selections: Selections) -> SnapshotEntry:
+    """The entry with its selection, also if it is older than that tag, unless its manifest is damaged."""
+    snapshot = entry.snapshot
+    read = selections.get(snapshot.tags.format)
+    if read is None or snapshot.tags.selection or not entry.proven:
+        return entry
+    try:
+        selection = series.to_tag(read(read_manifest(repository, entry)))
+    except (RunFailed, Unproven):
+        return entry
+    return replace(entry, snapshot=replace(snapshot, tags=replace(snapshot.tags, selection=selection)))
 
 
 def called(found: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
@@ -79,9 +154,9 @@ def called(found: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
         raise InvalidInput(f"{reference!r} is not a snapshot id", code="snapshot.invalid")
     matching = [entry for entry in found if entry.snapshot.id.startswith(reference)]
     if len(matching) != 1:
-        count = "no" if not matching else f"{len(matching)}"
+        count, verb = (f"{len(matching)} snapshots", "have") if matching else ("no snapshot", "has")
         raise InvalidInput(
-            f"{count} snapshot of hasteward has an id that begins with {reference}",
+            f"{count} of hasteward {verb} an id that begins with {reference}",
             hint="hasteward get backups",
             code="snapshot.unknown",
         )

@@ -6,12 +6,14 @@ the capture, because its data is not newer than that. It is made only once.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from hasteward.domain.capability import Capability, DumpLayout, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.events import PhaseStarted, StepDone
+from hasteward.domain.events import Event, PhaseStarted, StepDone
 from hasteward.domain.snapshot import (
     PROOF,
     Snapshot,
@@ -42,6 +44,7 @@ def wanted_snapshot(layout: DumpLayout, cluster: ClusterRef, instance: int | Non
         cluster=cluster.name,
         type=kind,
         path=data_path(cluster, layout.file, instance),
+        selection=layout.selection,
     )
 
 
@@ -65,6 +68,7 @@ def choose(
     cluster: ClusterRef,
     instance: int | None,
     chosen: Choose | None = None,
+    tell: Callable[[Event], None] = lambda _: None,
 ) -> SnapshotEntry:
     """The snapshot that `reference` means (see `catalog.find`): a dump, or a capture that can be turned into
     one.
@@ -74,9 +78,10 @@ def choose(
     """
     wanted = wanted_snapshots(engine, layout, cluster, instance)
     files = engine.info.capture
+    among = partial(find, repository, reference, chosen=chosen, selections=engine.info.selections, tell=tell)
     if files is None or instance is None or len(wanted) > 1:
-        return find(repository, reference, *wanted, chosen=chosen)
-    entry = find(repository, reference, *wanted, wanted_snapshot(files, cluster, instance), chosen=chosen)
+        return among(*wanted)
+    entry = among(*wanted, wanted_snapshot(files, cluster, instance))
     if not is_capture(engine, entry):
         return entry
     found = entry.snapshot
@@ -113,7 +118,9 @@ def extract(
     made = [
         one
         for one in backups(repository, wanted)
-        if one.snapshot.tags.job == capture.tags.job and one.snapshot.tags.format == layout.format
+        if one.snapshot.tags.job == capture.tags.job
+        and one.snapshot.tags.format == layout.format
+        and not one.damaged
     ]
     found = newest_proven(made, wanted)
     if found is not None:
@@ -136,6 +143,7 @@ def extract(
         proof=PROOF,
         reason=REASON,
         identity=capture.tags.identity,
+        zone=capture.tags.zone,
     )
     result = save(
         context,

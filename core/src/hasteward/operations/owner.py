@@ -13,6 +13,7 @@ from hasteward.domain.latest import Latest, latest
 from hasteward.domain.plan import Plan
 from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter
+from hasteward.domain.units import size
 from hasteward.kit.reading import attempt
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -32,6 +33,20 @@ def identify(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Ide
     found = answer.value
     nameless = found is None or not (found.identifiers or isinstance(found.data, Unread))
     return None if nameless else found
+
+
+def succession(successor: Snapshot, predecessor: Snapshot) -> str:
+    """Says that a backup is of an empty or much smaller successor, and names both."""
+
+    def about(one: Snapshot) -> str:
+        whose = f"; {describe(one.identifiers)}" if one.identifiers else ""
+        return f"{one.short_id} of {one.time:%Y-%m-%d %H:%M:%S} UTC ({size(one.size)}{whose})"
+
+    return (
+        f"the newest backup, {about(successor)}, is of a new {successor.cluster} that"
+        f" {'held no data' if successor.empty else 'was much smaller'}; the last backup of the cluster"
+        f" that had this name before is {about(predecessor)}"
+    )
 
 
 def identifiers(engine: Engine, context: EngineContext, cluster: ClusterRef) -> dict[str, str]:
@@ -72,7 +87,7 @@ class Owner:
 
     def tell(self, context: EngineContext, taken: Snapshot) -> None:
         """Warn if the snapshot is not clearly of this cluster."""
-        about = f"snapshot {taken.short_id} of {taken.time:%Y-%m-%d %H:%M} UTC"
+        about = f"snapshot {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"
         match self._kin(taken):
             case Kinship.SAME:
                 return
@@ -155,7 +170,7 @@ class Owner:
     def _refused(self, snapshot: Snapshot, why: str) -> Refused:
         return Refused(
             f"the repository holds no backup that is known to be of this {self.cluster}: the newest with its"
-            f" name, {snapshot.short_id} of {snapshot.time:%Y-%m-%d %H:%M} UTC, is of the cluster with"
+            f" name, {snapshot.short_id} of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC, is of the cluster with"
             f" {describe(snapshot.identifiers)}, and {why}",
             hint=f"{self.command} --snapshot {snapshot.short_id}",
             code="snapshot.other_cluster",

@@ -17,7 +17,7 @@ from hasteward.domain.units import duration
 from hasteward.operations.catalog import LATEST, LATEST_VERIFIED, manifest_of, require_proven
 from hasteward.operations.extract import choose, extract, is_capture
 from hasteward.operations.leased import leased_on_approval
-from hasteward.operations.owner import Owner, identify
+from hasteward.operations.owner import Owner, identify, succession
 from hasteward.operations.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, RestoreOutcome
@@ -87,22 +87,37 @@ def _choose_snapshot(
     request: RestoreRequest,
 ) -> tuple[SnapshotEntry, EngineContext]:
     """The snapshot, and a context that refuses it if it may be of another cluster."""
-    layout, instance = engine.layout(context.options), request.options.instance
-    identity = identify(engine, context, cluster)
-    if identity is None:
-        found = choose(engine, repository, request.snapshot, layout, cluster=cluster, instance=instance)
-        return found, context
     again = f"hasteward restore -e {cluster.engine} -c {cluster.name} -n {cluster.namespace}"
-    lineage = request.lineage
-    origin = lineage.origin(identity.identifiers) if lineage else {}
-    owner = Owner(cluster, identity, request.options.force, request.command or again, origin)
-    newest = partial(owner.choose, context)
+    command = request.command or again
+    by_id = request.snapshot not in {LATEST, LATEST_VERIFIED}
+    identity, lineage = identify(engine, context, cluster), request.lineage
+    owner = None
+    if identity is not None:
+        origin = lineage.origin(identity.identifiers) if lineage else {}
+        owner = Owner(cluster, identity, request.options.force, command, origin)
     entry = choose(
-        engine, repository, request.snapshot, layout, cluster=cluster, instance=instance, chosen=newest
+        engine,
+        repository,
+        request.snapshot,
+        engine.layout(context.options),
+        cluster=cluster,
+        instance=request.options.instance,
+        chosen=partial(owner.choose, context) if owner else None,
+        tell=context.reporter.emit,
     )
+    if entry.predecessor and not by_id:
+        # also with --force, which is given for other reasons, too
+        raise Refused(
+            succession(entry.snapshot, entry.predecessor),
+            hint=f"for the data of the earlier cluster: {command} --snapshot {entry.predecessor.short_id};"
+            f" for that of the new one: {command} --snapshot {entry.snapshot.short_id}",
+            code="snapshot.successor",
+        )
+    if owner is None:
+        return entry, context
     if lineage:
         context = owner.recording_origin(context, entry.snapshot, lineage)
-    if request.snapshot not in {LATEST, LATEST_VERIFIED}:
+    if by_id:
         owner.tell(context, entry.snapshot)
         return entry, context
     return entry, owner.require_identity(context, entry.snapshot)

@@ -6,10 +6,10 @@ import itertools
 from collections.abc import Mapping
 from typing import Self
 
-from pydantic import BaseModel, ConfigDict, ValidationError, model_validator
+from pydantic import BaseModel, ConfigDict, ValidationError, field_validator, model_validator
 
 from hasteward import InvalidInput, Value
-from hasteward_standalone.resources import USERS, DbType, db_type
+from hasteward_standalone.resources import USERS, DbType, db_type, folder
 
 
 class Choice(BaseModel):
@@ -24,6 +24,11 @@ class Choice(BaseModel):
     secret_file: str = ""
     db_user: str = ""
     path: tuple[str, ...] = ()
+
+    @field_validator("path")
+    @classmethod
+    def _one_name_each(cls, paths: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(map(folder, paths))
 
     @model_validator(mode="after")
     def _fits(self) -> Self:

@@ -13,7 +13,7 @@ from hasteward import (
     Unsupported,
     hookimpl,
 )
-from hasteward_standalone.resources import GROUP, LAYOUTS, OPTIONS, PLURAL, db_type
+from hasteward_standalone.resources import GROUP, LAYOUTS, OPTIONS, PLURAL, DbType, layout, saved_folders
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -80,6 +80,7 @@ class StandaloneEngine(EngineSpec):
                 Capability.DRILL: (Right("list", "", "pods"),),
             },
             via=True,
+            selections={LAYOUTS[DbType.FILES].format: saved_folders},
         )
 
     @hookimpl
@@ -89,8 +90,8 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def layout(self, options: Mapping[str, Value]) -> DumpLayout:
-        """File name and format of this kind of database."""
-        return LAYOUTS[db_type(options)]
+        """File name and format of this kind of database, and which directories are selected."""
+        return layout(options)
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:

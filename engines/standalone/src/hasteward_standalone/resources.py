@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from enum import StrEnum
 
-from hasteward import DumpLayout, InvalidInput, Kind, OptionSpec, Value
+from hasteward import DumpLayout, InvalidInput, Kind, Manifest, OptionSpec, Value
 
 #: of the custom resource that declares a database without an operator
 GROUP, PLURAL = "clinic.hasteward.prplanit.com", "standalonedatabases"
@@ -39,6 +40,26 @@ LAYOUTS = {
     DbType.MONGO: DumpLayout("mongodump.archive", "mongo-archive-1"),
     DbType.FILES: DumpLayout("files.tar", "tar-sections-1"),
 }
+
+
+def folder(path: str) -> str:
+    """The one name of a directory: without a slash at its end."""
+    return path.rstrip("/") or path
+
+
+def layout(options: Mapping[str, Value]) -> DumpLayout:
+    """The layout of this kind of database; directories are a selection."""
+    kind, paths = db_type(options), options.get("path")
+    if kind is DbType.FILES and isinstance(paths, tuple | list):
+        return replace(LAYOUTS[kind], selection=tuple(map(folder, paths)))
+    return LAYOUTS[kind]
+
+
+def saved_folders(manifest: Manifest) -> tuple[str, ...]:
+    """The directories in a backup."""
+    return tuple(folder(one.name) for one in manifest.sections if one.kind == "files")
+
+
 USERS = {
     DbType.POSTGRES: "postgres",
     DbType.MYSQL: "root",

@@ -28,6 +28,8 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.check import CheckRequest, RepositoryCheckData
 from hasteward.app.front import Confirmation, Finished, PasswordText, RepositoryRequest, run
 from hasteward.app.prune import PruneRequest
+from hasteward.cli.render.check import check as text_of
+from hasteward.cli.render.console import Paint
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.domain.snapshot import SnapshotTags, entries, manifest_path
 
@@ -162,7 +164,11 @@ def test_it_names_the_backups_that_do_not_restore_and_no_others(
     program: Program,
     tmp_path: Path,
 ) -> None:
-    _damage(_files(location, kind)[which], way)
+    damaged = _files(location, kind)[which]
+    if (kind, way) == ("snapshots", "remove"):
+        # only an earlier check can tell a lost snapshot from one that was never saved
+        assert check().result().whole
+    _damage(damaged, way)
     finished = check(everything=True)
 
     assert finished.status is ExitCode.UNPROVEN, finished.error
@@ -250,6 +256,7 @@ def test_what_an_interrupted_prune_leaves_is_finished_by_the_next_one(
     by_hand: Callable[..., str],
     open_at: Callable[..., ResticRepository],
 ) -> None:
+    assert check().result().whole
     every = open_at(location).snapshots()
     by_hand("forget", *(one.id for one in every if (one.tags.run, one.tags.type) == ("r2", "backup")))
     data: RepositoryCheckData = check().result()
@@ -261,6 +268,52 @@ def test_what_an_interrupted_prune_leaves_is_finished_by_the_next_one(
     pruned = run(PruneRequest(repository), confirmation=Confirmation(agreed=True))
     assert pruned.status is ExitCode.OK, pruned.error
     assert check().result().whole
+
+
+def test_damage_is_remembered_until_the_file_was_read_again_and_is_sound(
+    location: Path, check: Callable[..., Finished], open_at: Callable[..., ResticRepository]
+) -> None:
+    def hurt() -> set[str]:
+        return {one.snapshot.id for one in entries(open_at(location).snapshots()) if one.damaged}
+
+    file = _files(location, "data")[-1]
+    sound = file.read_bytes()
+    _damage(file, "flip")
+    found = {one.id for one in check(everything=True).result().damaged}
+    assert hurt() == found != set()
+
+    again = check(days=0)
+    assert (again.status, {one.id for one in again.result().damaged}) == (ExitCode.UNPROVEN, found)
+    assert [one.code for one in again.answer().errors] == ["check.damaged"]
+    repository = RepositoryRequest(str(location), PasswordText(PASSWORD))
+    assert run(PruneRequest(repository), confirmation=Confirmation(agreed=True)).status is ExitCode.OK
+    assert hurt() == found
+
+    file.write_bytes(sound)
+    mended: RepositoryCheckData = check(days=0).result()
+    assert (mended.whole, mended.read_again, hurt()) == (True, True, set())
+
+
+def test_a_run_that_never_became_a_backup_is_no_damage(
+    location: Path, check: Callable[..., Finished], open_at: Callable[..., ResticRepository]
+) -> None:
+    assert check().result().whole
+    tags = SnapshotTags("cnpg", "a", "shop", "manifest", run="r9", proof="commit-1")
+    with open_at(location).save(manifest_path("shop/a/dump.sql"), tags, BEGAN, stall_seconds=20) as stream:
+        stream.write(b"{}")
+        stream.commit()
+    data: RepositoryCheckData = check().result()
+
+    assert (data.whole, data.leftovers, data.backups) == (True, 1, 3)
+
+
+def test_a_repository_without_backups_is_not_called_well(
+    template: Path, tmp_path: Path, check: Callable[..., Finished]
+) -> None:
+    finished = check(at=shutil.copytree(template, tmp_path / "empty"), days=0)
+
+    assert [one.code for one in finished.answer().warnings] == ["check.empty"]
+    assert next(iter(text_of(finished.result(), Paint()))).startswith("No backups in ")
 
 
 def test_what_was_read_is_remembered_for_every_machine(
@@ -340,6 +393,28 @@ def test_a_file_that_the_backend_never_delivers_is_as_good_as_gone(
     # which backups share a pack depends on the chunker, which is random for each repository
     file.unlink()
     assert lacks == _lacking(location, program, tmp_path) != {}
+
+
+@pytest.mark.parametrize(
+    ("kind", "which"),
+    [
+        ("data", -1),
+        ("keys", 0),
+        *(
+            pytest.param(*one, marks=pytest.mark.long)
+            for one in (("data", 0), ("index", 0), ("snapshots", 0))
+        ),
+    ],
+)
+def test_a_file_that_may_not_be_read_is_no_damage(
+    kind: str, which: int, backend: Backend, location: Path, check: Callable[..., Finished]
+) -> None:
+    backend.unreadable, backend.unreadable_code = frozenset({_files(location, kind)[which].name}), 403
+    before = _files(location, "snapshots")
+    finished = check(at=backend.url, everything=True)
+
+    assert finished.status is ExitCode.DEPENDENCY, finished.error
+    assert _files(location, "snapshots") == before, "nothing is recorded"
 
 
 def test_a_file_in_snapshots_that_is_never_delivered_is_named(

@@ -7,13 +7,19 @@ import operator
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from hasteward.adapters.restic.failures import UNREACHABLE
 from hasteward.adapters.restic.location import local_path, redact_location
 from hasteward.adapters.restic.process import Launcher, Query, ResticStalled
 from hasteward.adapters.restic.undelivered import messages, undelivered
-from hasteward.domain.errors import DependencyError, HastewardError, RepositoryMissing, WrongPassword
+from hasteward.domain.errors import (
+    DependencyError,
+    HastewardError,
+    PermissionDenied,
+    RepositoryMissing,
+    WrongPassword,
+)
 
 _ID = "[0-9a-f]{64}"
 #: lines that are not findings: advice and retries
@@ -22,6 +28,16 @@ _PACK = re.compile(rf"pack ({_ID})(:| contains)(?: unexpected file size: got (\d
 _BLOB = re.compile(rf"\bblob ({_ID}): ")
 _TREE = re.compile(r"error for tree ([0-9a-f]{8})")
 _SNAPSHOT = re.compile(r"failed to load snapshot ([0-9a-f]{8})")
+#: the beginning of the name of a file in data/ that restic has complained about
+_DATA_FILE = re.compile(r"(?:\bpack |<data/)([0-9a-f]{2})[0-9a-f]{8}")
+#: what backends answer if a file may not be read: for lack of rights, or because it is in cold storage
+_WITHHELD = re.compile(
+    r"permission denied|operation not permitted|Access ?Denied|Unauthorized|Forbidden|\(40[13]\)"
+    r"|AuthorizationFailure|AuthorizationPermissionMismatch|token (?:has|is) expired"
+    r"|Access Key Id you provided|request signature we calculated"
+    r"|InvalidObjectState|not valid for the (?:current state|object's)",
+    re.IGNORECASE,
+)
 _NO_INDEX = "error loading index"
 #: check at most this many lock files; there are rarely more
 _LOCKS = 8
@@ -35,7 +51,8 @@ class Findings:
     `snapshots` and `trees` are the first eight characters of ids. `packs` maps each damaged or missing pack
     to the number of bytes that are left of it; `broken` are those that still exist. `no_index` means that the
     index is damaged, so restic finds nothing in the repository. `undelivered` are files that the backend
-    lists but does not deliver, for example ``data/3f…``; the check ends at such a file.
+    lists but does not deliver, for example ``data/3f…``; the check ends at such a file. `suspects` are
+    the first two characters of the names of all files in data/ that were found wanting.
     """
 
     messages: tuple[str, ...] = ()
@@ -46,6 +63,7 @@ class Findings:
     broken: frozenset[str] = frozenset()
     no_index: bool = False
     undelivered: frozenset[str] = frozenset()
+    suspects: frozenset[str] = frozenset()
 
     def __or__(self, other: Findings) -> Findings:
         """The findings of two checks."""
@@ -58,6 +76,7 @@ class Findings:
             self.broken | other.broken,
             self.no_index or other.no_index,
             self.undelivered | other.undelivered,
+            self.suspects | other.suspects,
         )
 
 
@@ -76,7 +95,7 @@ def examine(
 
     The check takes no lock: a read-only repository cannot store one, a check can take hours in which backups
     must still work, and a killed check must not leave one behind. If a prune has removed files during the
-    check, it is repeated. Raises DependencyError if it could not be completed.
+    check, it is repeated. Raises DependencyError if it could not be completed, or may not read a file.
     """
     with closing(_files(launcher, "index")) as asked, closing(_files(launcher, "locks")) as locks:
         access = _check_access_files(launcher, locks)
@@ -119,6 +138,8 @@ def _once(launcher: Launcher, subset: str, tell: Callable[[int], None]) -> Findi
         return _undelivered(launcher, process.redact(process.stderr_text()), stalled)
     finally:
         process.end(0)
+    # restic also calls files missing whose directory it may not read, so none of its findings can be trusted
+    _require_allowed(launcher.location, said)
     if unread := next((text for text in said if UNREACHABLE.search(text)), ""):
         error = DependencyError(
             f"{doing} was not completed, so its state is not known: {unread}",
@@ -126,15 +147,29 @@ def _once(launcher: Launcher, subset: str, tell: Callable[[int], None]) -> Findi
             code="check.unread",
         )
         return _undelivered(launcher, words, error)
-    return parse(said, outcome.stdout)
+    found = parse(said, outcome.stdout)
+    named = _DATA_FILE.findall("\n".join(messages(words)))
+    return replace(found, suspects=frozenset({*named, *(one[:2] for one in found.broken)}))
+
+
+def _require_allowed(location: str, said: Iterable[str]) -> None:
+    """Raise PermissionDenied if one of the messages is about a file that may not be read."""
+    if withheld := next((text for text in said if _WITHHELD.search(text)), ""):
+        raise PermissionDenied(
+            f"a file in {redact_location(location)} may not be read, so its state is not known: {withheld}",
+            hint="give these credentials the right to read every file of the repository, then check again",
+            code="check.denied",
+        )
 
 
 def _undelivered(launcher: Launcher, words: str, error: HastewardError) -> Findings:
     """Findings for a failed backend. It counts as damage only if certain files fail and others do not."""
     files = undelivered(launcher, words, error)
+    _require_allowed(launcher.location, (f"{name}: {answer}" for name, answer in files.items()))
     said = (f"{name}: the backend does not deliver this file: {answer}" for name, answer in files.items())
     no_index = any(name.startswith("index/") for name in files)
-    return Findings(messages=tuple(said), no_index=no_index, undelivered=frozenset(files))
+    suspects = frozenset(_DATA_FILE.findall(" ".join(f"<{name}>" for name in files)))
+    return Findings(tuple(said), no_index=no_index, undelivered=frozenset(files), suspects=suspects)
 
 
 def _said(words: str) -> Iterator[str]:
@@ -175,6 +210,8 @@ def parse(said: Iterable[str], answer: bytes = b"") -> Findings:
 
 def closed_by(error: HastewardError, location: str) -> str:
     """The damage that prevents the repository from being opened, as text; "" if damage is not the reason."""
+    if _WITHHELD.search(error.message) or UNREACHABLE.search(error.message):
+        return ""
     damage = re.search(r"config or key \w+ is damaged|LoadRaw\(<key/\w+>\)|<config/", error.message)
     if damage:
         what = "a file in keys/ is damaged" if "<key" in damage[0] else "the file config is damaged"
@@ -207,7 +244,11 @@ def _check_access_files(launcher: Launcher, locks: Query) -> AccessDamage:
             process.wait_finished(launcher.patience)
         except ResticStalled:
             raise process.stall_error("listing the keys", launcher.patience) from None
-        return AccessDamage(tuple(_DAMAGED_KEY.findall(process.stderr_text())), damaged)
+        words = process.redact(process.stderr_text())
+        _require_allowed(
+            launcher.location, (line for line in words.splitlines() if _DAMAGED_KEY.search(line))
+        )
+        return AccessDamage(tuple(_DAMAGED_KEY.findall(words)), damaged)
 
 
 def _is_damaged(lock: Query) -> bool:

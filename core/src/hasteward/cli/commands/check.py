@@ -40,9 +40,14 @@ VERB = Verb(
     _run,
     "Takes no lock. The data is divided into one part per day. A check reads the parts of all days since the"
     " last check without findings. That check is recorded in the repository, so it may have run on another"
-    " machine.",
+    " machine. Damage is recorded too: every later check reads those files again, and until they are sound,"
+    " `latest` and prune do not count on the backups that need them.",
     settings=(WITHIN, READ_DATA, *REPOSITORY),
-    exit_codes={**STORE_CODES, ExitCode.UNPROVEN: "damage was found"},
+    exit_codes={
+        **STORE_CODES,
+        ExitCode.UNPROVEN: "damage was found",
+        ExitCode.DEPENDENCY: "restic is missing, or a file cannot be reached or may not be read",
+    },
     data="hasteward.app.check:RepositoryCheckData",
     metrics="hasteward.cli.render.prometheus:check",
 )

@@ -94,12 +94,13 @@ _COUNTS = tuple(one.name for one in KEEP if one.kind is Kind.INTEGER)
 VERB = Verb(
     _run,
     "Removes the snapshots that no --keep option keeps, and deletes their data. The snapshots of one run"
-    " count as one backup. The newest proven and the newest verified backup of a cluster are always kept, and"
-    " an unproven snapshot never takes the place of a proven one. A --keep option that is not given has its"
-    " default; 0 disables it.",
+    " count as one backup, and each selection of a cluster, such as a directory, is counted separately. Its"
+    " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
+    " takes the place of a sound one. A --keep option that is not given has its default; 0 disables it.",
     settings=(*KEEP, BY_POLICY, TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
+        ExitCode.PARTIAL: "pruned, but the object locks of the files that stay were not extended",
         ExitCode.DEPENDENCY: "restic is missing, or the repository cannot be reached or is append-only",
         ExitCode.REPOSITORY_LOCKED: "a backup or another prune is running",
     },

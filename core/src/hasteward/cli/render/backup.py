@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.render.console import Paint
 from hasteward.cli.render.human import dry_run, facts, flags
 from hasteward.cli.render.units import seconds
-from hasteward.domain.units import size
+from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
     from hasteward.app.backup import BackupData, NativeData
@@ -27,7 +27,7 @@ def backup(data: BackupData, paint: Paint) -> Iterable[str]:
         [
             ("path", data.path),
             ("member", data.member),
-            ("size", f"{size(data.size)}: {_sections(data.sections)}, each proven"),
+            ("size", f"{size(data.size)}: {counted(data.sections, 'section')}, each proven"),
             *([] if data.shrunk_from is None else [("usual size", paint.warn(size(data.shrunk_from)))]),
             ("added", f"{size(data.added)} new in the repository"),
             ("took", seconds(data.seconds)),
@@ -52,7 +52,3 @@ def _native(data: BackupData, made: NativeData, paint: Paint) -> Iterable[str]:
             ("took", seconds(data.seconds)),
         ]
     )
-
-
-def _sections(count: int) -> str:
-    return "1 section" if count == 1 else f"{count} sections"

@@ -18,7 +18,19 @@ def backups(data: BackupsData, paint: Paint) -> Iterable[str]:
     """One line per snapshot, newest first."""
     if not data.backups:
         yield "No snapshot matches."
-        return
+    else:
+        yield from _table(data, paint)
+    for last, successor in {one.predecessor: one.id for one in data.backups if one.predecessor}.items():
+        new = f"from {successor[:8]} on, the backups are of a new cluster that is empty or much smaller"
+        yield f"{paint.warn('note')}: {new}; the last of the one before is {last[:8]}"
+    if data.damage_found:
+        since = "backups that are newer than the last check may be hurt too"
+        yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {since}"
+        yield "  next: hasteward check"
+
+
+def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
+    selected = any(one.selection for one in data.backups)
     rows = [
         (
             one.id[:8],
@@ -29,18 +41,25 @@ def backups(data: BackupsData, paint: Paint) -> Iterable[str]:
             one.cluster,
             one.engine,
             size(one.size),
-            paint.good("proven") if one.proven else paint.warn("unproven"),
+            _proof(one, paint),
             _verified(one, paint),
+            *((", ".join(one.selection),) if selected else ()),
         )
         for one in data.backups
     ]
     header = ("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "ENGINE", "SIZE", "PROOF", "VERIFIED")
-    yield from table(header, rows, right=("SIZE",))
+    yield from table((*header, "SELECTION") if selected else header, rows, right=("SIZE",))
+
+
+def _proof(one: SnapshotData, paint: Paint) -> str:
+    if one.damaged:
+        return paint.bad("damaged")
+    return paint.good("proven") if one.proven else paint.warn("unproven")
 
 
 def _verified(one: SnapshotData, paint: Paint) -> str:
-    """The date of the last drill if the snapshot has passed it, otherwise the verdict."""
-    if one.verdict is None or one.verdict_time is None:
+    """The date of the last drill if the snapshot has passed it, else the verdict. Damage outdates both."""
+    if one.verdict is None or one.verdict_time is None or one.damaged:
         return paint.dim("-")
     if one.verdict == VerdictResult.VERIFIED:
         return paint.good(f"{one.verdict_time:%Y-%m-%d}")

@@ -9,6 +9,7 @@ from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.damage import Lack
 from hasteward.domain.rotation import Share
+from hasteward.domain.units import counted
 
 if TYPE_CHECKING:
     from hasteward.app.check import RepositoryCheckData
@@ -19,19 +20,27 @@ _SHOWN = 20
 _LACKS = {
     Lack.DATA: "a part of its data is damaged or missing",
     Lack.MANIFEST: "its manifest is damaged or missing; its data can be exported by id",
-    Lack.SNAPSHOT: "only its manifest exists: the snapshot was lost, removed, or never finished",
+    Lack.SNAPSHOT: "only its manifest exists: the snapshot was lost or removed",
     Lack.INDEX: "the repository's index is damaged",
 }
 
 
 def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
     """The result, the damaged backups, the ones that can be restored, and the next commands."""
-    count = sum(one.backups for one in data.clusters)
+    count = counted(data.backups, "backup")
     if data.whole:
-        yield f"{paint.good('No damage')} in {data.location}: {count} backups; {_read(data)}"
+        if data.backups:
+            yield f"{paint.good('No damage')} in {data.location}: {count}; {_read(data)}"
+        else:
+            yield f"{paint.warn('No backups')} in {data.location}: nothing can be restored from it"
+        if data.leftovers:
+            yield (
+                f"{counted(data.leftovers, 'manifest')} without a backup: a run has failed or is still"
+                " saving, or its snapshot was removed; prune removes what is left"
+            )
         return
     if data.damaged:
-        lost = f"{len(data.damaged)} of {count} backups cannot be restored"
+        lost = f"{len(data.damaged)} of {count} cannot be restored"
         yield f"{paint.bad('Damaged')}: {lost}; {_read(data)}"
         rows = [
             (one.id[:8], moment(one.time), one.type, one.namespace, one.cluster, _LACKS[Lack(one.lacks)])
@@ -40,7 +49,7 @@ def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
         yield from table(("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "WHY"), rows)
         yield from _more(len(data.damaged))
     else:
-        yield f"{paint.warn('Damaged')}, but all {count} backups can be restored; {_read(data)}"
+        yield f"{paint.warn('Damaged')}, but no backup is known to be hurt ({count}); {_read(data)}"
     yield ""
     yield "Backups that can be restored, as far as their data was read:"
     left = [
@@ -63,6 +72,9 @@ def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
 
 def _read(data: RepositoryCheckData) -> str:
     share = Share(data.read.parts, data.read.of)
+    if data.read_again and not share.whole:
+        due = f"{share} of the data and " if share.parts else ""
+        return f"{due}the files in which damage was found before were read"
     return f"{share} of the data was read" if share.parts else "no data was read, only the structure"
 
 

@@ -53,10 +53,10 @@ def _stamp(time: datetime) -> float:
 
 
 def backups(data: BackupsData) -> Iterator[str]:
-    """The newest proven backup of each cluster."""
+    """The newest proven backup of each cluster that is not known to be damaged."""
     newest: dict[tuple[str, str, str], SnapshotData] = {}
     for one in data.backups:
-        if one.proven and one.type == "backup":
+        if one.proven and not one.damaged and one.type == "backup":
             newest.setdefault((one.engine, one.namespace, one.cluster), one)
     named = [(_labels(one, data.location), one) for one in newest.values()]
     yield from gauge(
@@ -68,6 +68,11 @@ def backups(data: BackupsData) -> Iterator[str]:
         "backup_size_bytes",
         "Size of the newest proven backup.",
         [(labels, one.size) for labels, one in named if one.size is not None],
+    )
+    yield from gauge(
+        "repository_damage_known",
+        "1: a check has found damage that is still there.",
+        [({"repository": data.location}, float(data.damage_found is not None))],
     )
 
 

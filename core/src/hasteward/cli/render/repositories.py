@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.repositories import State
 from hasteward.cli.render.units import moment, table
-from hasteward.domain.units import size
+from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
     from hasteward.app.repositories import RepositoriesData, RepositoryData
@@ -26,7 +26,7 @@ def repositories(data: RepositoriesData, paint: Paint, *, wide: bool = False) ->
         (
             one.name or "-",
             one.location or "-",
-            marks[State(one.state)](one.state),
+            paint.bad("damaged") if one.damage_found else marks[State(one.state)](one.state),
             *_numbers(one),
             _moment(one.newest),
             _moment(one.checked),
@@ -50,6 +50,10 @@ def repositories(data: RepositoriesData, paint: Paint, *, wide: bool = False) ->
             yield f"{paint.bad(one.name or one.location or 'error')}: {one.reason}"
         elif one.state == State.KNOWN and one.name:
             yield f"{one.name}: {one.reason}"
+        if one.damage_found:
+            hurt = f"{counted(one.damaged or 0, 'backup')} cannot be restored"
+            found = f"`hasteward check` found damage at {moment(one.damage_found)}"
+            yield f"{paint.bad(one.name or one.location)}: {found}; {hurt}"
 
 
 def _numbers(one: RepositoryData) -> tuple[str, str]:

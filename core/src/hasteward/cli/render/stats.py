@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.units import moment, signed, table
-from hasteward.domain.units import size
+from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
     from hasteward.app.stats import ClusterStatsData, StatsData
@@ -36,7 +36,7 @@ def stats(data: StatsData, paint: Paint, *, chart: bool = False) -> Iterable[str
 
 def total(data: StatsData, _paint: Paint) -> Iterable[str]:
     """The line for the repository."""
-    whole = f"{data.backups} backups of {size(data.total)} in {size(data.stored)}"
+    whole = f"{counted(data.backups, 'backup')} of {size(data.total)} in {size(data.stored)}"
     yield f"{data.location}: {whole}, {_saved(data.total, data.stored)} saved"
 
 

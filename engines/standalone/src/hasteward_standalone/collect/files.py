@@ -20,7 +20,7 @@ _MEASURE = """[ -d "$1" ] || { echo absent; exit 0; }
 [ -e "$1/$2" ] && { echo swapping; exit 0; }
 l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
-du -sk -- "$1" | cut -f1"""
+du -sk -- "$1/" | cut -f1"""
 
 
 def wiping(folder: str) -> list[str]:

@@ -3,8 +3,9 @@
 A mount point cannot be renamed, so its entries are moved: the old ones into ``.hasteward-old-JOB``, the new
 ones out of ``.hasteward-new-JOB``. Meanwhile ``.hasteward-swap`` records what moves where and for which run,
 so that the next restore can finish or revert an interrupted one. Replaced entries are marked with their run
-(``.hasteward-run``), by which `files_undo` finds them. ``.hasteward-own`` marks a folder that carries the
-owner, mode and attributes of the directory itself, which are restored as well.
+(``.hasteward-run``), by which `files_undo` finds them. The owner, mode and attributes of the directory itself
+are restored as well: ``.hasteward-own`` carries them if it is a folder, and else marks its parent as the one
+that does. The folder with the old entries is closed to other users, because it may be in a web root.
 
 A volume mounted inside the directory is handled as a directory of its own (`collect.mounts`), and so is every
 directory above it.
@@ -12,7 +13,7 @@ directory above it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from hasteward import (
     ClusterRef,
@@ -28,6 +29,7 @@ from hasteward import (
     RestoreSource,
     Reversal,
     RunFailed,
+    Section,
     Step,
     StepDone,
     Warned,
@@ -39,6 +41,7 @@ from hasteward_sql.formatting import human
 from hasteward_standalone.collect.files import PREFIX, WIPE, measure, wiping
 from hasteward_standalone.collect.mounts import Part, Parts, find_parts
 from hasteward_standalone.collect.tar import GNU, SHELL, check_readable, find_tar
+from hasteward_standalone.resources import folder as name_of
 from hasteward_standalone.restore.spread import spread
 
 _ROOM = 1.1
@@ -71,6 +74,7 @@ stay=${6:-/}
 own() { # FROM TO: copy owner, mode and attributes of the directory itself
   tar -C "$1" $x $c --numeric-owner --exclude='./?*' -cf - . | tar -C "$2" $x --numeric-owner -xpf -
 }
+unmark() { rmdir -- "$1/.hasteward-own" 2>/dev/null || rm -f -- "$1/.hasteward-own" 2>/dev/null; }
 close() { # make the directory that `move` has opened read-only again, whether it has moved or not
   [ -e .hasteward-open ] || return 0
   { read -r here there; name=$(cat); } <.hasteward-open
@@ -100,8 +104,11 @@ finish() { # FROM OLD RUN KIND
   if [ -d "$1" ]; then
     move "$1" .
     # only its owner and root may change the directory itself
-    if [ -e "$1/.hasteward-own" ] && { [ -O . ] || [ "$(id -u)" = 0 ]; }; then own "$1" . || exit 5; fi
-    rm -f -- "$1/.hasteward-run" "$1/.hasteward-own"
+    if [ -e "$1/.hasteward-own" ] && { [ -O . ] || [ "$(id -u)" = 0 ]; }; then
+      if [ -d "$1/.hasteward-own" ]; then own "$1/.hasteward-own" .; else own "$1" .; fi || exit 5
+    fi
+    rm -f -- "$1/.hasteward-run"
+    unmark "$1"
     rmdir -- "$1" || exit 5
   fi
   echo "$3 $4" >"$2/.hasteward-run" || exit 5
@@ -113,7 +120,7 @@ finish() { # FROM OLD RUN KIND
 SWAP = (
     _MOVES
     + r"""[ -e .hasteward-swap ] && exit 6
-mkdir -- "$3" && own . "$3" && : >"$3/.hasteward-own" || exit 5
+mkdir -m 700 -- "$3" && mkdir -- "$3/.hasteward-own" && own . "$3/.hasteward-own" || exit 5
 say "out $2 $3 $4 $5"
 move . "$3"
 say "in $2 $3 $4 $5"
@@ -129,7 +136,7 @@ close
 if read -r way from old run kind 2>/dev/null <.hasteward-swap; then
   [ -n "$kind" ] || exit 6
   case $way in
-    out) move "$old" . && rm -f -- "$old/.hasteward-own" && rmdir -- "$old" || exit 5
+    out) move "$old" . && unmark "$old" && rmdir -- "$old" || exit 5
       flush
       rm -f .hasteward-swap
       echo "reverted an interrupted ${kind%% *}" ;;
@@ -142,7 +149,7 @@ for e in .hasteward-new-*; do
   [ -d "$e" ] && wipe "$e" && echo "removed $e, left by an interrupted restore"
 done
 for e in .hasteward-old-*; do
-  [ -d "$e" ] && [ ! -e "$e/.hasteward-run" ] && rm -f -- "$e/.hasteward-own" && rmdir -- "$e" 2>/dev/null
+  [ -d "$e" ] && [ ! -e "$e/.hasteward-run" ] && unmark "$e" && rmdir -- "$e" 2>/dev/null
 done
 exit 0
 """
@@ -159,10 +166,13 @@ def restore(
     folders: Sequence[str],
 ) -> RestoreOutcome:
     """Check, show the plan, extract beside the live files, compare the digest, move."""
-    notes = _check(context, where, source, options, folders)
+    # older backups have the name of a directory as it was typed
+    sections = {name_of(one.name): one for one in source.manifest.sections if one.kind == "files"}
+    folders = [name_of(folder) for folder in folders]
+    notes = _check(context, where, sections, options, folders)
     job, tar = context.run.job, find_tar(context, where)
     if source.manifest.catalog.get("tar") == GNU:
-        special = source.manifest.catalog.get("special") or ()
+        special = [name_of(one) for one in source.manifest.catalog.get("special") or ()]
         notes += check_readable(tar, where, special=any(folder in special for folder in folders))
     parts = [find_parts(context, where, folder) for folder in folders]
     notes += [f"{one} is a separate volume and is restored too" for each in parts for one in each.volumes]
@@ -179,9 +189,9 @@ def restore(
     checks = recover_interrupted(context, where, paths)
     context.reporter.emit(PhaseStarted("restore", "extracting beside the live files"))
     try:
-        for section, chunks in source.read([f"files:{folder}" for folder in folders]):
+        for section, chunks in source.read([sections[folder].key for folder in folders]):
             context.check_lease()
-            new = f"{section.name}/{PREFIX}new-{job}"
+            new = f"{name_of(section.name)}/{PREFIX}new-{job}"
             argv = ["sh", "-c", _EXTRACT, "sh", new, *tar.extract]
             what = f"the files of {section.name}"
             same = tar.algorithm == section.algorithm
@@ -281,11 +291,11 @@ def _discard(context: EngineContext, where: Place, folders: Sequence[str]) -> No
 def _check(
     context: EngineContext,
     where: Place,
-    source: RestoreSource,
+    sections: Mapping[str, Section],
     options: RestoreOptions,
     folders: Sequence[str],
 ) -> list[str]:
-    have = [section.name for section in source.manifest.sections if section.kind == "files"]
+    have = list(sections)
     unknown = [folder for folder in folders if folder not in have]
     if unknown or options.databases:
         raise InvalidInput(
@@ -302,8 +312,7 @@ def _check(
             )
         if trouble == "swapping":
             notes.append(f"a restore of {folder} was interrupted; it is finished or reverted first")
-        section = source.manifest.section(f"files:{folder}")
-        needed = round((section.length if section else 0) * _ROOM)
+        needed = round(sections[folder].length * _ROOM)
         answer = capture(context, where, ["df", "-P", "-k", "--", folder])
         free = _free(answer.stdout.decode("utf-8", "replace"), folder)
         if free < needed:
@@ -336,7 +345,7 @@ def _plan(
     kept = f"kept in {PREFIX}old-{job}" if options.keep_old else "DELETED after the move"
     gives_up = tuple(f"the files in {folder} ({kept})" for folder in folders)
     notes = ["stop the programs that use the directory: the entries are moved one by one", *notes]
-    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.finished} into {cluster}, {where}"
+    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}, {where}"
     return Plan(title, tuple(steps), gives_up, tuple(notes))
 
 

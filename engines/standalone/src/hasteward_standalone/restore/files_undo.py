@@ -25,12 +25,14 @@ from hasteward_standalone.collect.mounts import find_parts
 from hasteward_standalone.restore.files import SWAP, check_rights, recover_interrupted, run_script
 
 #: prints "half WAY FROM OLD RUN KIND", "kept NAME RUN KIND" and "new NAME", a line each; the kind "undo" is
-#: followed by the run that it undoes, unless an older version wrote it
+#: followed by the run that it undoes, unless an older version wrote it. "closed NAME" if the newest kept
+#: folder is another user's.
 _LIST = r"""
 cd -- "$1" || exit 9
 for e in .hasteward-old-*; do
   read -r run kind 2>/dev/null <"$e/.hasteward-run" && echo "kept $e $run $kind"
 done
+[ -d "$e" ] && [ ! -x "$e" ] && echo "closed $e"
 read -r way from old run kind 2>/dev/null <.hasteward-swap && echo "half $way $from $old $run $kind"
 for e in .hasteward-new-*; do [ -d "$e" ] && echo "new $e"; done
 exit 0
@@ -136,6 +138,12 @@ def _read_kept(context: EngineContext, where: Place, folders: Sequence[str]) -> 
                     kept.append(_Kept(folder, old, run, kind == "undo", half=True, undoes="".join(undoes)))
                 case ["kept", name, run, kind, *undoes]:
                     kept.append(_Kept(folder, name, run, kind == "undo", undoes="".join(undoes)))
+                case ["closed", name]:
+                    raise Refused(
+                        f"{folder}/{name} in {where} was kept by a restore of another user, and is closed",
+                        hint="run this as that user there, or as root",
+                        code="undo.closed",
+                    )
                 case ["new", name]:
                     loading.append(f"{folder}/{name}")
                 case _:

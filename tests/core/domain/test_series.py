@@ -1,0 +1,150 @@
+"""Retention and `latest` count one cluster with one selection, by the days of its own time zone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from hasteward.domain import records, series, zone
+from hasteward.domain.retention import Policy, decide, leftovers
+from hasteward.domain.rotation import EVERYTHING, NOTHING, Share, share_again
+from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, entries, manifest_path
+
+FIRST = datetime(2025, 3, 1, tzinfo=UTC)
+LAST_TWO = Policy(2, 0, 0, 0)
+
+
+def backup(name: str, day: int | datetime, size: int = 1000, **more: Any) -> list[Snapshot]:
+    time = FIRST + timedelta(days=day) if isinstance(day, int) else day.astimezone(UTC)
+    tags = SnapshotTags("toy", "box", "db", "backup", job=str(time), run=name, proof=PROOF, **more)
+    manifest = Snapshot(f"of {name}", time, manifest_path("p"), replace(tags, type="manifest"), "t")
+    return [manifest, Snapshot(name, time, "p", tags, name, size)]
+
+
+def record(run: str, verdict: str, hurt: Iterable[str] = (), settles: Iterable[str] = ()) -> list[Snapshot]:
+    return [
+        Snapshot(f"{run}{place}", FIRST, "d", SnapshotTags("", "", "", records.TYPE, run=run, **tags), "t")
+        for place, tags in enumerate(records.record_tags(verdict, hurt, ["3f"], settles))
+    ]
+
+
+def flat(*groups: Sequence[Snapshot]) -> list[Snapshot]:
+    return [one for group in groups for one in group]
+
+
+def kept(policy: Policy, *groups: Sequence[Snapshot]) -> str:
+    decisions = decide(entries(flat(*groups)), policy, FIRST + timedelta(days=999))
+    return "".join(sorted(entry.snapshot.id for one in decisions if one.kept for entry in one.entries))
+
+
+def successors(*groups: Sequence[Snapshot]) -> dict[str, str]:
+    return {one.snapshot.id: one.predecessor.id for one in entries(flat(*groups)) if one.predecessor}
+
+
+def test_a_selection_has_one_tag_whatever_its_order_and_its_characters() -> None:
+    odd = ("/a,b", "/c&d e%20", "/\udcff")
+
+    assert series.from_tag(series.to_tag(reversed(odd))) == odd
+    assert "," not in series.to_tag(odd)
+
+
+def test_each_selection_is_counted_alone_also_in_the_same_second() -> None:
+    site = [backup(name, day, selection="/site") for day, name in enumerate("abcd")]
+
+    assert kept(LAST_TWO, *site, backup("u", 0, selection="/uploads"), backup("w", 0)) == "cduw"
+
+
+@pytest.mark.parametrize(("stored", "holds"), [("/a", True), ("/a&/b", True), ("", True), ("/ab", False)])
+def test_a_backup_matches_a_selection_that_it_holds(stored: str, holds: bool) -> None:
+    assert SnapshotFilter(selection=("/a",)).matches(backup("a", 0, selection=stored)[1]) is holds
+
+
+@pytest.mark.parametrize(
+    ("name", "start", "clock"),
+    [
+        ("Europe/Berlin", (3, 28), (1, 30)),
+        ("Europe/London", (3, 28), (0, 30)),
+        ("America/New_York", (3, 7), (19, 30)),
+        ("Australia/Sydney", (10, 2), (10, 30)),
+    ],
+)
+def test_no_night_is_lost_when_summer_time_begins(
+    name: str, start: tuple[int, int], clock: tuple[int, int]
+) -> None:
+    first = datetime(2025, start[0], start[1], clock[0], clock[1], tzinfo=ZoneInfo(name))
+    nights = {letter: first + timedelta(days=day) for day, letter in enumerate("abcdef")}
+
+    for known in (name, ""):
+        made = (backup(letter, time, zone=zone.to_tag(time, known)) for letter, time in nights.items())
+        assert kept(Policy(0, 7, 0, 0), *made) == "abcdef"
+    assert len(kept(Policy(0, 7, 0, 0), *(backup(letter, time) for letter, time in nights.items()))) == 5
+
+
+@pytest.mark.parametrize("new", ["system=2&uid=b", "system=2&uid=a", "other=2", ""])
+@pytest.mark.parametrize("lack", [{"size": 499}, {"data": "none"}])
+def test_an_empty_successor_never_pushes_out_its_predecessor(new: str, lack: dict[str, Any]) -> None:
+    old = [backup(name, day, identity="system=1&uid=a") for day, name in enumerate("abc")]
+    empty = [backup(name, day, identity=new, **lack) for day, name in enumerate("xyz", 5)]
+
+    assert kept(LAST_TWO, *old, *empty) == "bcyz"
+    assert successors(*old, *empty) == dict.fromkeys("xyz", "c")
+
+
+def test_a_successor_that_has_got_the_data_is_a_cluster_like_any_other() -> None:
+    old = backup("a", 0, identity="system=1")
+    new = [backup(name, day, size, identity="system=2") for name, day, size in (("x", 1, 9), ("y", 2, 500))]
+
+    assert successors(old, *new, backup("z", 3, 9, identity="system=2")) == {"x": "a"}
+
+
+def test_the_predecessor_of_a_second_empty_cluster_is_the_one_with_data() -> None:
+    empty = [backup(name, day, identity=f"system={name}", data="none") for day, name in enumerate("xy", 1)]
+
+    assert successors(backup("a", 0, identity="system=1"), *empty) == {"x": "a", "y": "a"}
+    assert successors(*empty) == {}
+
+
+def test_a_namesake_that_is_still_backed_up_is_no_predecessor() -> None:
+    production = [backup(name, day, identity="system=1") for name, day in (("a", 0), ("b", 2))]
+
+    assert successors(*production, backup("x", 1, 9, identity="system=2")) == {}
+
+
+def test_a_damaged_backup_pushes_nothing_out() -> None:
+    made = [backup(name, day) for day, name in enumerate("abcde")]
+
+    assert kept(LAST_TWO, *made, record("r", records.DAMAGED, "de")) == "bcde"
+
+
+def test_damage_is_known_until_a_check_that_knew_it_settles_it() -> None:
+    first, beside = record("r", records.DAMAGED, "a"), record("s", records.DAMAGED, "b")
+    sound = record("t", records.SOUND, settles="r")
+
+    assert records.known_damage(flat(first, sound)) is None
+    assert records.known_damage(flat(first, beside, sound)) == records.KnownDamage(
+        FIRST, frozenset("s"), frozenset("b"), frozenset({"3f"})
+    )
+    assert leftovers(flat(first, beside, sound)) == {"r0", "t0"}
+
+
+def test_damage_to_more_backups_than_one_argument_holds_is_recorded_whole() -> None:
+    hurt = {f"{number:012x}" for number in range(12_001)}
+    made = record("s", records.DAMAGED, hurt, settles="r")
+    known = records.known_damage(made)
+
+    assert known is not None
+    assert known.hurt == hurt
+    assert max(len(pair) for one in made for pair in one.tags.pairs()) < 128 * 1024
+    assert [one.tags.settles for one in made] == ["", "", "", "r"]
+
+
+def test_damaged_files_are_read_again_unless_they_are_due() -> None:
+    assert share_again(["00", "ff"], NOTHING) == Share((1, 256), 256)
+    assert share_again(["00", "1e", "1f"], Share((1,), 30)) == Share((32,), 256)
+    assert share_again(["00", "ff"], EVERYTHING).parts == ()
+    assert share_again([f"{first:02x}" for first in range(17)], NOTHING) == EVERYTHING
