@@ -10,8 +10,10 @@ import pytest
 from cnpg_kit import CLUSTER, LocalKubernetes, Server, context_for, objects_for
 from evidence_kit import UP, cluster_of, primary_at
 
+from hasteward.adapters.kubernetes.handshake import _path
 from hasteward.domain.reading import Forbidden, Known
 from hasteward.domain.report import Severity, TriageReport
+from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.diagnose import report
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Receiver, Slot
 from hasteward_cnpg.evidence.volumes import FailedWrite, VolumeFacts
@@ -176,3 +178,10 @@ def test_a_real_archive_that_fails_is_seen_until_it_works_again(fresh: Server) -
     api.cluster["status"]["conditions"] = []
     fresh.psql("ALTER SYSTEM SET archive_command = 'true'; SELECT pg_reload_conf()")
     assert archived("last_archived_time > last_failed_time") is None
+
+
+def test_every_exec_of_triage_fits_into_the_url_that_proxies_allow(single: LocalKubernetes) -> None:
+    plugin.triage(context_for(single), CLUSTER)
+
+    pod = PodRef("n" * 63, "p" * 63, "postgres")
+    assert max(len(_path(pod, argv, stdin=True)) for _, argv in single.execs) < 8000

@@ -83,7 +83,9 @@ def _path(pod: PodRef, argv: Sequence[str], *, stdin: bool) -> str:
     query += [("stdin", "true")] if stdin else []
     query += [("command", argument) for argument in argv]
     namespace, name = quote(pod.namespace, safe=""), quote(pod.name, safe="")
-    return f"/api/v1/namespaces/{namespace}/pods/{name}/exec?{urlencode(query)}"
+    # proxies limit a URL to 8 KiB, so what a query may contain as it is (RFC 3986) is not escaped
+    arguments = urlencode(query, safe="()',:/*$@!")
+    return f"/api/v1/namespaces/{namespace}/pods/{name}/exec?{arguments}"
 
 
 def _name_pod(error: HastewardError, pod: PodRef) -> HastewardError:

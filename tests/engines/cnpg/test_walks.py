@@ -1,0 +1,60 @@
+"""From every broken cluster of the lab, what hasteward prints after ``next:`` leads to a healthy one."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from real_kit import returning
+
+from hasteward_lab.scenarios import load
+from hasteward_lab.scenarios.model import Scenario
+from hasteward_lab.scenarios.patient import patient_of
+from hasteward_lab.walker import Patient, every_choice
+
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(2400)]
+
+#: the operator would discard a branch by itself as soon as it is back, so it returns when a repair has begun
+SPLIT = {
+    "committed-past-last-checkpoint",
+    "crash-looping-not-a-child",
+    "idle-divergence",
+    "promoted-partitioned-replica",
+    "stale-replica-promoted",
+    "stale-restore-highest-timeline",
+    "stopped-primary-ahead",
+    "two-promoted-to-one-timeline",
+}
+#: with probes ten times as fast, a busy machine gets its servers killed
+TIME_SCALE = 0.4
+
+
+def unhurried(scenario: Scenario) -> Scenario:
+    steps = [
+        step.model_copy(update={"wait": step.wait.model_copy(update={"within": step.wait.within * 5})})
+        if step.wait
+        else step
+        for step in scenario.steps
+    ]
+    return scenario.model_copy(update={"time_scale": TIME_SCALE, "steps": steps})
+
+
+@contextlib.contextmanager
+def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
+    """The scenario, once the network, the nodes and the operator work again: no command mends those."""
+    with patient_of(unhurried(scenario), folder) as (lab, patient), contextlib.ExitStack() as stack:
+        lab.clear_faults()
+        if scenario.name in SPLIT:
+            stack.enter_context(returning(lab))
+        else:
+            lab.chaos.heal()
+            lab.operator_up()
+        yield patient
+
+
+@pytest.mark.parametrize("scenario", load.all_scenarios(), ids=lambda each: each.name)
+def test_the_advice_leads_to_a_healthy_cluster(scenario: Scenario, tmp_path: Path) -> None:
+    for walk in every_choice(lambda: broken(scenario, tmp_path)):
+        print("\n\n".join(walk.transcript))  # shown with -rP
