@@ -175,6 +175,7 @@ class Database:
         return [
             (r"VERSION\(\)", lambda _: [_hex("11.8.2-MariaDB-log", "0", "18446744073709551615", "SYSTEM")]),
             (r"^SHOW SESSION VARIABLES|^SHOW ALL SLAVES STATUS|^SHOW GRANTS FOR PUBLIC|^USE ", lambda _: []),
+            (r"^SHOW PLUGINS", lambda _: ["InnoDB\tACTIVE\tSTORAGE ENGINE\tNULL\tGPL"]),
             (r"^SHOW GRANTS$", lambda _: ["GRANT ALL PRIVILEGES ON *.* TO `root`@`%`"]),
             (r"information_schema\.COLUMNS|FROM mysql\.(procs_priv|servers)", lambda _: []),
             (rf"^SHOW CREATE VIEW {_TWO}", self._show_view),

@@ -1,4 +1,7 @@
-"""A real MySQL for the tests (`tools/fetch-mysql .tools/mysql` puts one there)."""
+"""A real MySQL for the tests (`tools/fetch-mysql .tools/mysql` puts one there).
+
+HASTEWARD_MYSQL names the folder with the programs of another one.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,9 @@ import standalone_kit
 from local_servers import of_users
 
 TOOLS = Path(__file__).parents[3] / ".tools" / "mysql"
+PROGRAMS = Path(os.environ.get("HASTEWARD_MYSQL") or TOOLS / "bin")
 needs_mysql = pytest.mark.skipif(
-    not (TOOLS / "bin" / "mysqld").exists(), reason="no MySQL: tools/fetch-mysql .tools/mysql"
+    not (PROGRAMS / "mysqld").exists(), reason="no MySQL: tools/fetch-mysql .tools/mysql"
 )
 
 
@@ -24,7 +28,7 @@ class MySQL:
         self.folder = folder
         self.path = folder / "bin"
         self.path.mkdir()
-        for program in (TOOLS / "bin").iterdir():
+        for program in PROGRAMS.glob("mysql*"):
             (self.path / program.name).symlink_to(program)
         self.socket = folder / "s"
         (folder / ".my.cnf").write_text(f"[client]\nsocket={self.socket}\n")
@@ -36,11 +40,13 @@ class MySQL:
 
     def start(self) -> None:
         root = TOOLS / "root" / "usr"
-        words = [str(TOOLS / "bin" / "mysqld"), "--no-defaults", f"--datadir={self.folder / 'data'}"]
-        words += [
-            f"--lc-messages-dir={root}/share/mysql",
-            f"--character-sets-dir={root}/share/mysql/charsets",
-        ]
+        words = [str(PROGRAMS / "mysqld"), "--no-defaults", f"--datadir={self.folder / 'data'}"]
+        if PROGRAMS.is_relative_to(TOOLS):
+            words += [
+                f"--lc-messages-dir={root}/share/mysql",
+                f"--character-sets-dir={root}/share/mysql/charsets",
+                f"--plugin-dir={root}/lib/mysql/plugin",
+            ]
         words += [f"--user={'root' if os.getuid() == 0 else os.environ['USER']}", "--secure-file-priv=NULL"]
         with (self.folder / "log").open("wb") as log:
             subprocess.run([*words, "--initialize-insecure"], stdout=log, stderr=log, check=True, timeout=200)
@@ -48,9 +54,10 @@ class MySQL:
                 "--skip-networking",
                 "--mysqlx=OFF",
                 f"--socket={self.socket}",
-                "--performance-schema=OFF",
+                "--innodb-flush-log-at-trx-commit=0",
+                "--sync-binlog=0",
             ]
-            more += [f"--pid-file={self.folder / 'pid'}", f"--plugin-dir={root}/lib/mysql/plugin"]
+            more += [f"--pid-file={self.folder / 'pid'}"]
             self.process = subprocess.Popen([*words, *more], stdout=log, stderr=log)
         deadline = time.monotonic() + 120
         while not self.socket.exists() and time.monotonic() < deadline:
@@ -61,7 +68,7 @@ class MySQL:
         self, program: str, *options: str, text: str = "", password: str = standalone_kit.PASSWORD
     ) -> str:
         done = subprocess.run(
-            [str(TOOLS / "bin" / program), "--no-defaults", "-uroot", f"--socket={self.socket}", *options],
+            [str(PROGRAMS / program), "--no-defaults", "-uroot", f"--socket={self.socket}", *options],
             input=text.encode("utf-8", "surrogateescape"),
             capture_output=True,
             env=dict(os.environ) | {"MYSQL_PWD": password},
@@ -70,6 +77,10 @@ class MySQL:
         )
         assert done.returncode == 0, done.stderr
         return done.stdout.decode("utf-8", "backslashreplace")
+
+    def session(self, text: str) -> subprocess.Popen[bytes]:
+        """A client that has run these statements, and stays."""
+        return standalone_kit.idle_after(text, str(PROGRAMS / "mysql"), self.socket)
 
     def stop(self) -> None:
         """End it at once."""

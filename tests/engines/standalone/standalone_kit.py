@@ -20,8 +20,10 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
 from hasteward.operations.backup import BackupOptions, BackupResult, backup
 from hasteward.operations.restore import RestoreRequest, RestoreResult, restore
+from hasteward.operations.verify import VerifyRequest, VerifyResult, verify
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
+from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import Host, HostRef
 from hasteward.repair.run import UndoResult
 from hasteward.repair.undo import undo
@@ -34,6 +36,18 @@ from hasteward_standalone import plugin
 CLUSTER = ClusterRef("standalone", "here", "shop-db")
 #: looked for in every process of the machine, so no other worker may use the same
 PASSWORD = f'it\'s "the" \\ root % password {os.getpid()}'
+#: stored programs of a client that uses latin1; to the server, the two bytes of an umlaut are two letters
+IN_LATIN1 = """SET NAMES latin1;
+CREATE PROCEDURE `pä`(`xä` DECIMAL(3, 1)) READS SQL DATA COMMENT 'it''s ä' SELECT 'ä';
+CREATE FUNCTION `fä`() RETURNS ENUM('ä') CHARSET latin1 DETERMINISTIC COMMENT 'ä' RETURN 'ä';
+CREATE EVENT `eä` ON SCHEDULE EVERY 1 YEAR COMMENT 'ä DO ä' DO SELECT 'ä';
+CREATE TRIGGER `gä` BEFORE DELETE ON t FOR EACH ROW SET @x = 'ä';
+"""
+#: a user with the grants that the manual lists
+BACKUP_USER = (
+    "CREATE USER keeper@localhost IDENTIFIED BY 'x';"
+    " GRANT SELECT, SHOW VIEW, TRIGGER, EVENT ON *.* TO keeper@localhost"
+)
 
 
 def engine() -> Engine:
@@ -52,6 +66,8 @@ class MariaDB:
     box: tuple[str, ...] = ()
     #: more words for the server's command line
     options: tuple[str, ...] = ()
+    #: those with which its data directory is made
+    fixed: tuple[str, ...] = ()
 
     @property
     def socket(self) -> Path:
@@ -72,7 +88,7 @@ class MariaDB:
             install = ["mariadb-install-db", "--no-defaults", f"--datadir={data}", "--skip-test-db"]
             install += [f"--user={'root' if os.getuid() == 0 else os.environ['USER']}", f"--tmpdir={scratch}"]
             done = subprocess.run(
-                [*install, "--auth-root-authentication-method=normal"],
+                [*install, "--auth-root-authentication-method=normal", *self.fixed],
                 capture_output=True,
                 text=True,
                 check=False,
@@ -166,6 +182,22 @@ class MariaDB:
         return of_users(self.sql("SHOW DATABASES"))
 
 
+def idle_after(text: str, client: str, socket: Path) -> subprocess.Popen[bytes]:
+    """A client that has run these statements, and stays until its input is closed."""
+    session = subprocess.Popen(
+        [client, "--no-defaults", "-uroot", f"--socket={socket}", "-NB", "--unbuffered"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        bufsize=0,
+        env=dict(os.environ) | {"MYSQL_PWD": PASSWORD},
+    )
+    assert session.stdin is not None
+    assert session.stdout is not None
+    session.stdin.write(f"{text}; SELECT 'done';\n".encode())
+    assert b"done\n" in iter(session.stdout.readline, b"")
+    return session
+
+
 @dataclass
 class Steward:
     """Runs the pipelines on a place, each run a minute after the one before."""
@@ -178,6 +210,7 @@ class Steward:
     approval: Approval = field(default_factory=Approval)
     on_lease: Callable[[], None] = lambda: None
     runs: int = 0
+    tuning: Tuning = field(default_factory=lambda: Tuning(stall_seconds=60, lock_seconds=2))
 
     def context(self, **options: Value) -> EngineContext:
         """A new run."""
@@ -189,7 +222,7 @@ class Steward:
             reporter=self.reporter,
             run=Run(f"{self.runs:016x}", started),
             approve=self.approval,
-            tuning=Tuning(stall_seconds=60, lock_seconds=2),
+            tuning=self.tuning,
             options={"secret_key": "password", "path": (), **self.options, **options},
             host=self.host,
             via=self.via,
@@ -205,6 +238,11 @@ class Steward:
         known = {key: options.pop(key) for key in ("keep_old", "force", "as_superuser") if key in options}
         request = RestoreRequest(snapshot, RestoreOptions(databases=databases, **known))
         return restore(engine(), self.context(**options), CLUSTER, self.repository, request)
+
+    def verify(self, **options: Any) -> VerifyResult:
+        """Verify the newest backup, with these `DrillOptions`."""
+        request = VerifyRequest(options=DrillOptions(**options))
+        return verify(engine(), self.context(), CLUSTER, self.repository, request)
 
     def undo(self, run: str = "", **options: Value) -> UndoResult:
         """Take back."""

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import standalone_kit
 
-from hasteward.domain.errors import DependencyError, InvalidInput, Unproven
+from hasteward.domain.errors import DependencyError, InvalidInput, RunFailed, Unproven
 
 #: a stand-in for mongodump: it writes its input and its arguments where the archive would be
 FAKE_MONGODUMP = """#!/bin/sh
@@ -40,7 +40,7 @@ def test_an_archive_is_saved_with_the_password_on_standard_input_and_said_to_be_
     result = mongo.backup()
     said = mongo.repository.files[result.snapshot].split(b"\n")
     assert said[0] == (
-        b"archive of --quiet --archive --username=keeper --authenticationDatabase=admin --config=/dev/stdin"
+        b"archive of --archive --username=keeper --authenticationDatabase=admin --config=/dev/stdin"
     )
     assert said[1] == b'password: "a \\"b\\" \\\\ c"'
     assert result.path == "here/shop-db/mongodump.archive"
@@ -52,6 +52,18 @@ def test_an_archive_without_its_terminator_is_not_a_backup(mongo: Any, tmp_path:
     mongo.via = fake(tmp_path, end="")
     with pytest.raises(Unproven):
         mongo.backup()
+
+
+def test_a_refused_login_is_named_with_the_option_for_the_password(mongo: Any, tmp_path: Path) -> None:
+    said = "Failed: can't create session: (AuthenticationFailed) Authentication failed."
+    failing = f'echo "[....] shop.orders 0/100" >&2; echo "{said}" >&2; exit 1\n'
+    (tmp_path / "mongodump").write_text(FAKE_MONGODUMP + failing)
+
+    with pytest.raises(RunFailed) as caught:
+        mongo.backup()
+
+    assert caught.value.message.endswith(f"exited with 1: {said}")
+    assert caught.value.hint == "check the password in --secret-file FILE; --db-user NAME is its user"
 
 
 def test_a_restore_is_refused_with_the_way_that_there_is(mongo: Any) -> None:

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 import standalone_kit
 from death_kit import GOOD, LAST_CALLS, die_everywhere
-from mysql_kit import MySQL, needs_mysql
+from mysql_kit import PROGRAMS, MySQL, needs_mysql
 
-from hasteward.domain.errors import Refused
+from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.events import Warned
 
 pytestmark = [
@@ -174,3 +174,39 @@ def test_dying_at_any_act_of_the_swap_leaves_old_or_new(mysql: MySQL, steward: A
     found = die_everywhere(mysql, steward, lambda count: range(count - LAST_CALLS, count + 1))
 
     assert found == {"old", "new"}
+
+
+WORDED = """
+CREATE DATABASE worded COLLATE utf8mb4_unicode_ci; USE worded;
+CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, name VARCHAR(9), CHECK (name <> 'x')) COLLATE utf8mb4_bin;
+CREATE TABLE u (name TEXT); INSERT INTO t (name) VALUES ('a');
+CREATE VIEW odd AS SELECT 1 LIKE (1 IN (SELECT 1));
+CREATE TABLESPACE rack; CREATE TABLE lying (n INT) TABLESPACE rack; CREATE PROCEDURE p() SELECT 1;
+CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET @x = 1;
+CREATE EVENT e ON SCHEDULE EVERY 1 YEAR DO CALL p();
+"""
+
+
+def test_a_backup_with_the_grants_of_the_manual_is_whole_and_verified(mysql: MySQL, steward: Any) -> None:
+    mysql.sql(WORDED + standalone_kit.IN_LATIN1 + standalone_kit.BACKUP_USER)
+    try:
+        by_root = steward.backup()
+        Path(str(steward.options["secret_file"])).write_text("x")
+        by_user = steward.backup(db_user="keeper")
+    finally:
+        mysql.sql("DROP USER keeper@localhost")
+
+    result = steward.verify(programs=str(PROGRAMS))
+
+    assert steward.repository.files[by_user.snapshot] == steward.repository.files[by_root.snapshot]
+    assert (result.result, result.differences) == ("verified", ())
+
+
+def test_a_locked_table_is_named_with_the_session_that_holds_it(mysql: MySQL, steward: Any) -> None:
+    mysql.sql("CREATE DATABASE app; CREATE TABLE app.held (n INT); SET GLOBAL lock_wait_timeout = 1")
+    held = r"table app\.held in .*, which is held by session \d+ of root@localhost \(idle for \d+ s\)$"
+    try:
+        with mysql.session("LOCK TABLES app.held WRITE"), pytest.raises(RunFailed, match=held):
+            steward.backup()
+    finally:
+        mysql.sql("SET GLOBAL lock_wait_timeout = DEFAULT")

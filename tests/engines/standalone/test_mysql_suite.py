@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 import subprocess
+import tempfile
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -10,6 +12,7 @@ from typing import Any
 import pytest
 import standalone_kit
 from inventory import differences, objects
+from mysql_kit import PROGRAMS, MySQL, needs_mysql
 from suite import script
 from test_mysql_ordinary import by_the_raw_tool, new_servers, stop
 
@@ -21,6 +24,8 @@ MUCH = ("create", "ctype_u", "events", "func_", "partition", "sp", "subselect", 
 #: TABLE), and letters that are two in ujis and one in utf8mb4
 NEVER = {"partition_explicit_prune", "ctype_ujis_ucs2"}
 ENOUGH = 1500
+#: MySQL cannot limit the time of an INSERT, and one of this file takes very long
+TOO_SLOW = {"subselect"}
 
 
 @pytest.fixture
@@ -37,16 +42,17 @@ def files(tmp_path: Path) -> list[Path]:
     return [path for path in found if path.name.startswith(MUCH) and path.stem not in NEVER]
 
 
-def fill(server: Any, files: list[Path]) -> None:
+def fill(server: Any, files: list[Path], client: str = "mariadb") -> None:
     """Each file into a schema of its own; what a statement expects to fail fails here too."""
-    words = ["mariadb", "--no-defaults", "-uroot", f"--socket={server.socket}", "--force"]
+    words = [client, "--no-defaults", "-uroot", f"--socket={server.socket}", "--force"]
+    words += [
+        "--default-character-set=latin1",
+        "--init-command=SET @a = NULL /*M!, max_statement_time = 3 */",
+    ]
     environment = {"MYSQL_PWD": standalone_kit.PASSWORD, "PATH": "/usr/bin:/bin"}
     for path in files:
         text = script(path.stem, path.read_text("latin1")).encode("latin1")
-        options = ["--default-character-set=latin1", "--init-command=SET max_statement_time = 3"]
-        subprocess.run(
-            [*words, *options], input=text, env=environment, capture_output=True, check=False, timeout=300
-        )
+        subprocess.run(words, input=text, env=environment, capture_output=True, check=False, timeout=300)
 
 
 @pytest.mark.parametrize(
@@ -65,6 +71,8 @@ def test_the_objects_of_mariadbs_own_suite_come_back(files: list[Path], steward:
         by_raw = differences(before, by_the_raw_tool(source, raw))
         ours = replace(steward, via=standalone_kit.HostRef(source.prefix))
         ours.backup()
+        verified = ours.verify()
+        assert (verified.result, verified.differences) == ("verified", ())
         replace(ours, via=standalone_kit.HostRef(empty.prefix)).restore()
         ours.restore()
         for server in (empty, source):
@@ -72,3 +80,26 @@ def test_the_objects_of_mariadbs_own_suite_come_back(files: list[Path], steward:
             assert {name: pair for name, pair in by_us.items() if name not in by_raw} == {}
     finally:
         stop(servers)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+@needs_mysql
+def test_what_mysql_takes_of_the_suite_is_verified(files: list[Path], steward: Any) -> None:
+    server = MySQL(Path(tempfile.mkdtemp(prefix="hso-", dir="/tmp")))
+    try:
+        server.start()
+        word = standalone_kit.PASSWORD.replace("\\", "\\\\").replace("'", "''")
+        server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{word}'", password="")
+        fill(server, [path for path in files if path.stem not in TOO_SLOW], str(PROGRAMS / "mysql"))
+        assert int(server.sql("SELECT COUNT(*) FROM information_schema.TABLES")) >= ENOUGH / 2
+        options = {**steward.options, "db_type": "mysql"}
+        ours = replace(steward, via=standalone_kit.HostRef(server.prefix), options=options)
+        ours.backup()
+    finally:
+        server.stop()
+        shutil.rmtree(server.folder, ignore_errors=True)
+
+    verified = ours.verify(programs=str(PROGRAMS))
+
+    assert (verified.result, verified.differences) == ("verified", ())

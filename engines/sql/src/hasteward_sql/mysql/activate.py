@@ -9,7 +9,8 @@ from collections.abc import Mapping
 
 from hasteward import EngineContext, RunFailed, Warned
 from hasteward_sql.mysql.catalog import Schema, read_schemas
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.charsets import in_own_charsets
+from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped
 from hasteward_sql.mysql.dump import schema_options_sql
 from hasteward_sql.mysql.invalid_views import revive
@@ -90,13 +91,14 @@ def activate(
     ):
         begin.append(f"ALTER DATABASE {identifier(schema)} {kind}")
     clear = "".join(f"{each};\n" for each in begin).encode()
-    programs = [clear, unwrapped(strip_sandbox(marks.get("programs", b""))), b"\n"]
+    stored = unwrapped(strip_sandbox(marks.get("programs", b"")))
+    programs = [clear, in_own_charsets(stored, names_parsed=server.flavour is Flavour.MYSQL), b"\n"]
     views = strip_sandbox(marks.get("views", b""))
     what = f"programs and views of {schema}"
     try:
         server.load(context, [*programs, views], what=what, schema=schema)
     except RunFailed as error:
-        if rest := _without_stale_trigger(context, schema, programs[1], error, after=clear.count(b"\n")):
+        if rest := _without_stale_trigger(context, schema, stored, error, after=clear.count(b"\n")):
             return activate(context, server, schema, {**marks, "programs": rest}, like=like)
         if not names_in(views) or not any(each in error.message for each in _MISSING_OBJECT):
             raise

@@ -25,6 +25,7 @@ from hasteward import (
     capture_each,
     upload,
 )
+from hasteward_sql.login import login_hint
 from hasteward_sql.mysql.quoting import encoded, option_file
 from hasteward_sql.mysql.settings import FIRST, FOUND, LIMIT, NAMES, For, statement
 
@@ -91,6 +92,10 @@ exit "$r"
 #: heartbeats per stall timeout
 _HEARTBEATS = 4
 
+#: MariaDB's client repeats a failed statement before its error: it is long, and may hold rows or passwords
+_ECHO = re.compile(r"\A.*\n-{14}\n\n(?=ERROR )", re.DOTALL)
+#: a wrong or missing password; 1698 is that for an account that logs in by its system user
+_NO_LOGIN = re.compile(r"ERROR (?:1045|1698) ")
 _ESCAPED = re.compile(r"\\(.)")
 Row = tuple[str | None, ...]
 
@@ -199,8 +204,12 @@ class Server:
 
     def plain(self, context: EngineContext, sql: str) -> str:
         """The output of a statement in the client's batch format."""
+        return self._checked(self.attempt(context, sql))
+
+    def attempt(self, context: EngineContext, sql: str) -> Captured:
+        """What the client prints for these statements, up to the first that fails."""
         asked = self._question(sql)
-        return self._checked(capture(context, asked.place, asked.argv, feed=asked.feed))
+        return capture(context, asked.place, asked.argv, feed=asked.feed)
 
     def _question(self, sql: str) -> Question:
         options = [*self.asking(), "--batch", "--skip-column-names", "-e", sql]
@@ -209,8 +218,10 @@ class Server:
 
     def _checked(self, answer: Captured) -> str:
         if answer.exit_status != 0:
+            said = one_line(_ECHO.sub("", answer.stderr))
             raise RunFailed(
-                f"{self.client} in {self.place} exited with {answer.exit_status}: {one_line(answer.stderr)}",
+                f"{self.client} in {self.place} exited with {answer.exit_status}: {said}",
+                hint=login_hint(self.place, given=bool(self.password)) if _NO_LOGIN.search(said) else "",
                 code="sql.failed",
             )
         # a literal in a definition may be in another character set, or binary
@@ -238,17 +249,23 @@ class Server:
         if schema:
             options.append(f"--database={schema}")
         argv = self.words(self.client, options, password_file=FED_DESCRIPTOR)
-        return upload(
-            context,
-            self.place,
-            argv,
-            chunks,
-            what=what,
-            algorithm=self.algorithm,
-            feed=self.feed,
-            short=short,
-            known=known,
-        )
+        try:
+            return upload(
+                context,
+                self.place,
+                argv,
+                chunks,
+                what=what,
+                algorithm=self.algorithm,
+                feed=self.feed,
+                short=short,
+                known=known,
+            )
+        except RunFailed as error:
+            if head := re.match(r".*? exited with \d+: ", error.message):
+                said = head[0] + _ECHO.sub("", error.message[head.end() :])
+                raise RunFailed(said, hint=error.hint, code=error.code) from None
+            raise
 
     def run(self, context: EngineContext, *statements: str, what: str) -> None:
         """Run these statements in one session."""

@@ -50,13 +50,16 @@ from hasteward_sql.mysql.dumper import (
     check_ignored,
     check_program,
     ignored,
+    rounded_columns,
     with_history,
 )
 from hasteward_sql.mysql.foreign import read_servers
 from hasteward_sql.mysql.inventory import title
+from hasteward_sql.mysql.locks import naming_locks
 from hasteward_sql.mysql.quoting import account as account_sql
 from hasteward_sql.mysql.quoting import identifier, quoted
 from hasteward_sql.mysql.rights import check_rights, shown_rights
+from hasteward_sql.mysql.setup import read_setup
 from hasteward_sql.mysql.state import interrupted_run, kept_and_loading
 from hasteward_sql.mysql.tablespaces import read_tablespaces
 from hasteward_sql.mysql.views import read_views, views_sql
@@ -76,6 +79,11 @@ _SMALL = 64 * 1024 * 1024
 
 def dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink) -> DumpProof:
     """Show the plan, then write every section to `sink`."""
+    with naming_locks(context, server):
+        return _dump(context, cluster, server, sink)
+
+
+def _dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink) -> DumpProof:
     check_rights(context, server)
     check_program(context, server)
     found = read_schemas(context, server)
@@ -115,6 +123,8 @@ def dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dump
     catalog = _catalog(server, schemas, accounts, excluded, crossings=crossings)
     catalog["servers"] = list(servers)
     catalog["tablespaces"] = read_tablespaces(context, server)
+    catalog["setup"] = read_setup(context, server)
+    _name_rounded(context, server, schemas, catalog)
     for schema in schemas:
         if after.get(schema.name, schema).counts != schema.counts:
             text = (
@@ -124,6 +134,18 @@ def dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dump
             context.reporter.emit(Warned("dump.counts", text))
             catalog["schemas"][schema.name]["counts"] = None
     return DumpProof(str(server.place), server.version, writer.sections, catalog)
+
+
+def _name_rounded(
+    context: EngineContext, server: Server, schemas: Iterable[Schema], catalog: dict[str, Any]
+) -> None:
+    for name, columns in rounded_columns(context, server, schemas).items():
+        catalog["schemas"][name]["rounded"] = columns
+        text = (
+            f"FLOAT columns of {name} are dumped with six digits, and can hold more: {', '.join(columns)};"
+            " a column that is altered to DOUBLE is dumped exactly"
+        )
+        context.reporter.emit(Warned("dump.rounded", text))
 
 
 def _refuse_half_swapped(context: EngineContext, server: Server, found: Mapping[str, Schema]) -> None:

@@ -21,6 +21,7 @@ _SWITCHED_OFF = re.compile(
 )
 _WHERE = re.compile(rb"^where +(?!\(No default value\))\S", re.MULTILINE)
 _IGNORED = re.compile(rb"^ignore-table([-_]data)?=(.*?) ?$", re.MULTILINE)
+_OWN = "TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
 
 def against_option_files(server: Server) -> list[str]:
@@ -59,8 +60,7 @@ def check_program(context: EngineContext, server: Server) -> None:
         return
     generated = "EXTRA LIKE 'VIRTUAL GENERATED%' OR EXTRA LIKE 'STORED GENERATED%'"
     named = f"SELECT {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')} FROM information_schema.COLUMNS"  # noqa: S608 - words of ours
-    own = "TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
-    rows = server.rows(context, f"{named} WHERE ({generated}) AND {own} LIMIT 1")
+    rows = server.rows(context, f"{named} WHERE ({generated}) AND {_OWN} LIMIT 1")
     if rows:
         table = ".".join(map(str, rows[0]))
         raise Refused(
@@ -82,3 +82,22 @@ def with_history(context: EngineContext, server: Server, schemas: Iterable[Schem
     counting = "DATA_TYPE = 'bigint' AND GENERATION_EXPRESSION = 'ROW START'"
     sql = f"SELECT DISTINCT {shown('TABLE_SCHEMA')} FROM information_schema.COLUMNS WHERE {counting}"  # noqa: S608 - words of ours
     return names - {str(name) for (name,) in server.rows(context, sql)}
+
+
+def rounded_columns(
+    context: EngineContext, server: Server, schemas: Iterable[Schema]
+) -> dict[str, list[str]]:
+    """The columns whose values a dump may round, by schema.
+
+    A server prints a FLOAT with six digits, unless its type says how many, and no option of the dump program
+    changes that.
+    """
+    tables = {schema.name: schema.tables for schema in schemas}
+    names = ", ".join(map(shown, ("TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME")))
+    kind = "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IFNULL(GENERATION_EXPRESSION, '') = ''"
+    sql = f"SELECT {names} FROM information_schema.COLUMNS WHERE {_OWN} AND {kind}"  # noqa: S608 - words of ours
+    found: dict[str, list[str]] = {}
+    for schema, table, column in sorted(tuple(map(str, row)) for row in server.rows(context, sql)):
+        if table in tables.get(schema, ()):
+            found.setdefault(schema, []).append(f"{table}.{column}")
+    return found

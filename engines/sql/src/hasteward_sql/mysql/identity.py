@@ -41,4 +41,5 @@ def holds_data(context: EngineContext, server: Server) -> bool:
         if not is_ours(name) and not {MARK, WAITING, SWAPPED} & schema.tables.keys()
         for table in schema.tables
     ]
-    return any(server.plain(context, "; ".join(batch)).strip() for batch in batches(tables))
+    wait = f"SET SESSION lock_wait_timeout = {max(1, round(context.tuning.lock_seconds))}"
+    return any(server.plain(context, "; ".join([wait, *batch])).strip() for batch in batches(tables))

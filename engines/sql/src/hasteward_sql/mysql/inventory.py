@@ -1,85 +1,244 @@
-"""The contents of a MariaDB or MySQL dump, so that those of two servers can be compared. Pure.
+"""The contents of a MariaDB or MySQL dump by meaning, so that those of two servers can be compared. Pure.
 
-These differ after a restore and are ignored: the account that restores, which exists already and is not
-changed; comments that name the programs and the server; and the rows of tables with transaction-precise
-history, which contain transaction ids.
+Only statements that create or fill something are read; the others depend on the dump program and its options.
+The account that restores is ignored, because it exists already and is not changed.
 """
 
 from __future__ import annotations
 
 import re
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Final
 
 from hasteward import Thing
-from hasteward_sql.inventory import LineInventory, Take, added, heading, ignored, whole
-from hasteward_sql.mysql.views import names_in
+from hasteward_sql.inventory import LineInventory, Take, ignored
+from hasteward_sql.mysql.compatibility import unwrapped
+from hasteward_sql.mysql.rows import NAME, TEXT, Columns, Rows
+from hasteward_sql.mysql.views import invalid_in, statements_in
 
 _TITLE = re.compile(
     rb"(Table structure for table|Dumping data for table|Sequence structure for) `((?:[^`]|``)+)`$"
 )
 _WORDS: Final = {b"T": "table", b"D": "rows of table", b"S": "sequence"}
-#: comments, which name the programs and the server
-_ABOUT = re.compile(rb"^--.*$", re.MULTILINE)
-#: what the dump program notes if it was told to override the `where` of an option file
-_ALL_ROWS = b"-- WHERE:  1"
-_BY_TRANSACTION = b" unsigned GENERATED ALWAYS AS ROW START"
+
+_BEGINS = re.compile(rb"(CREATE) (?:TABLE|SEQUENCE) |(?:INSERT|REPLACE) ")
+_CREATE = re.compile(
+    rb"CREATE (TABLE|SEQUENCE) (?:IF NOT EXISTS )?(%b)[^`';]*(?:(?:%b|%b)[^`';]*)*;\n" % (NAME, NAME, TEXT),
+    re.DOTALL,
+)
+_INSERT = re.compile(rb"[A-Z ]+INTO (%b) +(?:\(([^`)]*(?:%b[^`)]*)*)\) )?VALUES" % (NAME, NAME))
+_SETVAL = re.compile(rb"(?:DO|SELECT) SETVAL\((%b)(.*)" % NAME)
+_HISTORY = b"system_versioning_insert_history=1"
+
+#: a setting that a stored program keeps, or the program
+_PROGRAM = re.compile(
+    rb"^/\*!\d+ SET (character_set_client|collation_connection|sql_mode|time_zone) += ([^@\n]*?) \*/"
+    rb"|^(CREATE\b.*?)\s*;;+\n(?=DELIMITER ;|/\*!\d+ SET )",
+    re.MULTILINE | re.DOTALL,
+)
+_WORD = rb'(?:%b|"(?:[^"]|"")*"|[^\s`"(.]+)' % NAME
+_KIND = re.compile(
+    rb"(?:%b|[^`])*?\b(TRIGGER|EVENT|PROCEDURE|FUNCTION|PACKAGE BODY|PACKAGE)\b\s*(?:IF\s+NOT\s+EXISTS\s*)?"
+    rb"(?:%b\.)?(%b)" % (NAME, _WORD, _WORD),
+    re.IGNORECASE,
+)
+_FIRES = re.compile(
+    rb"\b(BEFORE|AFTER)\s+(INSERT|UPDATE|DELETE)\s+ON\s*(?:%b\.)?(%b)" % (_WORD, _WORD), re.IGNORECASE
+)
+_LAST_RUN = re.compile(rb" (?:AT|ENDS) '(\d{4}-\d\d-\d\d)[^']*' ON COMPLETION (?:NOT )?PRESERVE (\w+)")
+#: more than any time zone is ahead
+_ZONES = timedelta(days=1)
+
+_GRANT = re.compile(rb"(GRANT|REVOKE|SET DEFAULT ROLE) ((?:%b|[^`])*?)( (?:ON|TO|FROM) .*)" % NAME)
+_GRANTED = re.compile(rb"((?:%b|[^`,(])+)(?:\(((?:%b|[^`)])*)\))?" % (NAME, NAME))
+
+
+@dataclass(frozen=True, slots=True)
+class Definition:
+    """The statement that creates a table or a view. `kind` is TABLE or VIEW."""
+
+    kind: str
+    schema: str
+    name: str
+    sql: bytes
+
+
+#: returns a digest for each definition
+Digests = Callable[[Mapping[str, Definition]], Mapping[str, int]]
+
+
+def by_text(definitions: Mapping[str, Definition]) -> Mapping[str, int]:
+    """Digests that are equal only for the same words."""
+    return {name: hash(one.sql) for name, one in definitions.items()}
 
 
 class DumpInventory(LineInventory):
-    """`user` is the account that restores. Sections of accounts are named ``user@host``."""
+    """`user` is the account that restores. Sections of accounts are named ``user@host``.
 
-    def __init__(self, user: str) -> None:
+    `zone_known` is whether the server that restores has the time zone of the source. Events that have ended
+    by `now` may be missing or disabled: a server does that when it creates them.
+    """
+
+    def __init__(
+        self, user: str, digests: Digests = by_text, *, zone_known: bool = True, now: datetime | None = None
+    ) -> None:
         super().__init__()
         self._user = user
-        self._about = ""
-        self._numbered = False
+        self._digests = digests
+        self._zone_known = zone_known
+        self._ended = f"{now + _ZONES:%Y-%m-%d}".encode() if now else b""
+        self._schema = ""
+        self._definitions: dict[str, Definition] = {}
+        self._columns = Columns()
+        self._history = False
+        self._rows: Rows | None = None
+        #: the head of the last INSERT; the next ones of its table have the same
+        self._head = b""
+        #: a section that is read as a whole, and the function that reads it
+        self._kept = bytearray()
+        self._read: Callable[[bytes], object] = ignored
+
+    def things(self) -> Mapping[str, Thing]:
+        """Each object by its name."""
+        things = super().things()
+        for name, digest in self._digests(self._definitions).items():
+            things[name].digest = digest
+        return things
 
     def _entered(self, kind: str, name: str) -> Take:
-        self._about = f"schema {name}: "
+        self._schema = name
         match kind:
             case "tables":
+                self._rows, self._head = None, b""
                 return self._tables
-            case "programs":
-                self._thing = self._named(f"{self._about}routines, triggers and events")
-                return self._statements
-            case "views":
-                return self._views
             case "header":
                 return ignored
             case "account" | "grants" if name.rpartition("@")[0] == self._user:
                 return ignored
+            case "programs":
+                self._read = self._programs
+            case "views":
+                self._read = self._views
             case _:
                 self._thing = self._named(f"{kind} {name}")
-                return self._text
+                if kind != "grants":
+                    return self._text
+                self._read = self._grants
+        return self._keep
+
+    def _keep(self, data: bytes) -> bytes:
+        self._kept += data
+        return b""
+
+    def _finish(self) -> None:
+        super()._finish()
+        self._read(bytes(self._kept))
+        self._kept, self._read = bytearray(), ignored
+
+    def _label(self, kind: str, name: str) -> str:
+        return f"schema {self._schema}: {kind} {name}"
+
+    def _define(self, kind: str, name: str, sql: bytes) -> None:
+        label = self._label(kind.lower(), name)
+        self._named(label)
+        self._definitions[label] = Definition(kind, self._schema, name, sql)
 
     def _tables(self, data: bytes) -> bytes:
-        lines, rest = whole(data)
-        while lines:
-            begin, end = heading(lines, title)
-            part = lines if end < 0 else lines[: begin - 3]
-            self._thing.digest += added(part.replace(_ALL_ROWS, b""))
-            self._numbered |= _BY_TRANSACTION in part
-            if end < 0:
-                break
-            name = title(lines[begin:end])
-            # a table's rows follow its definition
-            of_numbered = self._numbered and name.startswith(_WORDS[b"D"])
-            self._thing = Thing() if of_numbered else self._named(self._about + name)
-            self._numbered = False
-            lines = lines[end:]
-        return rest
+        at, end = 0, data.rfind(b"\n") + 1
+        while at < end and (after := self._statement(data, at, end)) > at:
+            at = after
+        return data[at:]
 
-    def _statements(self, data: bytes) -> bytes:
-        lines, rest = whole(data)
-        self._thing.digest += added(_ABOUT.sub(b"", lines))
-        return rest
+    def _statement(self, data: bytes, at: int, end: int) -> int:
+        """Read what begins at `at`, and return where it ends; `at` if it is incomplete."""
+        if self._rows is not None and data.startswith(b"(", at):
+            # a line break in a value is escaped
+            last = data.find(b";\n", at, end)
+            stop = end if last < 0 else last + 2
+            self._rows.add_lines(data[at : stop - 2])
+            return stop
+        stop = data.index(b"\n", at) + 1
+        begins = _BEGINS.match(data, at)
+        if begins is None:
+            self._history |= _HISTORY in data[at:stop]
+            if found := _SETVAL.match(data, at):
+                self._named(self._label("sequence", _plain(found[1]))).digest += hash(found[2])
+            return stop
+        found = (_CREATE if begins[1] else _INSERT).match(data, at, end)
+        if found is None:
+            # no dump has a statement that is not understood until its end; a damaged one must not pile up
+            return stop if data.find(b"\n\n--\n-- ", at, end) >= 0 else at
+        if begins[1]:
+            self._created(found[1].decode(), _plain(found[2]), found[0])
+            return found.end()
+        stop = data.index(b"\n", found.end()) + 1
+        self._inserting(found).add_line(data[found.end() : stop])
+        return stop
 
-    def _views(self, data: bytes) -> bytes:
-        lines, rest = whole(data)
-        for line in lines.split(b"\n"):
-            for name in names_in(line)[:1]:
-                self._named(f"{self._about}view {name}").digest += hash(line)
-        return rest
+    def _created(self, kind: str, name: str, sql: bytes) -> None:
+        if kind == "SEQUENCE":
+            self._named(self._label("sequence", name)).digest += hash(sql)
+            return
+        self._define(kind, name, sql)
+        self._named(self._label("rows of table", name)).rows = 0
+        self._columns, self._history, self._head = Columns.of(sql, zone_known=self._zone_known), False, b""
+
+    def _inserting(self, head: re.Match[bytes]) -> Rows:
+        if self._rows is None or head[0] != self._head:
+            thing = self._named(self._label("rows of table", _plain(head[1])))
+            self._rows = Rows(thing, self._columns, re.findall(NAME, head[2] or b""), history=self._history)
+            self._head = head[0]
+        return self._rows
+
+    def _programs(self, text: bytes) -> None:
+        before = Counter[tuple[bytes, ...]]()
+        for settings, sql in _programs_in(text):
+            found = _KIND.match(sql)
+            kind, name = (found[1].decode().lower(), _plain(found[2])) if found else ("stored", "programs")
+            thing, meaning, place = self._named(self._label(kind, name)), sql, 0
+            if kind == "trigger" and (fires := _FIRES.search(sql)):
+                when = (fires[1].upper(), fires[2].upper(), fires[3].strip(b'`"'))
+                place = before[when] = before[when] + 1
+            if kind == "event" and (last := _LAST_RUN.search(sql)) and last[1] <= self._ended:
+                thing.sure, meaning = False, sql[: last.start(2)] + sql[last.end(2) :]
+            thing.digest += hash((settings, meaning, place))
+
+    def _views(self, text: bytes) -> None:
+        for name, sql in statements_in(text).items():
+            self._define("VIEW", name, sql)
+        for name in invalid_in(text):
+            self._define("VIEW", name, b"")
+            self._named(self._label("view", name)).sure = False
+
+    def _grants(self, text: bytes) -> None:
+        """A server lists privileges, their columns and roles in any order."""
+        for line in text.split(b"\n"):
+            found = _GRANT.fullmatch(line)
+            if found is None:
+                self._thing.digest += hash(line)
+                continue
+            for right, columns in _GRANTED.findall(found[2]):
+                self._thing.digest += hash((found[1], right.strip(), *sorted(columns.split(b", ")), found[3]))
+
+
+def _programs_in(text: bytes) -> Iterator[tuple[frozenset[tuple[bytes, bytes]], bytes]]:
+    """Each trigger, routine and event, with the settings under which it was created."""
+    settings: dict[bytes, bytes] = {}
+    for name, value, sql in _PROGRAM.findall(unwrapped(text)):
+        if not sql:
+            settings[name] = value
+            continue
+        yield frozenset(settings.items()), sql
+        settings = {}
+
+
+def _plain(name: bytes) -> str:
+    quote = name[:1]
+    bare = name[1:-1].replace(quote * 2, quote) if quote in b'`"' else name
+    return bare.decode("utf-8", "replace")
 
 
 def title(line: bytes) -> str:

@@ -224,3 +224,6 @@ def _warn(context: EngineContext, server: Server, item: Item, loaded: Schema) ->
     if empty := item.entry.get("without_rows"):
         text = f"the snapshot has no rows of these tables of {live} (ignore-table-data): {', '.join(empty)}"
         context.reporter.emit(Warned("restore.without_rows", text))
+    if rounded := item.entry.get("rounded"):
+        text = f"the snapshot has six digits of the FLOAT columns of {live}: {', '.join(rounded)}"
+        context.reporter.emit(Warned("restore.rounded", text))

@@ -4,7 +4,9 @@ without scheduled events.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+import re
+from collections.abc import Mapping
+from dataclasses import replace
 from typing import Final
 
 from hasteward import (
@@ -24,43 +26,44 @@ from hasteward import (
     RestoreSource,
     RunFailed,
     ServerKind,
+    Unproven,
+    Untried,
     capture,
 )
-from hasteward_sql.mysql.client import Flavour, Server, connect, one_line, shown
+from hasteward_sql.mysql.accounts import split
+from hasteward_sql.mysql.catalog import PUBLIC, account_name, read_names
+from hasteward_sql.mysql.client import Flavour, Server, connect, one_line, release, shown
 from hasteward_sql.mysql.dump import dump
-from hasteward_sql.mysql.inventory import DumpInventory
+from hasteward_sql.mysql.inventory import Definition, Digests, DumpInventory, by_text
 from hasteward_sql.mysql.restore import restore
+from hasteward_sql.mysql.setup import FIXED, engines, needs_time_zones, server_options
+from hasteward_sql.mysql.wording import Wordings
 
 _USER: Final = "root"
-_QUIET: Final = (
-    "--skip-networking",
-    "--event-scheduler=OFF",
-    "--skip-log-bin",
-    "--loose-mysqlx=OFF",
-    "--innodb-buffer-pool-size=256M",
-    "--innodb-flush-log-at-trx-commit=0",
-    "--max-allowed-packet=1G",
-)
-#: Arguments: the folder, the flavour, the release (such as ``10.11``), the server's options. Clients find the
-#: socket through the option file in HOME, which overrides those of the machine.
+_QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin", "--loose-mysqlx=OFF")
+#: Arguments: the folder, the flavour, the release (such as ``10.11``), the options with which the data
+#: directory is created as one word, the server's options. Clients find the socket through the option file in
+#: HOME, which overrides those of the machine. Without symbolic links, MariaDB ignores a DATA DIRECTORY.
 _START = r"""
-d=$1 f=$2 v=$3; shift 3
+d=$1 f=$2 v=$3 o=$4; shift 4; set -f
 s=mysqld; if [ "$f" = MariaDB ] && command -v mariadbd >/dev/null; then s=mariadbd; fi
 w=$("$s" --no-defaults --version) || exit 3
 case $w in *" $v."*) ;; *) echo "$w" >&2; exit 4 ;; esac
 mkdir -m 700 "$d/tmp" || exit 1
 printf '%s\n' '[client]' host=localhost protocol=socket "socket=$d/s" password= >"$d/.my.cnf"
-set -- --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" "$@"
 if [ "$f" = MariaDB ]; then
+  set -- --skip-symbolic-links "$@"
   b=$(command -v "$s") b=${b%/*} b=${b%/*}
   i=mariadb-install-db; command -v "$i" >/dev/null || i=mysql_install_db
   "$i" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --basedir="${b:-/}" --skip-test-db \
-    --auth-root-authentication-method=normal >"$d/log" 2>&1
+    --auth-root-authentication-method=normal $o >"$d/log" 2>&1
 else
-  "$s" "$@" --initialize-insecure >"$d/log" 2>&1
-fi || { tail -n 3 "$d/log" >&2; exit 1; }
+  "$s" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --skip-log-bin --innodb-flush-log-at-trx-commit=0 \
+    $o --initialize-insecure >"$d/log" 2>&1
+fi || { grep -F '[ERROR]' "$d/log" | head -n 3 | grep . >&2 || tail -n 3 "$d/log" >&2; exit 1; }
+set -- --no-defaults "$@" --datadir="$d/data" --tmpdir="$d/tmp" --socket="$d/s" --pid-file="$d/pid"
 for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
-$n setsid "$s" "$@" --socket="$d/s" --pid-file="$d/pid" >>"$d/log" 2>&1 </dev/null &
+$n setsid "$s" "$@" >>"$d/log" 2>&1 </dev/null &
 p=$!
 until [ -S "$d/s" ] && [ -s "$d/pid" ]; do
   kill -0 "$p" 2>/dev/null || { grep -i error "$d/log" | tail -n 3 >&2; exit 1; }
@@ -68,52 +71,98 @@ until [ -S "$d/s" ] && [ -s "$d/pid" ]; do
 done
 """
 _NO_PROGRAMS, _OTHER_VERSION = 3, 4
+#: Arguments: the flavour, the client. If this fails, a load that needs a zone says so.
+_TIME_ZONES = """
+t=mysql_tzinfo_to_sql
+if [ "$1" = MariaDB ] && command -v mariadb-tzinfo-to-sql >/dev/null; then t=mariadb-tzinfo-to-sql; fi
+"$t" /usr/share/zoneinfo 2>/dev/null | "$2" --user=root mysql
+"""
+_BUILT_IN: Final = frozenset({"innodb", "myisam", "memory", "csv", "mrg_myisam", "aria"})
+_PLUGIN: Final = "--scratch-setting plugin_load_add=LIBRARY   # with programs or an image that has the plugin"
+#: what to provide, by the server's error
+_HINTS: Final = {
+    r"ERROR 1298 ": "install tzdata and the server's program for time zones, or give --scratch-image IMAGE",
+    r"ERROR (1286|1524|4161) ": _PLUGIN,
+    r"ERROR (1071|1118|1709) ": "--scratch-setting innodb_page_size=SIZE   # that of the source",
+    r"ERROR 3121 ": "--scratch-setting innodb_directories=DIR   # a DATA DIRECTORY that it may write to",
+    r"errno: 140|ERROR 3185 ": (
+        "--scratch-setting NAME=VALUE   # for encrypted or compressed tables: their plugin, and its keys"
+    ),
+}
+#: errors that no setting causes in a server that is not older than the source: a syntax error, a duplicate
+#: key, a row that does not fit its table
+_UNLOADABLE: Final = re.compile(r"ERROR (1064|1062|1136) ")
 
 
 def _release(manifest: Manifest) -> str:
     return ".".join(manifest.server_version.split(".")[:2])
 
 
-@dataclass(frozen=True, slots=True)
 class MysqlScratch:
-    """Implements `hasteward.ScratchServer`."""
+    """Implements `hasteward.ScratchServer`. `zone_known` is as in `DumpInventory`."""
 
-    context: EngineContext
-    cluster: ClusterRef
-    server: Server
+    def __init__(
+        self, context: EngineContext, cluster: ClusterRef, server: Server, *, zone_known: bool = True
+    ) -> None:
+        self.context = context
+        self.cluster = cluster
+        self.server = server
+        self._zone_known = zone_known
+        self._digests: Digests = by_text
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every schema and account."""
-        return restore(self.context, self.cluster, self.server, source, RestoreOptions(keep_old=False))
+        context, server, manifest = self.context, self.server, source.manifest
+        try:
+            outcome = restore(context, self.cluster, server, source, RestoreOptions(keep_old=False))
+        except RunFailed as error:
+            if _UNLOADABLE.search(error.message) and server.release >= release(manifest.server_version):
+                raise Unproven(error.message, code="verify.unloadable") from error
+            hint = next((hint for said, hint in _HINTS.items() if re.search(said, error.message)), "")
+            raise Untried(error.message, hint=hint) from error
+        # a restore only warns of these, with the server's reason
+        have = {PUBLIC, *(account_name(*one) for one in read_names(context, server))}
+        wanted = [name for name in manifest.catalog.get("accounts", ()) if split(name)[0] != _USER]
+        if refused := [name for name in wanted if name not in have]:
+            raise Untried(
+                f"the scratch server did not accept the accounts {', '.join(refused)}", hint=_PLUGIN
+            )
+        return outcome
 
     def dump(self, sink: DumpSink) -> DumpProof:
-        """Dump the whole server."""
-        return dump(self.context, self.cluster, self.server, sink)
+        """Dump the whole server. From then on it may be changed, to compare definitions."""
+        proof = dump(self.context, self.cluster, self.server, sink)
+        self._digests = Wordings(self.context, self.server).digests
+        return proof
 
     def inventory(self) -> Inventory:
         """Reads dumps of the cluster and of the scratch server."""
-        return DumpInventory(_USER)
+        now = self.context.clock.now()
+        return DumpInventory(_USER, self._digests_now, zone_known=self._zone_known, now=now)
+
+    def _digests_now(self, definitions: Mapping[str, Definition]) -> Mapping[str, int]:
+        return self._digests(definitions)
 
 
 def start(
     context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions, quarters: Quarters
 ) -> MysqlScratch:
-    """Start an empty server. Raises DependencyError if the programs are missing or have another version,
-    Refused if client programs reach another server, and RunFailed if the server does not start.
+    """Start an empty server that is set up like the source. Raises DependencyError if the programs are
+    missing or have another version, Refused if client programs reach another server, and RunFailed if the
+    server does not start or lacks a storage engine.
     """
-    del options
     place, folder, catalog = quarters.place, quarters.folder, manifest.catalog
     if isinstance(place, HostRef):  # in a pod, HOME is set already
         place = replace(place, prefix=(*place.prefix, "env", f"HOME={folder}"))
-    flavour, release = Flavour(catalog["flavour"]), _release(manifest)
-    settings = [*_QUIET, f"--lower-case-table-names={int(catalog.get('lower_case_table_names') or 0)}"]
-    answer = capture(
-        context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", folder, flavour, release, *settings]
-    )
+    flavour, wanted = Flavour(catalog["flavour"]), _release(manifest)
+    settings = server_options(catalog, options.settings)
+    fixed = " ".join(one for one in settings if one.partition("=")[0].endswith(FIXED))
+    words = [folder, flavour, wanted, fixed, *settings, *_QUIET]
+    answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *words])
     said = one_line(answer.stderr)
     if answer.exit_status in {_NO_PROGRAMS, _OTHER_VERSION}:
         raise DependencyError(
-            f"the scratch server needs the programs of {flavour} {release}: {said}",
+            f"the scratch server needs the programs of {flavour} {wanted}: {said}",
             hint="--programs DIR   # or --scratch-image IMAGE for a pod",
             code="scratch.programs",
         )
@@ -128,7 +177,23 @@ def start(
             hint="mariadb --print-defaults   # shows the options that they read from option files",
             code="scratch.other_server",
         )
-    return MysqlScratch(quiet, cluster, server)
+    _check_engines(quiet, server, engines(catalog))
+    if needs_time_zones(catalog):
+        capture(quiet, place, ["sh", "-c", _TIME_ZONES, "sh", flavour, server.client])
+    return MysqlScratch(quiet, cluster, server, zone_known=bool(catalog.get("time_zone")))
+
+
+def _check_engines(context: EngineContext, server: Server, wanted: Mapping[str, str]) -> None:
+    """A server would load such tables into its default engine."""
+    if not (special := [engine for engine in wanted if engine.lower() not in _BUILT_IN]):
+        return
+    have = {row[0].lower() for row in server.table(context, "SHOW ENGINES") if row[1] in {"YES", "DEFAULT"}}
+    if missing := [f"{one} (table {wanted[one]})" for one in special if one.lower() not in have]:
+        raise RunFailed(
+            f"the scratch server lacks the storage engine {', '.join(missing)}",
+            hint=_PLUGIN,
+            code="scratch.start",
+        )
 
 
 MYSQL: Final = ServerKind(
@@ -137,4 +202,5 @@ MYSQL: Final = ServerKind(
     programs=lambda _manifest: "/usr/sbin",
     start=start,
     port=3306,
+    takes_settings=True,
 )

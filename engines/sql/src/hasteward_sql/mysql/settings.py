@@ -42,6 +42,7 @@ _WANTED = (
     _Setting("character_set_results", "utf8mb4", sql=_UTF8),
     _Setting("system_versioning_asof", "DEFAULT"),
     _Setting("sql_mode", "", For.ASKING | For.WRITING, sql="''"),
+    _Setting("sql_quote_show_create", "ON", For.ASKING),
     _Setting("autocommit", "ON", For.ASKING | For.WRITING),
     _Setting("completion_type", "NO_CHAIN", For.WRITING),
     _Setting("sql_safe_updates", "OFF", For.WRITING),

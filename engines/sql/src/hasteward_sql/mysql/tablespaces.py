@@ -13,16 +13,18 @@ from hasteward_sql.mysql.quoting import identifier
 _GENERAL = (
     "TABLESPACE_NAME NOT LIKE '%/%' AND TABLESPACE_NAME NOT LIKE 'innodb\\_%' AND TABLESPACE_NAME <> 'mysql'"
 )
+#: since this version a list of them needs no privilege; FILES needs PROCESS
+_LISTED = (8, 0, 21)
 
 
 def read_tablespaces(context: EngineContext, server: Server) -> list[str]:
     """Their names; MariaDB has none."""
     if server.flavour is not Flavour.MYSQL:
         return []
-    sql = (
-        f"SELECT {shown('TABLESPACE_NAME')} FROM information_schema.FILES WHERE ENGINE = 'InnoDB' AND"
-        f" {_GENERAL}"
+    listing = (
+        "TABLESPACES_EXTENSIONS WHERE" if server.release >= _LISTED else "FILES WHERE ENGINE = 'InnoDB' AND"
     )
+    sql = f"SELECT {shown('TABLESPACE_NAME')} FROM information_schema.{listing} {_GENERAL}"
     return sorted({str(name) for (name,) in server.rows(context, sql)})
 
 

@@ -14,25 +14,18 @@ from dataclasses import dataclass
 
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.catalog import Schema
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.charsets import CODECS
+from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal
 
 _DEFINER = re.compile(r" DEFINER=(`(?:[^`]|``)*`@`(?:[^`]|``)*`)")
 _COLUMNS = r"(?: \((?:`(?:[^`]|``)*`,?)+\))?"
 _NAME = re.compile(rf"\bVIEW (`(?:[^`]|``)+`){_COLUMNS} AS ".encode())
+_BEFORE_VIEW = re.compile(rb"^(?=(?:/\*!50001 )?SET character_set_client += \w)", re.MULTILINE)
 #: errors of a view whose definer is missing, or that is built on such a view
 _MISSING_DEFINER = ("ERROR 1449", "ERROR 1356")
+_SYNTAX = "ERROR 1064"
 _LOST = "-- refers to what is not there: "
-#: Python codecs for the character sets in which a view may have been written, if it is not plain ASCII
-_CODECS = {
-    "latin1": "cp1252",
-    "latin2": "iso8859_2",
-    "cp1250": "cp1250",
-    "cp1251": "cp1251",
-    "utf8": "utf-8",
-    "utf8mb3": "utf-8",
-    "utf8mb4": "utf-8",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +53,7 @@ class View:
         charset, body = self.charset, encoded(text)
         if len(body) != len(text):
             try:
-                body = encoded(text, _CODECS[charset])
+                body = encoded(text, CODECS[charset])
             except (KeyError, UnicodeEncodeError):
                 charset = "utf8mb4"
         if charset == "binary":
@@ -71,15 +64,36 @@ class View:
 
 def read_views(context: EngineContext, server: Server, schema: Schema) -> list[View]:
     """Every view of a schema, in dependency order."""
-    questions = [f"SHOW CREATE VIEW {qualified(schema.name, view)}" for view in schema.views]
+    names = {f"SHOW CREATE VIEW {qualified(schema.name, view)}": view for view in schema.views}
     found = []
-    for batch in batches(questions):
-        rows = server.table(context, f"USE {identifier(schema.name)}; {'; '.join(batch)}")
-        found += [View(name, create, charset, collation) for name, create, charset, collation in rows]
+    for batch in batches(names):
+        found += _shown(context, server, schema, {question: names[question] for question in batch})
     found = [
-        _checked(context, server, schema, view) if view.name in schema.broken else view for view in found
+        _checked(context, server, schema, view) if view.name in schema.broken and not view.invalid else view
+        for view in found
     ]
     return in_order(schema.name, found)
+
+
+def _shown(context: EngineContext, server: Server, schema: Schema, names: Mapping[str, str]) -> list[View]:
+    """The views for these questions. A server can store a view in words that it does not understand."""
+    try:
+        rows = server.table(context, f"USE {identifier(schema.name)}; {'; '.join(names)}")
+    except RunFailed as error:
+        if _SYNTAX not in error.message:
+            raise
+    else:
+        return [View(name, create, charset, collation) for name, create, charset, collation in rows]
+    if len(names) > 1:
+        return [view for one in names.items() for view in _shown(context, server, schema, dict([one]))]
+    (name,) = names.values()
+    ((query,),) = server.rows(
+        context,
+        f"SELECT {shown('VIEW_DEFINITION')} FROM information_schema.VIEWS WHERE"  # noqa: S608 - quoted
+        f" TABLE_SCHEMA = BINARY {text_literal(schema.name)} AND TABLE_NAME = BINARY {text_literal(name)}",
+    )
+    create = f"CREATE VIEW {identifier(name)} AS {query}"
+    return [View(name, create, "", "", "the server does not understand its own definition")]
 
 
 def _checked(context: EngineContext, server: Server, schema: Schema, view: View) -> View:
@@ -142,6 +156,17 @@ def names_in(text: bytes) -> list[str]:
     lines = b"\n".join(line for line in text.split(b"\n") if not line.startswith(_LOST.encode()))
     names = (match[1:-1].replace(b"``", b"`").decode("utf-8", "replace") for match in _NAME.findall(lines))
     return list(dict.fromkeys(names))
+
+
+def statements_in(text: bytes) -> dict[str, bytes]:
+    """The last statement for each view, with the character set that is set before it."""
+    found = {}
+    for part in _BEFORE_VIEW.split(text):
+        statements = part.partition(b"\n" + _LOST.encode())[0] + b"\n"
+        if not statements.startswith(_LOST.encode()) and (name := _NAME.search(statements)):
+            end = statements.find(b";\n", name.end()) + 2
+            found[name[1][1:-1].replace(b"``", b"`").decode("utf-8", "replace")] = statements[:end]
+    return found
 
 
 def invalid_in(text: bytes) -> Mapping[str, str]:

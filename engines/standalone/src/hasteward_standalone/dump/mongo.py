@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from hasteward import (
     ClusterRef,
     DependencyError,
@@ -10,16 +12,25 @@ from hasteward import (
     EngineContext,
     Place,
     Plan,
+    RunFailed,
     SectionWriter,
     Step,
     Warned,
     capture,
     end_orphans,
 )
+from hasteward_sql.login import login_hint
 from hasteward_standalone.resources import EXPERIMENTAL
 
 #: ends every part of an archive, including the last
 END_MARKER = b"\xff\xff\xff\xff"
+#: With --quiet, mongodump does not say why it fails. Without, its progress bar would hide a stall.
+_QUIETLY = """{ said=$("$@" 2>&1 >&3); } 3>&1 && exit
+status=$?
+printf '%s\\n' "$said" | tail -n 1 >&2
+exit "$status"
+"""
+_NO_LOGIN = re.compile(r"AuthenticationFailed|Authentication failed|Unauthorized")
 
 
 def dump(
@@ -39,7 +50,7 @@ def dump(
     if not context.approve(plan):
         return DumpProof(str(where), found, (), planned_only=True)
     end_orphans(context, where)
-    argv = ["mongodump", "--quiet", "--archive"]
+    argv = ["sh", "-c", _QUIETLY, "sh", "mongodump", "--archive"]
     if user:
         argv += [f"--username={user}", "--authenticationDatabase=admin"]
     if password:
@@ -47,5 +58,11 @@ def dump(
     quoted = password.replace("\\", "\\\\").replace('"', '\\"')
     feed = f'password: "{quoted}"' if password else ""
     writer = SectionWriter(context, sink, version.algorithm)
-    writer.stream("archive", "", where, argv, end_marker=END_MARKER, feed=feed)
+    try:
+        writer.stream("archive", "", where, argv, end_marker=END_MARKER, feed=feed)
+    except RunFailed as error:
+        if _NO_LOGIN.search(error.message):
+            hint = login_hint(where, given=bool(password))
+            raise RunFailed(error.message, hint=hint, code=error.code) from error
+        raise
     return DumpProof(str(where), found, writer.sections)
