@@ -9,7 +9,7 @@ import pytest
 from galera_kit import CLUSTER, ENGINE, ZERO, Server, Stage, World
 from galera_sql import Database
 
-from hasteward import Known, PodRef, Refused, RunFailed, SourceLost, testing
+from hasteward import InvalidInput, Known, PodRef, Refused, RunFailed, SourceLost, testing
 from hasteward.operations.backup import BackupOptions, BackupResult, backup
 from hasteward.testing import Result
 from hasteward.testing.reporter import RecordingReporter
@@ -125,3 +125,6 @@ def test_a_mariadb_without_galera_is_listed_with_the_command_that_backs_it_up(
 
     assert isinstance(found, Known)
     assert [(one.foreign, one.problem.partition(": ")[2]) for one in found.value] == [(True, command)]
+    with pytest.raises(InvalidInput, match="is not a Galera cluster") as caught:
+        stage.triage()
+    assert caught.value.hint == command

@@ -79,8 +79,12 @@ if [ "$1" = MariaDB ] && command -v mariadb-tzinfo-to-sql >/dev/null; then t=mar
 """
 _BUILT_IN: Final = frozenset({"innodb", "myisam", "memory", "csv", "mrg_myisam", "aria"})
 _PLUGIN: Final = "--scratch-setting plugin_load_add=LIBRARY   # with programs or an image that has the plugin"
+#: errors that no setting causes in a server that is not older than the source: a syntax error, a duplicate
+#: key, a row that does not fit its table
+_UNLOADABLE: Final = r"ERROR (1064|1062|1136) "
 #: what to provide, by the server's error
 _HINTS: Final = {
+    _UNLOADABLE: "verify it again; if this recurs with the source's own version, the backup does not load",
     r"ERROR 1298 ": "install tzdata and the server's program for time zones, or give --scratch-image IMAGE",
     r"ERROR (1286|1524|4161) ": _PLUGIN,
     r"ERROR (1071|1118|1709) ": "--scratch-setting innodb_page_size=SIZE   # that of the source",
@@ -89,9 +93,6 @@ _HINTS: Final = {
         "--scratch-setting NAME=VALUE   # for encrypted or compressed tables: their plugin, and its keys"
     ),
 }
-#: errors that no setting causes in a server that is not older than the source: a syntax error, a duplicate
-#: key, a row that does not fit its table
-_UNLOADABLE: Final = re.compile(r"ERROR (1064|1062|1136) ")
 
 
 def _release(manifest: Manifest) -> str:
@@ -116,7 +117,9 @@ class MysqlScratch:
         try:
             outcome = restore(context, self.cluster, server, source, RestoreOptions(keep_old=False))
         except RunFailed as error:
-            if _UNLOADABLE.search(error.message) and server.release >= release(manifest.server_version):
+            # on the way to a pod, a byte may have changed: a load that fails has no digest to compare
+            sure = isinstance(server.place, HostRef) and server.release >= release(manifest.server_version)
+            if sure and re.search(_UNLOADABLE, error.message):
                 raise Unproven(error.message, code="verify.unloadable") from error
             hint = next((hint for said, hint in _HINTS.items() if re.search(said, error.message)), "")
             raise Untried(error.message, hint=hint) from error
