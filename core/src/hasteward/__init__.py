@@ -135,6 +135,7 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster as FoundCluster
     from hasteward.ports.drill import DrillOptions as DrillOptions
     from hasteward.ports.drill import Inventory as Inventory
+    from hasteward.ports.drill import Rewording as Rewording
     from hasteward.ports.drill import ScratchServer as ScratchServer
     from hasteward.ports.host import HostRef as HostRef
     from hasteward.ports.host import Place as Place
@@ -184,7 +185,7 @@ _HOMES = {
     "domain.check": "Check Verdict",
     "kit.programs": "check_programs",
     # a restore drill
-    "ports.drill": "DrillOptions Inventory ScratchServer",
+    "ports.drill": "DrillOptions Inventory Rewording ScratchServer",
     "domain.inventory": "Thing",
     "kit.drill": "ServerKind helper_like in_a_pod on_this_machine",
     "kit.scratch": "Quarters",

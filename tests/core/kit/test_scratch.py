@@ -16,9 +16,11 @@ import pytest
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import DependencyError, RunFailed, Unproven, Untried
+from hasteward.kit.drill import helper_like
 from hasteward.kit.scratch import scratch_folder
 from hasteward.kit.streaming import capture, upload
 from hasteward.ports.context import EngineContext, Run, Tuning
+from hasteward.ports.drill import DrillOptions
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import RecordingReporter, VirtualClock
 
@@ -124,3 +126,24 @@ def test_what_is_loaded_there_is_compared_with_the_known_digest(room: Path) -> N
             upload(context(), quarters.place, ["sh", "-c", "echo no >&2; exit 3"], [data], **asked)
 
     assert (proof.length, proof.digest) == (len(data), known)
+
+
+@pytest.mark.parametrize(
+    ("security", "started", "image", "user"),
+    [
+        ({"runAsUser": 26}, 26, "", 26),
+        ({}, 1001, "", 1001),
+        ({}, 0, "", 999),
+        ({}, 1001, "other:1-alpine", 70),
+    ],
+    ids=["the pod's", "the image's", "an image that starts as root", "another image"],
+)
+def test_a_scratch_pod_has_the_user_of_its_source(
+    security: dict[str, int], started: int, image: str, user: int
+) -> None:
+    pod = {
+        "spec": {"securityContext": security, "containers": [{"name": "db", "image": "server:1"}]},
+        "status": {"containerStatuses": [{"name": "db", "user": {"linux": {"uid": started, "gid": 0}}}]},
+    }
+
+    assert helper_like(pod, "db", DrillOptions(image=image)).user == user

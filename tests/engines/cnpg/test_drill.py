@@ -7,6 +7,8 @@ from collections.abc import Iterator
 import pytest
 from drills import NAMESPACE, Drills
 
+from hasteward import Provisions
+from hasteward_cnpg.drill import extension_paths
 from hasteward_lab.lab import Lab
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
@@ -49,3 +51,14 @@ def test_where_the_network_keeps_to_no_policy_nothing_is_loaded(cluster: Drills)
     assert error["code"] == "scratch.network"
     assert all(one in error["message"] for one in reached)
     cluster.lab.wait(lambda: cluster.left() == [])
+
+
+def test_the_scratch_server_looks_for_extensions_in_the_image_volumes() -> None:
+    mounts = tuple(({}, {"mountPath": f"/extensions/{name}"}) for name in ("vector", "gis"))
+    body = {"spec": {"postgresql": {"extensions": [{"name": "gis", "dynamic_library_path": ["/my/lib"]}]}}}
+
+    assert extension_paths(body, Provisions()) == []
+    assert extension_paths(body, Provisions(images=mounts)) == [
+        ("extension_control_path", "$system:/extensions/vector/share:/extensions/gis/share"),
+        ("dynamic_library_path", "$libdir:/extensions/vector/lib:/extensions/gis/my/lib"),
+    ]

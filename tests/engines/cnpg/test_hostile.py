@@ -165,7 +165,7 @@ def test_a_forged_dump_gets_nothing_but_an_error(
     with pytest.raises(RunFailed, match=words) as caught:
         restore(single, forged(stem["source"], payload))
 
-    assert "--as-superuser" in caught.value.hint
+    assert ("--as-superuser" in caught.value.hint) == (words in {"must be superuser", "permission denied"})
     assert ran.look() == (set(), set())
     assert small.psql("SELECT id FROM t ORDER BY 1", "app") == "1\n2"
     assert not small.psql("SELECT datname FROM pg_database WHERE datname ~ '^hasteward'")

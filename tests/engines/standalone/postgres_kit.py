@@ -9,11 +9,14 @@ import subprocess
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 import standalone_kit
 from local_servers import free_port
 
+from hasteward.operations.verify import VerifyRequest, VerifyResult, verify
+from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 
 #: what holds everything that PostgreSQL can; the cnpg engine's tests have it too
@@ -182,3 +185,11 @@ class Postgres:
 def conninfo(database: str) -> str:
     """A connection string that names nothing but the database."""
     return "dbname='" + database.replace("\\", "\\\\").replace("'", "\\'") + "'"
+
+
+def drill(keeper: Any, **options: Any) -> VerifyResult:
+    """Verify the newest backup."""
+    request = VerifyRequest(options=DrillOptions(**options))
+    return verify(
+        standalone_kit.engine(), keeper.context(), standalone_kit.CLUSTER, keeper.repository, request
+    )

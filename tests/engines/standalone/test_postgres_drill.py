@@ -12,12 +12,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import standalone_kit
+from postgres_kit import drill
 
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.verdict import VerdictResult
-from hasteward.operations.verify import VerifyRequest, VerifyResult, verify
-from hasteward.ports.drill import DrillOptions
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
@@ -33,16 +31,16 @@ INSERT INTO w SELECT n, 'paid', n, 1, repeat(md5(n::text), n * 7919 % 60)
 DELETE FROM w WHERE id % 3 = 0; UPDATE w SET b = b + 1 WHERE id % 7 = 0;
 CREATE VIEW late AS SELECT * FROM w WHERE status IN ('new', 'sent') AND a BETWEEN 3 AND 9 AND b <> 4;
 CREATE INDEX ON w (a) WHERE status IN ('new', 'sent');
+CREATE VIEW kinds AS SELECT 'new' AS kind UNION ALL SELECT 'paid' WHERE EXISTS (SELECT 'x' FROM w);
+CREATE TABLE parent (a int); CREATE TABLE child (b text) INHERITS (parent);
+INSERT INTO child VALUES (1, 'one'); ALTER TABLE parent ADD c int DEFAULT 3;
+CREATE TYPE hue AS ENUM ('a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j', 'k', 'l');
+CREATE TABLE spread (h hue) PARTITION BY HASH (h);
+CREATE TABLE spread_0 PARTITION OF spread FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE spread_1 PARTITION OF spread FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+INSERT INTO spread SELECT unnest(enum_range(NULL::hue));
 ALTER ROLE ALL SET statement_timeout TO '1h';
 """
-
-
-def drill(keeper: Any, **options: Any) -> VerifyResult:
-    """Verify the newest backup."""
-    request = VerifyRequest(options=DrillOptions(**options))
-    return verify(
-        standalone_kit.engine(), keeper.context(), standalone_kit.CLUSTER, keeper.repository, request
-    )
 
 
 def test_all_that_a_server_can_hold_comes_back_and_is_verified(clean: Any, keeper: Any) -> None:
@@ -54,6 +52,32 @@ def test_all_that_a_server_can_hold_comes_back_and_is_verified(clean: Any, keepe
     result = drill(keeper, as_superuser=True)
 
     assert (result.result, result.differences) == (VerdictResult.VERIFIED, ())
+
+
+#: functions that do not name their schemas, in the places where a table's definition calls them
+OF_EXTENSIONS = """
+CREATE SCHEMA geo; CREATE EXTENSION cube SCHEMA geo; CREATE EXTENSION earthdistance SCHEMA geo;
+SET search_path = public, geo;
+CREATE FUNCTION one() RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 1';
+CREATE FUNCTION next(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT $1 + one()';
+CREATE TABLE places (lat float8, at earth GENERATED ALWAYS AS (ll_to_earth(lat, 1)) STORED,
+  kind varchar(9) CHECK (kind IN ('a', 'b')));
+CREATE TABLE parts (n int) PARTITION BY LIST (next(n));
+CREATE TABLE part PARTITION OF parts FOR VALUES IN (2);
+INSERT INTO places (lat) VALUES (42); INSERT INTO parts VALUES (1);
+CREATE EXTENSION postgres_fdw; CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw;
+"""
+
+
+def test_what_extensions_bring_loads_without_a_superuser_and_is_verified(app: Any, keeper: Any) -> None:
+    app.psql(OF_EXTENSIONS, "app")
+    keeper.backup()
+
+    result = drill(keeper)
+    keeper.restore(keep_old=False)
+
+    assert (result.result, result.differences) == (VerdictResult.VERIFIED, ())
+    assert app.psql("SELECT fdwname, fdwacl FROM pg_foreign_data_wrapper", "app") == "postgres_fdw|"
 
 
 def test_what_somebody_has_changed_in_a_snapshot_is_named(app: Any, keeper: Any) -> None:

@@ -7,11 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hasteward import Thing
+from hasteward.domain.inventory import differences
 from hasteward_sql.postgresql.facts import inventory
-from hasteward_sql.postgresql.facts.inventory import Blocks, DumpInventory
+from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
 
 HEAD = (
-    b"\n--\n-- Data for Name: %s; Type: TABLE DATA; Schema: public; Owner: -\n--\n\nCOPY t (v) FROM stdin;\n"
+    b"\n--\n-- Data for Name: %s; Type: TABLE DATA; Schema: public; Owner: -\n--\n\n"
+    b"COPY public.t (v) FROM stdin;\n"
 )
 ROWS = st.lists(st.text("ab\\-", max_size=40).map(lambda text: text.replace("\\", "\\\\").encode()))
 
@@ -53,3 +55,67 @@ def test_a_huge_row_that_arrives_in_small_pieces_is_one_row() -> None:
 
     assert found["database app: rows of table public.t"].rows == 3
     assert found == read(dump, len(dump), {})
+
+
+def table(name: bytes, columns: bytes, rows: bytes, *, root: bytes = b"") -> bytes:
+    """The rows of a table as pg_dump writes them; with `root`, those of a partition."""
+    via = b"-- load via partition root public.%s\n" % root if root else b""
+    head = b"\n--\n-- Data for Name: %s; Type: TABLE DATA; Schema: public; Owner: -\n--\n\n" % name
+    return head + via + b"COPY public.%s %s FROM stdin;\n%s\\.\n\n" % (root or name, columns, rows)
+
+
+def large(*objects: tuple[int, list[bytes]]) -> bytes:
+    """Large objects with their pieces, in one group."""
+    return b"\n--\n-- Data for Name: 1..9; Type: BLOBS; Schema: -; Owner: -\n--\n\n" + b"".join(
+        b"SELECT pg_catalog.lo_open('%d', 131072);\n" % oid
+        + b"".join(b"SELECT pg_catalog.lowrite(0, '%s');\n" % piece for piece in pieces)
+        for oid, pieces in objects
+    )
+
+
+def view(text: bytes) -> bytes:
+    return b"\n--\n-- Name: v; Type: VIEW; Schema: public; Owner: -\n--\n\nCREATE VIEW v AS %s;\n" % text
+
+
+def differing(stored: bytes, restored: bytes, step: int) -> list[str]:
+    columns: Columns = {}
+    found = []
+    for dump in (stored, restored):
+        one = DumpInventory("postgres", {}, columns)
+        one.begin("database", "app")
+        for at in range(0, len(dump), step):
+            one.write(dump[at : at + step])
+        found.append(one.things())
+    return [text.removeprefix("database app: ") for text in differences(*found)]
+
+
+ROWS_DIFFER = ["rows of table public.t: not the same"]
+
+
+@pytest.mark.parametrize("step", [1, 7, 9999])
+@pytest.mark.parametrize(
+    ("stored", "restored", "named"),
+    [
+        (table(b"t", b'(a, "b, (\n")', b"1\t2\n3\t4\n"), table(b"t", b'("b, (\n", a)', b"4\t3\n2\t1\n"), []),
+        (table(b"t", b"(a, b)", b"1\t2\n"), table(b"t", b"(b, a)", b"1\t2\n"), ROWS_DIFFER),
+        (table(b"t", b"(json)", b"1\n"), table(b"t", b'("json")', b"1\n"), []),
+        (table(b"t", b"(a, b)", b"1\t2\n"), table(b"t", b"(a, c)", b"1\t2\n"), ROWS_DIFFER),
+        (table(b"t", b"", b"\n\n"), table(b"t", b"", b"\n"), ["rows of table public.t: 1 instead of 2"]),
+        (
+            table(b"p", b"(a)", b"x\ny\n", root=b"t") + table(b"q", b"(a)", b"", root=b"t"),
+            table(b"p", b"(a)", b"y\n", root=b"t") + table(b"q", b"(a)", b"x\n", root=b"t"),
+            [],
+        ),
+        (table(b"p", b"(a)", b"x\n", root=b"t"), table(b"p", b"(a)", b"y\n", root=b"t"), ROWS_DIFFER),
+        (large((1, [b"a"]), (2, [b"b"])), large((2, [b"b"])) + large((1, [b"a"])), []),
+        (large((1, [b"a"]), (2, [b"b"])), large((1, [b"b"]), (2, [b"a"])), ["large objects: not the same"]),
+        (large((1, [b"a", b"b"])), large((1, [b"b", b"a"])), ["large objects: not the same"]),
+        (view(b"SELECT (a OR b) AND c"), view(b"SELECT a OR (b AND c)"), ["view public.v: not the same"]),
+        (view(b"SELECT 'a b'"), view(b"SELECT 'ab'"), ["view public.v: not the same"]),
+        (view(b"SELECT\na,\nb,\nc"), view(b"SELECT\nb,\na,\nc"), ["view public.v: not the same"]),
+    ],
+)
+def test_only_what_means_something_else_differs(
+    stored: bytes, restored: bytes, named: list[str], step: int
+) -> None:
+    assert differing(stored, restored, step) == named

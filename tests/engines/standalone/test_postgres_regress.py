@@ -6,10 +6,11 @@ import re
 
 import pytest
 import regress_kit
-from postgres_kit import programs_of
+from postgres_kit import drill, programs_of
 from postgres_oracle import Oracle
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.verdict import VerdictResult
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(3600)]
 
@@ -59,3 +60,21 @@ def test_the_regression_database_comes_back_whole_and_only_what_is_named_needs_a
         assert oracle.compare_server(source, keep_old=False) == ""
     finally:
         oracle.stop()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("major", ["15", "17", "18"])
+def test_the_regression_database_is_verified(major: str) -> None:
+    programs, suite = programs_of(major), regress_kit.suite_of(major)
+    oracle = Oracle(programs)
+    try:
+        source = oracle.server("source")
+        regress_kit.run(source, suite, regress_kit.schedule(suite))
+        keeper = oracle.keeper(source)
+        keeper.backup()
+        source.folder.chmod(0o755)  # the scratch server needs the library of the C functions too
+        result = drill(keeper, programs=str(programs), as_superuser=True)
+    finally:
+        oracle.stop()
+
+    assert (result.result, result.differences) == (VerdictResult.VERIFIED, ())

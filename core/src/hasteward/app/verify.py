@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import rights
 from hasteward.app.document import Shape
+from hasteward.app.report import error_data
 from hasteward.app.request import ClusterRequest, RepositoryRequest
-from hasteward.app.results import ClusterData, PlanData
+from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, Unproven
 from hasteward.domain.verdict import VerdictResult
 from hasteward.operations import verify as operation
 from hasteward.ports.drill import DrillOptions
@@ -38,6 +39,17 @@ class VerifyData(Shape):
     def status(self) -> ExitCode:
         """UNPROVEN if the restored data differs."""
         return ExitCode.UNPROVEN if self.verdict == VerdictResult.DIFFERS else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """That it differs, with the first difference."""
+        more = f", and {len(self.differences) - 1} more" if self.differences[1:] else ""
+        return tuple(
+            error_data(
+                Unproven(f"snapshot {self.snapshot[:8]} differs: {first}{more}", code="verify.differs")
+            )
+            for first in self.differences[:1]
+        )
 
 
 @dataclass(frozen=True, slots=True)

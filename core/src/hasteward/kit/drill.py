@@ -14,6 +14,7 @@ from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.units import size
+from hasteward.kit.admission import Provisions
 from hasteward.kit.helperpod import Helper
 from hasteward.kit.scratch import Quarters, scratch_folder
 from hasteward.kit.scratch_pod import scratch_namespace, scratch_pod
@@ -23,7 +24,7 @@ from hasteward.ports.kubernetes import Json
 
 #: space for indexes, the WAL or redo log of the load, and the files of an empty server
 _SPACE_FACTOR, _MIN_SPACE = 1.5, 1024**3
-#: the user that official images run the server as, if the pod does not say it
+#: the user that official images run the server as; they start as root, which a scratch pod must not be
 _USER, _USER_OF_ALPINE = 999, 70
 
 
@@ -68,7 +69,7 @@ class ServerKind:
             Step("restore everything into it, dump it again, and compare the two dumps"),
             Step("remove it with its data, and store the verdict beside the snapshot"),
         )
-        title = f"verify the backup of {cluster} of {manifest.finished}"
+        title = f"verify the backup of {cluster} of {manifest.started}"
         return Plan(title, steps, notes=("the source is not touched",))
 
 
@@ -113,6 +114,8 @@ def in_a_pod(
         # a pod can use pull secrets of its own namespace only
         pull_secrets=helper.pull_secrets if namespace == cluster.namespace else (),
     )
+    if options.user is not None:
+        helper = replace(helper, user=options.user)
     addresses = [(pod.get("status") or {}).get("podIP") for pod in pods]
     sources = [f"{address}:{kind.port}" for address in addresses if address and kind.port]
     with scratch_pod(context, options, helper, kind.room(manifest), sources) as quarters:
@@ -120,8 +123,8 @@ def in_a_pod(
 
 
 def helper_like(pod: Json | None, container: str, options: DrillOptions) -> Helper:
-    """A helper pod with the image and the user of `container` in `pod`. Raises Refused if no
-    image is known.
+    """A helper pod with the image, the user, the limits and the image volumes of `container` in `pod`. Raises
+    Refused if no image is known.
     """
     spec: Mapping[str, Any] = (pod or {}).get("spec") or {}
     containers: Sequence[Mapping[str, Any]] = spec.get("containers") or ()
@@ -134,6 +137,8 @@ def helper_like(pod: Json | None, container: str, options: DrillOptions) -> Help
             code="scratch.no_image",
         )
     contexts = [one.get("securityContext") or {} for one in (own, spec)]
+    started = _started_as(pod or {}, container) if image == own.get("image") else {}
+    contexts.append({"runAsUser": started.get("uid"), "runAsGroup": started.get("gid")})
     usual = _USER_OF_ALPINE if "alpine" in image else _USER
     user = next((int(one["runAsUser"]) for one in contexts if one.get("runAsUser")), usual)
     return Helper(
@@ -144,4 +149,14 @@ def helper_like(pod: Json | None, container: str, options: DrillOptions) -> Help
         group=next((int(one["runAsGroup"]) for one in contexts if one.get("runAsGroup")), user),
         pull_secrets=tuple(str(one["name"]) for one in spec.get("imagePullSecrets") or ()),
         tolerations=tuple(spec.get("tolerations") or ()),
+        provisions=Provisions.of(spec, container),
     )
+
+
+def _started_as(pod: Json, container: str) -> Mapping[str, Any]:
+    """The uid and gid of the container's first process, which are those of its image's USER unless the pod
+    sets them. Kubernetes reports them from 1.33 on.
+    """
+    statuses = (pod.get("status") or {}).get("containerStatuses") or ()
+    own: Mapping[str, Any] = next((one for one in statuses if one.get("name") == container), {})
+    return (own.get("user") or {}).get("linux") or {}

@@ -31,7 +31,7 @@ from hasteward.operations.extract import wanted_snapshot
 from hasteward.operations.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
-from hasteward.ports.drill import DrillOptions, Inventory, ScratchServer
+from hasteward.ports.drill import DrillOptions, Inventory, Rewording, ScratchServer
 from hasteward.ports.repository import Repository, SaveStream
 
 #: codes of restore errors that are caused by the snapshot's content, not by the transfer
@@ -88,7 +88,8 @@ def verify(
     engine.require(Capability.DRILL)
     repository.open()
     layout = engine.layout(context.options)
-    entry = find(repository, request.snapshot, wanted_snapshot(layout, cluster, request.instance))
+    wanted, tell = wanted_snapshot(layout, cluster, request.instance), context.reporter.emit
+    entry = find(repository, request.snapshot, wanted, selections=engine.info.selections, tell=tell)
     manifest = read_manifest(repository, entry)
     if manifest.format != layout.format:
         raise Refused(
@@ -181,9 +182,9 @@ class _Drill:
         with ExitStack() as stack:
             try:
                 server = stack.enter_context(drill)
-            except (Refused, DependencyError):
-                raise  # a guard, or a missing program or right: each has a code of its own
             except HastewardError as error:
+                if isinstance(error, Refused | DependencyError) and error.code != "helper.not_admitted":
+                    raise  # a guard, or a missing program or right: each has a code of its own
                 raise self._untried(error) from error.__cause__
             if server is None:
                 return VerifyResult(snapshot.id, None)
@@ -250,9 +251,17 @@ class _Drill:
         context.reporter.emit(PhaseStarted("verify", "dumping it again, and comparing"))
         restored = _Noted(context, server.inventory(), self.manifest.size)
         verdict = VerdictResult.SEALED if server.dump(restored) is None else VerdictResult.VERIFIED
-        found = tuple(differences(stored.things(), restored.inventory.things())) if restored.position else ()
+        found = _differences(server, stored, restored.inventory) if restored.position else ()
         result = VerdictResult.DIFFERS if found else verdict
         return VerifyResult(snapshot.id, result, found, seconds)
+
+
+def _differences(server: ScratchServer, stored: Inventory, restored: Inventory) -> tuple[str, ...]:
+    was, now = stored.things(), restored.things()
+    if isinstance(server, Rewording) and any(differences(was, now)):
+        same = set(server.reworded(stored, restored))
+        was, now = ({name: one[name] for name in one if name not in same} for one in (was, now))
+    return tuple(differences(was, now))
 
 
 def _noting(

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from hasteward.domain.inventory import Thing
 from hasteward.ports.context import DumpProof, DumpSink, RestoreOutcome, RestoreSource
@@ -17,7 +17,8 @@ class DrillOptions:
     data on a volume of `storage_class` (default: the default class).
 
     `as_superuser` is as in `RestoreOptions`. `settings` are pairs of name and value for the server. They are
-    the user's own, and override what the manifest recorded of the source.
+    the user's own, and override what the manifest recorded of the source. `user` is the uid that the pod
+    runs as (default: that of the cluster's pods).
     """
 
     namespace: str = ""
@@ -26,6 +27,7 @@ class DrillOptions:
     programs: str = ""
     as_superuser: bool = False
     settings: tuple[tuple[str, str], ...] = ()
+    user: int | None = None
 
 
 class Inventory(Protocol):
@@ -62,4 +64,14 @@ class ScratchServer(Protocol):
     def inventory(self) -> Inventory:
         """A new, empty inventory. It MUST ignore differences that the database's own tools cause between a
         dump and a dump of its restore.
+        """
+
+
+@runtime_checkable
+class Rewording(Protocol):
+    """A `ScratchServer` that may word a definition differently once it has read it. Optional."""
+
+    def reworded(self, stored: Inventory, restored: Inventory) -> Collection[str]:
+        """The names of the things that differ in these inventories, but that the server understands to be
+        the same. Called after `dump`, and only if something differs. MUST NOT name rows.
         """

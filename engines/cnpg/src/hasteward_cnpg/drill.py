@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
+from dataclasses import replace
+from posixpath import basename, normpath
 
 from hasteward import (
     PODS,
@@ -13,6 +15,7 @@ from hasteward import (
     InvalidInput,
     Json,
     Manifest,
+    Provisions,
     Refused,
     ScratchServer,
     in_a_pod,
@@ -20,7 +23,7 @@ from hasteward import (
 )
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.facts.objects import helper_facts, name_of
-from hasteward_cnpg.resources import instance_selector
+from hasteward_cnpg.resources import CONTAINER, instance_selector
 from hasteward_sql.postgresql.scratch import POSTGRESQL
 
 
@@ -31,12 +34,15 @@ def drill(
     if options.programs:
         return on_this_machine(POSTGRESQL, context, cluster, manifest, options)
     pods = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
+    body = _cluster(context, cluster, options)
     try:
-        facts = helper_facts(_cluster(context, cluster, options), None, {name_of(pod): pod for pod in pods})
+        facts = helper_facts(body, None, {name_of(pod): pod for pod in pods})
     except ValueError as error:
         raise Refused(
             f"no scratch server can run: {error}", hint="--scratch-image IMAGE", code="scratch.no_image"
         ) from error
+    provisions = Provisions.of(pods[0]["spec"] if pods else {}, CONTAINER)
+    options = replace(options, settings=(*extension_paths(body, provisions), *options.settings))
     helper = Helper(
         name="",
         image=facts.image,
@@ -46,8 +52,28 @@ def drill(
         fs_group=facts.fs_group,
         pull_secrets=facts.pull_secrets,
         tolerations=facts.tolerations,
+        provisions=provisions,
     )
     return in_a_pod(POSTGRESQL, context, cluster, manifest, options, helper=helper, pods=pods)
+
+
+def extension_paths(body: Json, provisions: Provisions) -> list[tuple[str, str]]:
+    """The settings by which a server finds the extensions in image volumes, as the operator makes them."""
+    declared = [
+        *(((body.get("status") or {}).get("pgDataImageInfo") or {}).get("extensions") or ()),
+        *(((body.get("spec") or {}).get("postgresql") or {}).get("extensions") or ()),
+    ]
+    mounts = [str(mount["mountPath"]) for _, mount in provisions.images]
+    settings = []
+    for name, own, usual in (
+        ("extension_control_path", "$system", "share"),
+        ("dynamic_library_path", "$libdir", "lib"),
+    ):
+        folders = {one["name"]: one[name] for one in declared if one.get(name)}
+        paths = [normpath(f"{at}/{one}") for at in mounts for one in folders.get(basename(at), [usual])]
+        if paths:
+            settings.append((name, ":".join([own, *paths])))
+    return settings
 
 
 def _cluster(context: EngineContext, cluster: ClusterRef, options: DrillOptions) -> Json:

@@ -37,6 +37,13 @@ SCRATCH_STORAGE_CLASS = Setting(
     env=("HASTEWARD_SCRATCH_STORAGE_CLASS",),
     metavar="NAME",
 )
+SCRATCH_USER = Setting(
+    "scratch_user",
+    Kind.INTEGER,
+    "User that the pod of the scratch server runs as; by default that of the cluster's pods.",
+    env=("HASTEWARD_SCRATCH_USER",),
+    metavar="UID",
+)
 SCRATCH_SETTING = Setting(
     "scratch_setting",
     Kind.LIST,
@@ -93,6 +100,7 @@ def _run(session: Session) -> Answer:
         programs=chosen.text("programs"),
         as_superuser=chosen.flag("as_superuser"),
         settings=tuple(map(_pair, chosen.items("scratch_setting"))),
+        user=chosen.integer("scratch_user"),
     )
     snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
     request = VerifyRequest(session.cluster(), session.repository(), snapshot, instance, options)
@@ -108,6 +116,7 @@ VERB = Verb(
         SCRATCH_NAMESPACE,
         SCRATCH_IMAGE,
         SCRATCH_STORAGE_CLASS,
+        SCRATCH_USER,
         SCRATCH_SETTING,
         PROGRAMS,
         AS_SUPERUSER,

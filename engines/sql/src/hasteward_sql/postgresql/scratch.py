@@ -6,18 +6,23 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from itertools import starmap
 from typing import Any, Final
 
 from hasteward import (
     Algorithm,
+    Captured,
     ClusterRef,
     DependencyError,
     DrillOptions,
     DumpProof,
     DumpSink,
     EngineContext,
+    InvalidInput,
     Inventory,
+    Known,
     Manifest,
+    Place,
     PodRef,
     Quarters,
     RestoreOptions,
@@ -25,58 +30,74 @@ from hasteward import (
     RestoreSource,
     RunFailed,
     ServerKind,
+    Unproven,
     Warned,
     capture,
+    download,
 )
+from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, one_line, run_script
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
-from hasteward_sql.postgresql.facts.inventory import Blocks, DumpInventory
+from hasteward_sql.postgresql.dump.databases import content_argv
+from hasteward_sql.postgresql.facts.configuration import RECORDED, configuration_line, like_the_source
+from hasteward_sql.postgresql.facts.errors import is_of_rows, what_to_provide
+from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
-from hasteward_sql.postgresql.restore.target import Destination, Texts
+from hasteward_sql.postgresql.restore.load import Loader
+from hasteward_sql.postgresql.restore.target import Destination, Item, Target, Texts
 
-#: it connects to nothing, accepts no remote connection and runs no external program
-_QUIET: Final = (
-    "listen_addresses=",
-    "unix_socket_permissions=0700",
-    "port=5432",
-    "archive_mode=off",
-    "max_wal_senders=0",
-    "wal_level=minimal",
-    "max_logical_replication_workers=0",
+#: it connects to nothing, accepts no remote connection and runs no external program; no option changes these
+_ISOLATED: Final = {
+    "listen_addresses": "",
+    "unix_socket_permissions": "0700",
+    "port": "5432",
+    "archive_mode": "off",
+    "max_wal_senders": "0",
+    "max_logical_replication_workers": "0",
+    "restart_after_crash": "off",
+}
+_USUAL: Final = {
+    "wal_level": "minimal",
     # autovacuum never runs, but is on: if it were off, the restore would analyze every table
-    "autovacuum_naptime=2147483",
-    "max_locks_per_transaction=1024",
-    "shared_buffers=128MB",
-    "huge_pages=off",
-    "dynamic_shared_memory_type=mmap",
+    "autovacuum_naptime": "2147483",
+    "shared_buffers": "128MB",
+    "huge_pages": "off",
+    "dynamic_shared_memory_type": "mmap",
     # nothing has to survive a crash
-    "fsync=off",
-    "full_page_writes=off",
-    "restart_after_crash=off",
-)
-#: extensions that can be created only if they are in shared_preload_libraries
-_PRELOADED: Final = ("citus", "pg_cron", "pgaudit", "pglogical", "timescaledb")
-#: Arguments: the folder, the superuser, the major version, the settings. The server runs without network if
-#: we may create a network namespace; otherwise the script prints "open".
+    "fsync": "off",
+    "full_page_writes": "off",
+}
+#: Arguments: the folder, the superuser, the major version, the server's options, lines of postgresql.conf. A
+#: line that starts with "?" is left out, and printed, if the server rejects it. The server runs without
+#: network if we may create a network namespace; otherwise the script prints "open".
 _START = r"""
-d=$1 u=$2 m=$3; shift 3
+d=$1 u=$2 m=$3 o=$4; shift 4
 v=$(initdb --version) || exit 3
 case $v in *") $m"[!0-9]* | *") $m") ;; *) echo "$v" >&2; exit 4 ;; esac
+id -un >/dev/null 2>&1 || [ -n "${NSS_WRAPPER_PASSWD:-}" ] || { id -u; id -u postgres; exit 5; }
 mkdir -m 700 "$d/run" "$d/spaces" &&
 initdb -D "$d/data" -U "$u" -A trust -E UTF8 --locale=C --no-sync >"$d/log" 2>&1 ||
   { tail -n 3 "$d/log" >&2; exit 1; }
-o="-c unix_socket_directories=$d/run"; for c do o="$o -c $c"; done
+f=$d/data/postgresql.conf
+for c do
+  case $c in
+    \?*) c=${c#?}; printf '%s\n' "$c" >"$d/one.conf"
+      postgres -D "$d/data" -c config_file="$d/one.conf" -C port >/dev/null 2>&1 ||
+        { printf 'without %s\n' "$c"; continue; } ;;
+  esac
+  printf '%s\n' "$c" >>"$f"
+done
 for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
-$n pg_ctl -D "$d/data" -l "$d/log" -w -t 120 -o "$o" start >/dev/null ||
-  { grep -E 'FATAL|PANIC' "$d/log" | tail -n 3 >&2; exit 1; }
+$n pg_ctl -D "$d/data" -l "$d/log" -w -t 120 -o "-c unix_socket_directories=$d/run $o" start >/dev/null ||
+  { grep -E 'FATAL|PANIC|invalid value|unrecognized|outside the valid' "$d/log" | tail -n 3 >&2; exit 1; }
 head -n 1 "$d/data/postmaster.pid" >"$d/pid"
 [ -n "$n" ] || echo open
 """
-_NO_PROGRAMS, _OTHER_VERSION = 3, 4
+_NO_PROGRAMS, _OTHER_VERSION, _NO_USER = 3, 4, 5
 _TEXTS: Final = Texts(
     place="the scratch server",
     where="the scratch server",
@@ -88,19 +109,25 @@ _TEXTS: Final = Texts(
     tablespace="CREATE TABLESPACE",
     login="pg_hba.conf must let it in",
     update="update its programs to the newest minor version",
+    setting="--scratch-setting",
 )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class PostgresScratch:
-    """Implements `hasteward.ScratchServer`."""
+    """Implements `hasteward.ScratchServer` and `hasteward.Rewording`. It is `like_source` if it has all the
+    settings of the source on which a load depends.
+    """
 
     context: EngineContext
     cluster: ClusterRef
     manifest: Manifest
     server: Server
     as_superuser: bool
+    like_source: bool = False
     blocks: Blocks = field(default_factory=dict)
+    columns: Columns = field(default_factory=dict)
+    _target: Target | None = None
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every database, including ``postgres`` and ``template1``."""
@@ -118,7 +145,7 @@ class PostgresScratch:
         names = tuple(self.manifest.catalog["databases"])
         # the replaced databases are empty, and to drop one takes a checkpoint
         options = RestoreOptions(databases=names, keep_old=True, as_superuser=self.as_superuser)
-        target = prepare(
+        self._target = prepare(
             self.context,
             destination,
             source,
@@ -126,7 +153,12 @@ class PostgresScratch:
             notes_for=lambda _: [],
             check_capacity=lambda _, __: [],
         )
-        return execute(self.context, target, source)
+        try:
+            return execute(self.context, self._target, source)
+        except RunFailed as error:
+            if self.like_source and is_of_rows(error.message):
+                raise Unproven(f"it does not load: {error.message}", code="verify.unloadable") from error
+            raise
 
     def dump(self, sink: DumpSink) -> DumpProof:
         """Dump everything that was restored."""
@@ -136,46 +168,116 @@ class PostgresScratch:
         writer, catalog = write(self.context, source, sink, found, choice)
         return DumpProof("", self.server.release.text, writer.sections, catalog)
 
-    def inventory(self) -> Inventory:
+    def inventory(self) -> DumpInventory:
         """Reads dumps of the cluster and of the scratch server."""
-        return DumpInventory(_superuser(self.manifest), self.blocks)
+        return DumpInventory(_superuser(self.manifest), self.blocks, self.columns)
+
+    def reworded(self, stored: Inventory, restored: Inventory) -> set[str]:
+        """The restored definitions that are what the server makes of the stored ones.
+
+        The server keeps no text, and may word a definition differently once it has read it. So the stored
+        definitions are run once more, in an empty database, and that one's dump is the measure.
+        """
+        assert isinstance(stored, DumpInventory)  # noqa: S101  they are our own; for the type checker
+        assert isinstance(restored, DumpInventory)  # noqa: S101  as above
+        assert self._target is not None  # noqa: S101  it is asked after the restore
+        was, now, loader = stored.things(), restored.things(), Loader(self.context, self._target)
+        same: set[str] = set()
+        for item in self._target.items:
+            defined = stored.definitions[item.name]
+            names = defined.names | restored.definitions[item.name].names
+            if doubtful := [name for name in names if was.get(name) != now.get(name)]:
+                # the name that it had during the load is free again
+                loader.define(replace(item, name=item.new_name, live=None), bytes(defined.script))
+                meant = self._dumped(self._target, item).things()
+                same.update(name for name in doubtful if meant.get(name) == now.get(name))
+        return same
+
+    def _dumped(self, target: Target, item: Item) -> DumpInventory:
+        """The database with the definitions of `item`, under the name of `item`."""
+        login, found = self.server.login, self.inventory()
+        found.begin("database", item.name)
+        argv = [*content_argv(self.context, item.new_name, item.entry["encoding"]), *login.options]
+        what, algorithm = f"the dump of the definitions of {item.name}", target.swap_context.algorithm
+        download(self.context, login.place, argv, found.write, what=what, algorithm=algorithm)
+        return found
 
 
 def start(
     context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions, quarters: Quarters
 ) -> PostgresScratch:
-    """Start an empty server. Raises DependencyError if the programs are missing or have another version, and
-    RunFailed if the server does not start.
+    """Start an empty server that is set up like the source. Raises DependencyError if the programs are
+    missing or have another version, and RunFailed if the server does not start.
     """
     place, folder = quarters.place, quarters.folder
+    major, isolated = (
+        source_major(manifest),
+        " ".join(f"-c {name}={value}" for name, value in _ISOLATED.items()),
+    )
+    lines = _configuration(context, manifest, options, place)
+    argv = ["env", "LC_ALL=C", "sh", "-c", _START, "sh", folder, _superuser(manifest), str(major), isolated]
+    answer = capture(context, place, [*argv, *lines])
+    said = _started(answer, major)
+    in_pod = isinstance(place, PodRef)
+    if "open" in said and not in_pod:
+        text = "the scratch server has network access, so code in the dump could connect to other machines"
+        context.reporter.emit(Warned("scratch.open", text))
+    without = [line for line in said if line.startswith("without ")]
+    for line in without:
+        text = f"the scratch server runs {line}, which the source had: it does not accept that value"
+        context.reporter.emit(Warned("scratch.setting", text))
+    server = connect(context, Login(place, _superuser(manifest), host=f"{folder}/run"))
+    _make_tablespaces(context, server, answer.algorithm, manifest, folder)
+    # an isolated pod may run code of the dump as superuser; on this machine, --as-superuser must allow it
+    needed = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
+    changed = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED}
+    like_source = "configuration" in manifest.catalog and not without and not changed
+    return PostgresScratch(context, cluster, manifest, server, options.as_superuser or needed, like_source)
+
+
+def _configuration(
+    context: EngineContext, manifest: Manifest, options: DrillOptions, place: Place
+) -> list[str]:
+    """The lines for `_START`: ours, the source's, the user's. A later one overrides an earlier one."""
+    given = {name.lower(): value for name, value in options.settings}
+    if fixed := sorted(given.keys() & {*_ISOLATED, "unix_socket_directories"}):
+        raise InvalidInput(
+            f"{', '.join(fixed)} cannot be set: the scratch server must stay isolated", code="setting.invalid"
+        )
     databases: Mapping[str, Any] = manifest.catalog["databases"]
-    extensions = {str(row["name"]): name for name, entry in databases.items() for row in entry["extensions"]}
-    settings = [*_QUIET]
-    if preloaded := [name for name in _PRELOADED if name in extensions]:
-        settings.append(f"shared_preload_libraries={','.join(preloaded)}")
-        # extensions such as pg_cron get no workers of their own; this also turns off parallel index builds
-        settings.append("max_worker_processes=0")
-    major = str(source_major(manifest))
-    argv = ["env", "LC_ALL=C", "sh", "-c", _START, "sh", folder, _superuser(manifest), major, *settings]
-    answer = capture(context, place, argv)
-    said = one_line(answer.stderr)
+    extensions = {str(row["name"]) for entry in databases.values() for row in entry["extensions"]}
+    recorded = manifest.catalog.get("configuration")
+    free = free_memory(context, place, str(place)) if "maintenance_work_mem" in str(recorded) else None
+    source = like_the_source(recorded, extensions, free.value if isinstance(free, Known) else None)
+    # extensions such as pg_cron get no workers of their own; this also turns off parallel index builds
+    preloads = "shared_preload_libraries" in {*source, *given}
+    usual = _USUAL | ({"max_worker_processes": "0"} if preloads else {})
+    return [
+        *starmap(configuration_line, usual.items()),
+        *(f"?{configuration_line(*one)}" for one in source.items() if one[0].lower() not in given),
+        *starmap(configuration_line, given.items()),
+    ]
+
+
+def _started(answer: Captured, major: int) -> list[str]:
+    """The lines that `_START` has printed. Raises if the server does not run."""
+    lines, said = answer.stdout.decode("utf-8", "replace").splitlines(), one_line(answer.stderr)
     if answer.exit_status in {_NO_PROGRAMS, _OTHER_VERSION}:
         raise DependencyError(
             f"the scratch server needs the programs of PostgreSQL {major}: {said}",
             hint=f"--programs /usr/lib/postgresql/{major}/bin   # or --scratch-image IMAGE for a pod",
             code="scratch.programs",
         )
+    if answer.exit_status == _NO_USER:
+        raise RunFailed(
+            f"the scratch server would run as user {lines[0]}, which has no name there; PostgreSQL needs one",
+            hint=f"--scratch-user {lines[1] if lines[1:] else 'UID'}   # the user of the server in the image",
+            code="scratch.start",
+        )
     if answer.exit_status != 0:
-        raise RunFailed(f"the scratch server did not start: {said}", code="scratch.start")
-    in_pod = isinstance(place, PodRef)
-    if b"open" in answer.stdout and not in_pod:
-        text = "the scratch server has network access, so code in the dump could connect to other machines"
-        context.reporter.emit(Warned("scratch.open", text))
-    server = connect(context, Login(place, _superuser(manifest), host=f"{folder}/run"))
-    _make_tablespaces(context, server, answer.algorithm, manifest, folder)
-    # an isolated pod may run code of the dump as superuser; on this machine, --as-superuser must allow it
-    needed = in_pod and any(entry["superuser"] for entry in databases.values())
-    return PostgresScratch(context, cluster, manifest, server, options.as_superuser or needed)
+        hint = what_to_provide(said, _TEXTS.setting)
+        raise RunFailed(f"the scratch server did not start: {said}", hint=hint, code="scratch.start")
+    return lines
 
 
 def _superuser(manifest: Manifest) -> str:
@@ -203,4 +305,5 @@ POSTGRESQL: Final = ServerKind(
     programs=lambda manifest: f"/usr/lib/postgresql/{source_major(manifest)}/bin",
     start=start,
     port=5432,
+    takes_settings=True,
 )

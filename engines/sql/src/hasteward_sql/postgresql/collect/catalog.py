@@ -7,16 +7,26 @@ Every statement returns one JSON document. Rows whose columns differ between ver
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward import Algorithm, EngineContext
 from hasteward_sql import SIZED
 from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query_all
+from hasteward_sql.postgresql.facts.configuration import RECORDED
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
 
 #: seconds; the statistics of a large catalog take long
 _SECONDS = 60
+
+#: Our session overrides some settings, and its database may: for those, the value in the files counts.
+_CONFIGURATION = f"""
+(SELECT coalesce(json_object_agg(name, value), '{{}}') FROM (SELECT name, CASE
+   WHEN source IN ('client', 'database', 'database user') THEN (SELECT f.setting FROM pg_file_settings f
+     WHERE lower(f.name) = lower(s.name) AND f.applied ORDER BY seqno DESC LIMIT 1)
+   WHEN source <> 'default' THEN current_setting(name) END
+ FROM pg_settings s WHERE name = ANY ('{{{",".join(RECORDED)}}}')) c(name, value) WHERE value IS NOT NULL)
+"""  # noqa: S608  constants
 
 #: roles, tablespaces, settings and databases of the server
 GLOBALS_SQL = f"""
@@ -28,6 +38,7 @@ SELECT json_build_object(
     WHERE r.rolname !~ '^(pg_|{LOAD_ROLE_PREFIX})'),
  'superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
  'settings', (SELECT s.setconfig FROM pg_db_role_setting s WHERE s.setrole = 0 AND s.setdatabase = 0),
+ 'configuration', {_CONFIGURATION},
  'memberships', (SELECT coalesce(json_agg(to_jsonb(m) || jsonb_build_object('role', g.rolname,
     'member_name', u.rolname, 'grantor_name', b.rolname) ORDER BY g.rolname, u.rolname, b.rolname), '[]')
     FROM pg_auth_members m JOIN pg_authid g ON g.oid = m.roleid JOIN pg_authid u ON u.oid = m.member
@@ -169,7 +180,8 @@ class Globals:
     """The shared catalogs as JSON rows. `roles` contain password hashes: never log or store them.
 
     `settings` are ``name=value`` entries for all roles. `garbled` names texts that were written from a
-    database of another encoding: psql drops the bytes that are no UTF-8.
+    database of another encoding: psql drops the bytes that are no UTF-8. `configuration` has the settings of
+    the server on which a load depends.
     """
 
     roles: tuple[Mapping[str, Any], ...]
@@ -180,6 +192,7 @@ class Globals:
     algorithm: Algorithm
     settings: tuple[str, ...] = ()
     garbled: tuple[str, ...] = ()
+    configuration: Mapping[str, str] = field(default_factory=dict)
 
 
 def read_globals(context: EngineContext, login: Login) -> Globals:
@@ -195,6 +208,7 @@ def read_globals(context: EngineContext, login: Login) -> Globals:
         algorithm=answer.algorithm,
         settings=tuple(document["settings"] or ()),
         garbled=tuple(what for what, stored in document.get("texts") or () if not _is_utf8(stored)),
+        configuration=document.get("configuration") or {},
     )
 
 

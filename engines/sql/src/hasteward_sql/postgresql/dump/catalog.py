@@ -17,6 +17,7 @@ JSON::
      "roles": [{"name", "superuser", "inherit", "createrole", "createdb", "login", "replication",
                 "bypassrls", "connection_limit", "valid_until", "comment", "settings"}, ...],
      "superuser": NAME of the bootstrap superuser, "settings": ["name=value" for everybody, ...],
+     "configuration": {NAME: value of a setting of the server on which a load depends},
      "parameters": [{"name", "grantor", "grantee" (null: PUBLIC), "privilege", "grantable"}, ...],
      "memberships": [{"role", "member", "grantor", "admin", "inherit", "set"}, ...],
      "excluded": [NAME, ...], "tablespaces": [{"name", "owner", "location", "options"}, ...]}
@@ -88,6 +89,7 @@ def catalog_entry(found: Globals, parameters: Sequence[Mapping[str, Any]] = ()) 
     return {
         "superuser": found.superuser,
         "settings": list(found.settings),
+        "configuration": dict(found.configuration),
         "parameters": [dict(row) for row in parameters],
         "roles": [role_entry(row) for row in found.roles],
         "memberships": [membership_entry(row) for row in found.memberships],

@@ -31,6 +31,7 @@ from hasteward_sql.postgresql.collect.client import (
 from hasteward_sql.postgresql.collect.extension_tables import rows_left_out
 from hasteward_sql.postgresql.collect.ownership import After, Before, after_query, before_query
 from hasteward_sql.postgresql.collect.replica import Position, positions_query
+from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
 from hasteward_sql.postgresql.dump.catalog import database_entry
 from hasteward_sql.postgresql.dump.failures import explained
 from hasteward_sql.postgresql.dump.sql import SESSION, connect_sql, sequences_sql
@@ -105,9 +106,9 @@ class DatabaseWriter:
                     entries[name], prefetched = self._write(row, prefetched, following)
             except HastewardError as error:
                 if self._writer.torn or not self._is_gone(row):
-                    raise explained(
-                        error, source=self._source.login, database=name, where=self._source.parameters
-                    ) from error
+                    login = self._source.login
+                    told = explained(error, source=login, database=name, where=self._source.parameters)
+                    raise with_what_it_waited_for(self._context, login, told, name) from error
                 self._leave_out(name)
                 prefetched = _Prefetched()
         return entries
@@ -222,15 +223,10 @@ class DatabaseWriter:
         only = ["--create", "--schema=pg_toast", "--exclude-schema=pg_toast"]
         if name in self._any_bytes:
             only.append("--encoding=SQL_ASCII")  # it reads the names of all objects nevertheless
-        argv = [*self._environment, "pg_dump", *only, "-d", conninfo(name), *self._options]
+        argv = [*_environment(self._context), "pg_dump", *only, "-d", conninfo(name), *self._options]
         if source.memory_limit:
             argv = ["sh", "-c", _LIMITED, "sh", str(source.memory_limit // 1024), *argv]
         return Query(Question(source.login.place, argv, source.login.feed), parse)
-
-    @property
-    def _environment(self) -> list[str]:
-        # server messages are parsed, so they must be in English
-        return environment(self._context, "lc_messages=C")
 
     def _content(self, name: str, encoding: str, created: Query[bytes] | None) -> None:
         source, writer = self._source, self._writer
@@ -239,14 +235,11 @@ class DatabaseWriter:
         else:
             writer.text("create", name, created.result(), closing=closing_length)
             writer.text("session", name, SESSION)
-        # Owners and privileges have their own section, so that an unprivileged role can load the content. The
-        # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
-        plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(name)]
         writer.stream(
             "database",
             name,
             source.login.place,
-            [*self._environment, "pg_dump", *plain, *self._options],
+            [*content_argv(self._context, name, encoding), *self._options],
             end_marker=_END_MARKER,
             memory_limit=source.memory_limit,
             feed=source.login.feed,
@@ -270,6 +263,19 @@ class DatabaseWriter:
             self._context.reporter.emit(Warned("dump.sequences", f"{text} ({error.message})"))
             return
         self._writer.text("sequences", name, sequences_sql(positions))
+
+
+def content_argv(context: EngineContext, database: str, encoding: str) -> list[str]:
+    """The command that dumps the content of a database, without the options of the login."""
+    # Owners and privileges have their own section, so that an unprivileged role can load the content. The
+    # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
+    plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
+    return [*_environment(context), "pg_dump", *plain]
+
+
+def _environment(context: EngineContext) -> list[str]:
+    # server messages are parsed, so they must be in English
+    return environment(context, "lc_messages=C")
 
 
 def _result_or_none(asked: Query[Before]) -> Before | None:

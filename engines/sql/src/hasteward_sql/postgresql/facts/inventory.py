@@ -2,33 +2,50 @@
 
 If a database is restored and dumped again, the second dump differs in these points, which are ignored:
 
-- the order of rows, owners and grants;
-- parentheses and casts to text in expressions: ``(a AND b) AND c`` becomes ``a AND b AND c``, and
-  ``(ARRAY['x'::varchar])::text[]`` becomes ``ARRAY[('x'::varchar)::text]``;
+- the order of rows, owners and grants, and of the columns of a table that inherits some;
+- the partition of a row, if pg_dump says that another server may choose another one;
+- how large objects are grouped, which depends on the version of pg_dump;
 - sequences: on a replica their values are ahead, so those in the section ``sequences`` are compared instead;
 - the bootstrap superuser, which exists already and is not changed;
 - the locations of tablespaces, and the header, which names the programs.
+
+Definitions are compared as text. Whether two texts mean the same, only a server can say, from the
+`Definitions`.
 """
 
 from __future__ import annotations
 
+import operator
 import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 from hasteward import Thing
-from hasteward_sql.inventory import LineInventory, Take, added, heading, ignored, whole
+from hasteward_sql.inventory import LineInventory, Take, heading, ignored, whole
 
-_TITLE = re.compile(rb"(?:Data for )?Name: (.*); Type: (.*); Schema: (.*); Owner: .*$")
-_COPY = re.compile(rb"^COPY .* FROM stdin;\n", re.MULTILINE)
-_END = b"\n\\.\n"
-#: lines that describe the dump, or set defaults that do not matter because statements use full names
-_ABOUT = re.compile(
-    rb"^(?:--|-- PostgreSQL database dump(?: complete)?|-- Dumped .*|\\(?:un)?restrict .*|\\connect .*|SET .*"
-    rb"|SELECT pg_catalog\.set_config\('search_path'.*)$",
-    re.MULTILINE,
+_TITLE = re.compile(rb"(?:Data for )?Name: (.*); Type: (.*); Schema: (.*); Owner: .*?(; Tablespace: .*)?$")
+_NAME = rb'(?:"(?:[^"]|"")*"|[^\s".,()]+)'
+#: with the table and its columns; a table without columns has no list
+_COPY = re.compile(
+    rb"^COPY (%s\.%s) (?:\((.*?)\))? ?FROM stdin;\n" % (_NAME, _NAME), re.MULTILINE | re.DOTALL
 )
+_VIA_ROOT = b"-- load via partition root "
+_END = b"\n\\.\n"
+#: lines that describe the dump, or set defaults that the headings show or that do not matter
+_ABOUT = re.compile(
+    rb"--|-- PostgreSQL database dump(?: complete)?|-- Dumped .*|\\(?:un)?restrict .*|\\connect .*"
+    rb"|SET (?:\w+_timeout|client_\w+|standard_conforming_strings|check_function_bodies|xmloption"
+    rb"|row_security|default_\w+) = .*;|SELECT pg_catalog\.set_config\('search_path', '', false\);|"
+)
+#: what holds for the objects after it, wherever it stands
+_DEFAULT = re.compile(rb"\nSET default_\w+ = .*;")
+#: pg_dump 14 leaves it out
+_LIBC = b" LOCALE_PROVIDER = libc"
 _POSITION = re.compile(rb"^  \(E?'((?:[^']|'')*)', E?'((?:[^']|'')*)', (-?\d+)\)", re.MULTILINE)
 _VALUE = re.compile(rb", -?\d+, (?:true|false)\);$")
+_LARGE_OBJECT = re.compile(rb"SELECT pg_catalog\.lo(_create|_open|write)\((.*)")
+_LARGE_OBJECTS: Final = frozenset({b"BLOB", b"BLOBS", b"BLOB METADATA", b"LARGE OBJECT", b"LARGE OBJECTS"})
 #: statements around those that set owners and grants
 _AROUND = re.compile(r"--|SET (?!LOCAL )|SELECT |BEGIN;|COMMIT;|RESET ")
 #: the form of a statement for an object that was created or dropped during the dump
@@ -41,26 +58,48 @@ _MOST_BLOCKS = 100_000
 
 #: the sum of the digests of the rows in a block, and their number, by the digest of the block
 Blocks = dict[int, tuple[int, int]]
+#: the columns of each table, in the order in which they were seen first
+Columns = dict[str, Sequence[bytes]]
+
+
+@dataclass(slots=True)
+class Definitions:
+    """A database without its data: the names of its objects, and the statements that create them."""
+
+    names: set[str] = field(default_factory=set)
+    script: bytearray = field(default_factory=bytearray)
 
 
 class DumpInventory(LineInventory):
-    """`superuser` is the bootstrap superuser of the dumped server. Inventories that are compared can share
-    `blocks`: the rows in a block are then hashed only once.
+    """`superuser` is the bootstrap superuser of the dumped server. Inventories that are compared share
+    `columns`, and can share `blocks`: the rows in a block are then hashed only once.
     """
 
-    def __init__(self, superuser: str, blocks: Blocks | None = None) -> None:
+    def __init__(self, superuser: str, blocks: Blocks | None = None, columns: Columns | None = None) -> None:
         super().__init__()
+        #: by database
+        self.definitions: dict[str, Definitions] = {}
         self._superuser = superuser
         self._blocks: Blocks = {} if blocks is None else blocks
-        self._about = ""
-        self._sequence: tuple[bytes, bytes] | None = None
+        self._columns: Columns = {} if columns is None else columns
+        self._about = self._name = ""
+        self._defined = Definitions()
+        #: reads whole lines of the current object
+        self._read: Callable[[bytes], None] = self._definition
+        self._in_table = self._via_root = False
+        self._reordered: Callable[[list[bytes]], Sequence[bytes]] | None = None
+        self._sequence = (b"", b"")
         self._sequences: dict[tuple[bytes, bytes], tuple[Thing, bytes]] = {}
-        self._is_data = False
+        self._large_object = 0
 
     def _entered(self, kind: str, name: str) -> Take:
-        self._about, self._sequence, self._is_data = f"database {name}: ", None, False
+        self._about, self._in_table, self._read = f"database {name}: ", False, self._definition
         match kind:
-            case "create" | "database":
+            case "create":
+                self._read = self._properties
+                return self._statements
+            case "database":
+                self._defined = self.definitions.setdefault(name, Definitions())
                 return self._statements
             case "sequences":
                 return self._positions
@@ -88,7 +127,7 @@ class DumpInventory(LineInventory):
             where = (_unquoted(schema), _unquoted(name))
             if where in self._sequences:
                 thing, line = self._sequences[where]
-                thing.digest = added(_same(_VALUE.sub(b", " + value + b", true);", line)))
+                thing.digest = hash(_VALUE.sub(b", " + value + b", true);", line))
         return rest
 
     def _statements(self, data: bytes) -> bytes:
@@ -96,37 +135,87 @@ class DumpInventory(LineInventory):
         while lines:
             begin, end = heading(lines, title)
             until = begin - 3 if end >= 0 else len(lines)
-            copy = _COPY.search(lines, 0, until) if self._thing.rows is not None else None
-            if copy is not None:
-                self._definition(lines[: copy.end()])
-                self._take = self._rows
-                # in an empty table, the line break before the first row is the one before the end marker
-                return self._rows(lines[copy.end() - 1 :] + rest)
-            self._definition(lines[:until])
+            if self._in_table:
+                copy = _COPY.search(lines, 0, until)
+                if copy is None and end < 0 and (at := lines.find(b"COPY ")) >= 0:
+                    # the name of a column may hold a line break
+                    self._outside_rows(lines[:at])
+                    return lines[at:] + rest
+                if copy is not None:
+                    self._outside_rows(lines[: copy.start()])
+                    self._begin_rows(b".".join(_names(copy[1])), _names(copy[2] or b""))
+                    # in an empty table, the line break before the first row is the one before the end marker
+                    return self._rows(lines[copy.end() - 1 :] + rest)
+            self._outside_rows(lines[:until])
             if end < 0:
                 break
             self._enter(lines[begin:end])
             lines = lines[end:]
         return rest
 
+    def _outside_rows(self, lines: bytes) -> None:
+        self._read(lines)
+        if self._read not in {self._definition, self._properties}:
+            self._defined.script += b"".join(line[1:] + b"\n" for line in _DEFAULT.findall(b"\n" + lines))
+
     def _enter(self, line: bytes) -> None:
         found = _TITLE.match(line)
         assert found is not None  # noqa: S101  `title` has matched it; for the type checker
-        name, kind, schema = found.groups()
-        self._is_data = line.startswith(b"Data for ")
-        self._thing = self._named(self._about + title(line))
-        if kind == b"TABLE DATA" and self._thing.rows is None:
-            self._thing.rows = 0
-        self._sequence = (schema, name) if kind == b"SEQUENCE SET" else None
+        name, kind, schema, tablespace = found.groups()
+        self._name, self._in_table, self._via_root = self._about + title(line), False, False
+        if self._read == self._properties:
+            self._thing = self._named(self._name)
+        elif kind == b"TABLE DATA":
+            self._in_table, self._read = True, self._around_rows
+        elif kind in _LARGE_OBJECTS:
+            self._read = self._large_objects
+        elif kind == b"SEQUENCE SET":
+            self._thing, self._read, self._sequence = self._named(self._name), self._value, (schema, name)
+        elif kind == b"MATERIALIZED VIEW DATA":
+            # no dump holds its rows; the restore says so if it cannot be refreshed, as without a network
+            self._named(self._name).sure, self._read = False, _nothing
+        else:
+            self._thing, self._read = self._named(self._name), self._definition
+            self._thing.digest = hash((self._thing.digest, tablespace or b""))
+            self._defined.names.add(self._name)
 
     def _definition(self, lines: bytes) -> None:
-        if self._is_data and self._thing.rows is None:
-            self._thing.digest += added(lines)  # large objects
-            return
-        lines = _ABOUT.sub(b"", lines)
-        self._thing.digest += added(_same(lines))
-        if self._sequence is not None and (line := lines.strip()):
+        self._defined.script += lines
+        for line in _said(lines):
+            self._thing.digest = hash((self._thing.digest, line))
+
+    def _properties(self, lines: bytes) -> None:
+        """The owner, rights and settings of a database, in any order."""
+        self._thing.digest += sum(hash(line.replace(_LIBC, b"")) for line in _said(lines))
+
+    def _value(self, lines: bytes) -> None:
+        for line in _said(lines):
+            self._thing.digest += hash(line)
             self._sequences[self._sequence] = (self._thing, line)
+
+    def _large_objects(self, lines: bytes) -> None:
+        """Each piece counts with its object and with all pieces before it."""
+        for verb, arguments in _LARGE_OBJECT.findall(lines):
+            self._large_object = hash((self._large_object if verb == b"write" else 0, verb, arguments))
+            thing = self._named(f"{self._about}large objects")
+            thing.digest += self._large_object
+            thing.rows = (thing.rows or 0) + (verb == b"_create")
+            if verb == b"_create":  # a comment may be about it
+                self._defined.script += b"SELECT pg_catalog.lo_create(%s\n" % arguments
+
+    def _around_rows(self, lines: bytes) -> None:
+        self._via_root |= _VIA_ROOT in lines
+
+    def _begin_rows(self, table: bytes, columns: Sequence[bytes]) -> None:
+        name = (
+            f"{self._about}rows of table {table.decode('utf-8', 'replace')}" if self._via_root else self._name
+        )
+        self._thing, self._take, self._in_table = self._named(name), self._rows, False
+        self._thing.rows = self._thing.rows or 0
+        self._thing.digest += hash(frozenset(columns))
+        first = self._columns.setdefault(name, columns)
+        moved = first != columns and sorted(first) == sorted(columns)
+        self._reordered = operator.itemgetter(*map(columns.index, first)) if moved else None
 
     def _rows(self, data: bytes) -> bytes:
         # most chunks hold no end marker: the search for a backslash is nearly free, and rfind beats find
@@ -148,6 +237,8 @@ class DumpInventory(LineInventory):
 
     def _block(self, data: bytes) -> None:
         """Add whole rows to the digest and the row count; `data` lacks the line break after the last row."""
+        if self._reordered is not None:
+            data = b"\n".join(map(self._in_first_order, data.split(b"\n")))
         key = hash(data)
         if (block := self._blocks.get(key)) is None:
             rows = data.split(b"\n")
@@ -157,21 +248,35 @@ class DumpInventory(LineInventory):
         self._thing.digest += block[0]
         self._thing.rows = (self._thing.rows or 0) + block[1]
 
+    def _in_first_order(self, row: bytes) -> bytes:
+        try:
+            return b"\t".join(self._reordered(row.split(b"\t"))) if self._reordered else row
+        except IndexError:
+            return row  # a damaged row, which then differs
+
 
 def title(line: bytes) -> str:
     """The object that a heading in pg_dump's output announces; "" for any other line."""
     found = _TITLE.match(line)
     if found is None:
         return ""
-    name, kind, schema = found.groups()
-    what = "rows of table" if kind == b"TABLE DATA" else kind.decode().lower()
+    name, kind, schema, _ = found.groups()
+    what = "rows of table" if kind == b"TABLE DATA" else kind.decode("utf-8", "replace").lower()
     where = "" if schema == b"-" else schema.decode("utf-8", "replace") + "."
     return f"{what} {where}{name.decode('utf-8', 'replace')}"
 
 
-def _same(lines: bytes) -> bytes:
-    """Remove parentheses, spaces and casts to text, which the server writes differently after a restore."""
-    return lines.translate(None, b"() ").replace(b"::text[]", b"").replace(b"::text", b"")
+def _said(lines: bytes) -> list[bytes]:
+    return [line for line in lines.split(b"\n") if not _ABOUT.fullmatch(line)]
+
+
+def _names(listed: bytes) -> list[bytes]:
+    """Without quotes: which words need them depends on the version of pg_dump."""
+    return [name.removeprefix(b'"').removesuffix(b'"') for name in re.findall(_NAME, listed)]
+
+
+def _nothing(_lines: bytes) -> None:
+    """Lines that are not compared."""
 
 
 def _unquoted(text: bytes) -> bytes:

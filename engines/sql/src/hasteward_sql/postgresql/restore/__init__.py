@@ -18,12 +18,17 @@ from hasteward import (
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
+    RunFailed,
     StepDone,
     Warned,
 )
+from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
+from hasteward_sql.postgresql.facts.errors import what_to_provide
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.gates import (
+    check_commits,
     check_live,
     check_needs,
     check_source,
@@ -83,6 +88,7 @@ def prepare(
     items = tuple(replace(item, live=None) if item.name in left.databases else item for item in items)
     snapshot_roles = [str(role["name"]) for role in manifest.catalog.get("roles", [])]
     new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
+    check_commits(destination.texts, found)
     check_live(destination.texts, items, found, found.roles | set(snapshot_roles))
     notes = [
         *notes,
@@ -96,7 +102,7 @@ def prepare(
     facts = RestoreFacts(
         snapshot=source.snapshot_id,
         member=manifest.member,
-        finished=manifest.finished,
+        finished=manifest.started,
         place=destination.texts.place,
         new_roles=new_roles,
         leftovers=left.names,
@@ -140,10 +146,22 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
         swap_all(context, target.swap_context, exchanges, record)
     except SwapUnknown:
         raise
+    except HastewardError as error:
+        told = _explained(context, target.swap_context.destination, error)
+        _revert(context, target, loader, exchanges)
+        raise told from (error.__cause__ if told is error else error)
     except BaseException:
         _revert(context, target, loader, exchanges)
         raise
     return _finish(context, target, loader)
+
+
+def _explained(context: EngineContext, destination: Destination, error: HastewardError) -> HastewardError:
+    """The failure of a load with what the server lacks, or with what it has waited for."""
+    hint = what_to_provide(error.message, destination.texts.setting)
+    if hint and isinstance(error, RunFailed) and not error.hint:
+        return RunFailed(error.message, hint=hint, code=error.code)
+    return with_what_it_waited_for(context, destination.login, error, commits=True)
 
 
 def create_session_database(swap_context: SwapContext, script: Callable[[str, str], None]) -> None:
@@ -200,11 +218,17 @@ def _finish(context: EngineContext, target: Target, loader: Loader) -> RestoreOu
     restored = tuple(item.name for item in target.items)
     context.reporter.emit(StepDone("restore", describe_swap(target.items)))
     drop_session_database(context, target.swap_context, loader.script)
+    if not target.swap_context.destination.disposable:
+        timescale.resume(
+            context, target.swap_context, [one.name for one in target.items if timescale.uses(one)]
+        )
     kept = [item.old_name for item in target.items if item.live is not None]
     if not target.keep_old:
         kept = drop_kept(context, target.swap_context, kept)
     caught_up = standbys_caught_up(context, target.swap_context)
-    return RestoreOutcome(restored=restored, kept=tuple(kept), checks=(*loader.checks, caught_up))
+    return RestoreOutcome(
+        restored=restored, kept=tuple(kept), checks=(*loader.checks, *filter(None, [caught_up]))
+    )
 
 
 def describe_swap(items: Sequence[Item]) -> str:

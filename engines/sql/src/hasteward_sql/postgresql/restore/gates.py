@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 
 from hasteward import InvalidInput, Manifest, Refused, RestoreOptions
+from hasteward_sql.postgresql.collect.waits import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT
@@ -70,6 +71,12 @@ def check_version(manifest: Manifest, server: Release, whole: str) -> None:
             hint=f"restore into {whole.replace('the ', 'a ', 1)} of the same or a newer major version",
             code="restore.version",
         )
+
+
+def check_commits(texts: Texts, found: Survey) -> None:
+    """Refuse a server on which the first commit would wait for ever."""
+    if found.waiting:
+        raise Refused(f"in {texts.whole}, {found.waiting}", hint=STANDBY_HINT, code="restore.sync_standby")
 
 
 def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozenset[str]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from hasteward import (
@@ -31,21 +32,24 @@ from hasteward_sql.postgresql.collect.client import (
     run_script,
 )
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
+from hasteward_sql.postgresql.facts.errors import is_of_rights
 from hasteward_sql.postgresql.facts.grants import grant_or_fallback, grants_in_order
 from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.load_triggers import (
     FINDINGS,
     RUN_CHECKS,
     UNPOPULATED,
+    WRAPPERS_BACK,
     enable_refresh,
     install,
     refresh,
     remove,
 )
 from hasteward_sql.postgresql.restore.maintain import with_maintain
-from hasteward_sql.postgresql.restore.replay import Replayed, replaying, restriction, restricts
+from hasteward_sql.postgresql.restore.replay import Replayed, replaying, restriction, restricts, unwrapped
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role
 from hasteward_sql.postgresql.restore.sql import (
     create_database,
@@ -187,28 +191,33 @@ class Loader:
             code="restore.login",
         )
 
-    def _content(self, item: Item, section: Section, stored: SectionBytes) -> None:
-        role, name, destination = self._role, item.loaded_as, self._destination
+    def _create(self, item: Item, *, rows: bool = True) -> None:
+        """Create the empty database, and with the first one the loading role."""
+        role, destination = self._role, self._destination
         self._databases.append(item)
-        run, major, first = self._context.run.id, destination.server.major, len(self._databases) == 1
-        script = "SET search_path = pg_catalog;\n"
+        run, first = self._context.run.id, len(self._databases) == 1
         if role is None:
-            script += create_database(item, run, major) + prepare_database(destination.login, item)
-            script += inside(destination.login, name, ["BEGIN;", *install(item), "COMMIT;"])
+            aids = ["BEGIN;", *install(item, destination.login.user, privileged=True, rows=rows), "COMMIT;"]
         else:
-            script += role.create(run) if first else ""
-            script += create_database(item, run, major, role.name) + prepare_database(destination.login, item)
-            script += inside(destination.login, name, role.prepare(item, self._target.tablespaces))
+            aids = role.prepare(item, self._target.tablespaces, rows=rows)
+        script = "SET search_path = pg_catalog;\n" + (role.create(run) if role and first else "")
+        script += create_database(item, run, destination.server.major, role.name if role else None)
+        script += prepare_database(destination.login, item) + inside(destination.login, item.loaded_as, aids)
         self.script(script, f"creating {item.name} and its extensions", settings=LOAD_SETTINGS)
         if role is not None and first:
             self._log_in(role)
+
+    def _content(self, item: Item, section: Section, stored: SectionBytes) -> None:
+        self._create(item)
+        # TimescaleDB merges the rows of its catalog by a trigger
+        quiet = [] if self._role or timescale.uses(item) else [NO_TRIGGERS]
+        counts = item.entry["counts"]
+        whole = self._destination.disposable and counts is not None and sum(counts.values()) < _LOCKABLE
+        asked = (item.loaded_as, section, stored, self._load_login, "synchronous_commit=off", *quiet)
         try:
-            options = ["synchronous_commit=off", *([] if role else [NO_TRIGGERS])]
-            login, counts = self._load_login, item.entry["counts"]
-            whole = destination.disposable and counts is not None and sum(counts.values()) < _LOCKABLE
-            self._feed(name, section, stored, login, *options, settings=LOAD_SETTINGS, whole=whole)
+            self._feed(*asked, settings=LOAD_SETTINGS, whole=whole)
         except RunFailed as error:
-            if role is None or error.hint:
+            if self._role is None or error.hint or not is_of_rights(error.message):
                 raise
             raise RunFailed(
                 error.message,
@@ -216,6 +225,16 @@ class Loader:
                 " superuser: only if you trust everyone who could write to that database",
                 code=error.code,
             ) from error
+
+    def define(self, item: Item, definitions: bytes) -> None:
+        """Create a database of a disposable server from a dump without data, with the rights of a load."""
+        self._create(item, rows=False)
+        quiet = [] if self._role else [NO_TRIGGERS]
+        argv = self._replaying(self._load_login, item.loaded_as, quiet, LOAD_SETTINGS)
+        what, algorithm = f"defining {item.name}", self._target.swap_context.algorithm
+        feed_section(
+            self._context, self._load_login, argv, [unwrapped(definitions)], what=what, algorithm=algorithm
+        )
 
     def _restore_rights(self, item: Item, section: Section, stored: SectionBytes) -> None:
         """The last section of a database. CHECKs and ANALYZE call functions of the dump, so they run before
@@ -251,7 +270,7 @@ class Loader:
             self._context,
             login,
             replaying(argv, skipped=0, fed=bool(login.feed)),
-            [text],
+            [WRAPPERS_BACK.encode(), text],
             what=f"the load of rights {section.name}",
             algorithm=Algorithm(section.algorithm),
             short=True,
@@ -305,20 +324,34 @@ class Loader:
         and compared with the manifest.
         """
         what = f"the load of {section.kind} {section.name}"
-        restricted = restriction(restricted=restricts(self._destination.client.number))
         content = Replayed(stored, section)
-        argv = psql(self._context, login, database, *options, settings=settings)
-        argv += [*(["--single-transaction"] if whole else []), *restricted]
         feed_section(
             self._context,
             login,
-            replaying(argv, skipped=content.opening, fed=bool(login.feed)),
+            self._replaying(login, database, options, settings, skipped=content.opening, whole=whole),
             self._with_progress(content),
             what=what,
             algorithm=Algorithm(section.algorithm),
             known=content.digest,
             short=section.kind != "database",
         )
+
+    def _replaying(
+        self,
+        login: Login,
+        database: str,
+        options: Sequence[str],
+        settings: Sequence[str],
+        *,
+        skipped: int = 0,
+        whole: bool = False,
+    ) -> list[str]:
+        """The command that runs SQL of the dump, and says the SQLSTATE of an error."""
+        login = replace(login, major=self._destination.server.major)
+        argv = [*psql(self._context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
+        argv += ["--single-transaction"] if whole else []
+        argv += restriction(restricted=restricts(self._destination.client.number))
+        return replaying(argv, skipped=skipped, fed=bool(login.feed))
 
     def _with_progress(self, pieces: Iterable[bytes | memoryview]) -> Iterator[bytes | memoryview]:
         """Pass the pieces on and emit progress."""
@@ -367,7 +400,8 @@ class Loader:
         stayed = []
         for what, sql in made:
             try:
-                self.script(sql, f"dropping {what}")
+                # a synchronous standby may be what the load has failed of
+                self.script(sql, f"dropping {what}", settings=(*SETTINGS, "synchronous_commit=local"))
             except HastewardError as error:
                 stayed.append(f"{what} ({error.message})")
         reporter = self._context.reporter

@@ -5,7 +5,8 @@ views as their owners. Functions that it calls may read tables whose rows come l
 parsed here; instead these event triggers are active in the database while its content is loaded:
 
 - an extension is created as soon as its schema exists, before any other content;
-- rows are copied with the application's search path, so that functions find what they reference;
+- rows are copied, and expressions planned, with the search path of the application and its extensions, so
+  that functions find what they reference;
 - a CHECK that calls functions is evaluated when all rows are loaded;
 - a materialized view is only recorded, and refreshed when its owner is restored.
 """
@@ -18,6 +19,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.target import Item
 
 #: the schema that holds them; dropped before the database becomes live
@@ -28,7 +30,8 @@ CREATE SCHEMA {SCHEMA};
 CREATE TABLE {SCHEMA}.views (n serial, id oid, space name, name name);
 CREATE TABLE {SCHEMA}.broken (what text);
 CREATE TABLE {SCHEMA}.checked (id oid PRIMARY KEY, shown boolean NOT NULL);
-CREATE TABLE {SCHEMA}.extensions (n serial, name name, space name, made boolean);
+CREATE TABLE {SCHEMA}.extensions (n serial, name name, space name, version text, made boolean);
+CREATE TABLE {SCHEMA}.wrappers (id oid, acl aclitem[], back text);
 CREATE TABLE {SCHEMA}.lent (there text, back text);
 GRANT USAGE ON SCHEMA {SCHEMA} TO PUBLIC;
 GRANT SELECT, INSERT ON {SCHEMA}.views, {SCHEMA}.broken TO PUBLIC;
@@ -42,18 +45,21 @@ _WIDEN = """
 BEGIN
   RESET search_path;
   PERFORM pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catalog', $path,
-    nullif(pg_catalog.current_setting('search_path'), ''), 'hasteward_wide'), false);
+    nullif(pg_catalog.current_setting('search_path'), ''), $extensions, 'hasteward_wide'), false);
 END
 """
 
-#: definitions are interpreted as the dump writes them; rows are copied and indexes built with the wider path
+#: Definitions are interpreted as the dump writes them. Rows are copied with the wider path, and so are the
+#: statements run that plan an expression, because the planner reads the bodies of its functions.
 _PATH = f"""
 DECLARE now text := pg_catalog.current_setting('search_path');
 BEGIN
   IF tg_event = 'ddl_command_end' AND now = '' THEN
     PERFORM {SCHEMA}.widen();
   ELSIF tg_event = 'ddl_command_start' AND now LIKE '%hasteward_wide'
-      AND tg_tag NOT IN ('CREATE INDEX', 'ALTER TABLE') THEN
+      AND tg_tag NOT IN ('CREATE INDEX', 'ALTER TABLE')
+      AND NOT (tg_tag IN ('CREATE TABLE', 'CREATE FOREIGN TABLE')
+        AND pg_catalog.current_query() ~ 'GENERATED ALWAYS AS [(]|PARTITION (BY|OF) ') THEN
     PERFORM pg_catalog.set_config('search_path', '', false);
   END IF;
 END
@@ -128,16 +134,18 @@ DECLARE x record;
 BEGIN
   FOR x IN SELECT * FROM {SCHEMA}.extensions WHERE NOT made ORDER BY n LOOP
     EXIT WHEN x.space IS NOT NULL AND to_regnamespace(quote_ident(x.space)) IS NULL;
-    IF EXISTS (SELECT FROM pg_proc WHERE proowner = $role::regrole)
-        OR EXISTS (SELECT FROM pg_operator WHERE oprowner = $role::regrole) THEN
-      RAISE EXCEPTION 'content came before the schema of extension %', x.name;
+    IF NOT (SELECT rolsuper FROM pg_roles WHERE oid = $role::regrole)
+        AND (EXISTS (SELECT FROM pg_proc WHERE proowner = $role::regrole)
+        OR EXISTS (SELECT FROM pg_operator WHERE oprowner = $role::regrole)) THEN
+      RAISE insufficient_privilege USING MESSAGE = 'content came before the schema of extension ' || x.name;
     END IF;
     -- what its script grants there is noted for good, with the schema's owner
     IF x.space <> 'pg_catalog' THEN
       EXECUTE format('ALTER SCHEMA %I OWNER TO CURRENT_USER', x.space);
     END IF;
     EXECUTE format('CREATE EXTENSION IF NOT EXISTS %I', x.name)
-      || coalesce(format(' SCHEMA %I', x.space), '');
+      || coalesce(' SCHEMA ' || quote_ident(x.space), '')
+      || coalesce(' VERSION ' || quote_literal(x.version), '');
     IF x.space <> 'pg_catalog' THEN
       EXECUTE format('ALTER SCHEMA %I OWNER TO %s', x.space, $role);
     END IF;
@@ -155,11 +163,11 @@ END
 """
 #: ALTER EXTENSION has no OWNER TO, but every dump comments on extensions, which only the owner may do. The
 #: dump also holds rows of some of their tables, and creating a foreign server needs USAGE on the wrapper.
-_GIVE = """
+_GIVE = f"""
 DECLARE t record;
 BEGIN
   UPDATE pg_extension SET extowner = whom::regrole WHERE extname = extension;
-  FOR t IN SELECT c.oid::regclass AS relation, f.fdwname, n.nspname
+  FOR t IN SELECT c.oid::regclass AS relation, f.oid, f.fdwname, f.fdwacl, n.nspname
     FROM pg_extension x
     JOIN pg_depend d ON d.refclassid = 'pg_extension'::regclass AND d.refobjid = x.oid AND d.deptype = 'e'
     LEFT JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid
@@ -174,6 +182,8 @@ BEGIN
     ELSIF t.nspname IS NOT NULL THEN
       EXECUTE format('ALTER SCHEMA %I OWNER TO %s', t.nspname, whom);
     ELSIF NOT (SELECT rolsuper FROM pg_roles WHERE oid = whom::regrole) THEN
+      INSERT INTO {SCHEMA}.wrappers
+        VALUES (t.oid, t.fdwacl, format('REVOKE USAGE ON FOREIGN DATA WRAPPER %I FROM %s', t.fdwname, whom));
       EXECUTE format('GRANT USAGE ON FOREIGN DATA WRAPPER %I TO %s', t.fdwname, whom);
     END IF;
   END LOOP;
@@ -243,22 +253,23 @@ def _function(name: str, arguments: str, returns: str, body: str, *, superuser: 
     return f"{head} AS {literal(body)};"
 
 
-def install(item: Item, role: str = "") -> list[str]:
-    """Statements for a superuser in the empty database that `role` will load; without `role`, a superuser
-    loads it.
+def install(item: Item, role: str, *, privileged: bool = False, rows: bool = True) -> list[str]:
+    """Statements for a superuser in the empty database that `role` will load, which is a superuser too if
+    `privileged`. Without `rows`, only definitions will be loaded.
     """
-    path = ", ".join(identifier(name) for name in item.search_path) or None
-    lines = [
-        _TABLES,
-        _function("widen", "", "void", _WIDEN.replace("$path", literal(path) if path else "NULL")),
-    ]
-    triggers = [one for one in _TRIGGERS if role or one[0] != "schemas"]
-    if role:
+    extensions = item.entry["extensions"]
+    widen = _WIDEN.replace("$extensions", _path(dict.fromkeys(row["schema"] for row in extensions)))
+    lines = [_TABLES, _function("widen", "", "void", widen.replace("$path", _path(item.search_path)))]
+    # a superuser lets the dump create its extensions, but that does not say in which version
+    early = not privileged or timescale.uses(item)
+    wanted = {"path": True, "checks": rows, "views": rows, "schemas": early}
+    triggers = [one for one in _TRIGGERS if wanted[one[0]]]
+    if early:
         quoted = literal(identifier(role))
         lines += [
             _function("give", "extension name, whom text", "void", _GIVE),
             _function("extend", "", "void", _EXTEND.replace("$role", quoted)),
-            *(_extension(row["name"], _space(row)) for row in item.entry["extensions"]),
+            *map(_extension, extensions),
             f"SELECT {SCHEMA}.extend();",
         ]
     for name, body, superuser, times in triggers:
@@ -278,11 +289,25 @@ def _space(row: Mapping[str, Any]) -> str | None:
     return None if row["outside"] and row["schema"] not in {"public", "pg_catalog"} else str(row["schema"])
 
 
-def _extension(name: str, space: str | None) -> str:
-    where = "NULL" if space is None else literal(space)
-    return f"INSERT INTO {SCHEMA}.extensions (name, space, made) VALUES ({literal(name)}, {where}, false);"
+def _path(schemas: Iterable[str]) -> str:
+    return _or_null(", ".join(map(identifier, schemas)))
 
 
+def _or_null(text: str | None) -> str:
+    return literal(text) if text else "NULL"
+
+
+def _extension(row: Mapping[str, Any]) -> str:
+    version = row["version"] if row["name"] == timescale.NAME else None
+    values = ", ".join(map(_or_null, (row["name"], _space(row), version)))
+    return f"INSERT INTO {SCHEMA}.extensions (name, space, version, made) VALUES ({values}, false);"
+
+
+#: run as superuser when the content is loaded: a REVOKE alone would leave an ACL where there was none
+WRAPPERS_BACK = (
+    f"SELECT back FROM {SCHEMA}.wrappers \\gexec\n"
+    f"UPDATE pg_foreign_data_wrapper SET fdwacl = acl FROM {SCHEMA}.wrappers WHERE oid = id;\n"
+)
 #: run as the loading role: do all rows pass the CHECKs?
 RUN_CHECKS = f"DO {literal(_CHECK_ROWS)};\n"
 #: the number of views to refresh and of tables that `RUN_CHECKS` checks, and the violations that it has found

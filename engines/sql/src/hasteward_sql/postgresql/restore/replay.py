@@ -7,6 +7,9 @@ output with ``\restrict``, but the key is in the file. We set a new key for each
 The section is sent as it is stored, so that one digest covers both the repository and the way to the
 database. The lines up to ``\restrict`` are skipped where psql runs. ``\unrestrict`` belongs to the end of the
 section that is not sent.
+
+The lines that turn off timeouts are skipped too, because our sessions have none: a pg_dump that is newer than
+the server names timeouts that the server does not know.
 """
 
 from __future__ import annotations
@@ -17,8 +20,12 @@ from collections.abc import Iterator
 
 from hasteward import FED_DESCRIPTOR, Section, SectionBytes, Unproven
 
-_EDGE = 512
-_OPEN = re.compile(rb"\A(?:--[^\n]*\n|\n)*\\restrict ([A-Za-z0-9]+)\n")
+_EDGE = 2048
+_COMMENTS = rb"(?:--[^\n]*\n|\n)*"
+_OPEN = re.compile(
+    rb"(%s\\restrict [A-Za-z0-9]+\n)?(?:%s(?:SET \w+_timeout = 0;\n)+)?" % (_COMMENTS, _COMMENTS)
+)
+_CLOSE = re.compile(rb"\n\\unrestrict [A-Za-z0-9]+\n+\Z")
 
 #: first versions with \restrict
 _RESTRICTED_FROM = {13: 130022, 14: 140019, 15: 150014, 16: 160010, 17: 170006}
@@ -50,11 +57,17 @@ def replaying(psql: list[str], *, skipped: int, fed: bool) -> list[str]:
     return ["sh", "-c", _SCRIPT, "replay", given, str(skipped), *psql]
 
 
+def unwrapped(dump: bytes) -> bytes:
+    """The statements of a dump, without the lines at its start and its end that a restore leaves out."""
+    found = _OPEN.match(dump)
+    return _CLOSE.sub(b"\n", dump[found.end() if found else 0 :])
+
+
 class Replayed:
     r"""A section as it is sent, without its closing lines; `digest` is that of the sent bytes.
 
-    `opening` is the number of lines to skip on arrival: comments and the file's own ``\restrict``. Raises
-    Unproven if a section starts with one and has no closing part.
+    `opening` is the number of lines to skip on arrival: comments, timeouts and the file's own
+    ``\restrict``. Raises Unproven if a section starts with one and has no closing part.
     """
 
     def __init__(self, stored: SectionBytes, section: Section) -> None:
@@ -63,7 +76,7 @@ class Replayed:
         while len(self._head) < _EDGE and (piece := next(self._pieces, None)) is not None:
             self._head += bytes(piece)
         found = _OPEN.match(self._head[:_EDGE])
-        if found and not section.closing:
+        if found and found[1] and not section.closing:
             raise Unproven(
                 "a section starts with \\restrict and does not end with \\unrestrict", code="restore.restrict"
             )

@@ -10,6 +10,7 @@ from hasteward_sql.postgresql.facts.marks import KEPT, Kept, Swap, kept_mark, ne
 from hasteward_sql.postgresql.facts.ownership import privileges_in_order
 from hasteward_sql.postgresql.facts.quoting import connect, identifier, literal, set_clause
 from hasteward_sql.postgresql.names import NEW_PREFIX, TEST_DATABASE
+from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.target import Exchange, Item
 
 _ICU_FROM = 15
@@ -100,7 +101,7 @@ def prepare_database(login: Login, item: Item) -> str:
             script += inside(login, login.home, [f"ALTER DATABASE {identifier(test_name)} RENAME TO {name};"])
     if item.loaded_as != item.new_name:
         script += f"ALTER DATABASE {name} RENAME TO {identifier(item.loaded_as)};\n"
-    return "\n".join([script, *_settings(item), ""])
+    return "\n".join([script, *_settings(item), timescale.pause(item)])
 
 
 def _settings(item: Item) -> list[str]:

@@ -7,6 +7,7 @@ from typing import Any
 
 from hasteward import EngineContext
 from hasteward_sql.postgresql.collect.client import Login, ask, decode
+from hasteward_sql.postgresql.collect.waits import STANDBYS, missing_standby
 from hasteward_sql.postgresql.facts.marks import KEPT_OF_D, marked_loading, read_kept, read_mark
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.target import Leftovers, LiveDatabase, Survey
@@ -43,11 +44,12 @@ SELECT json_build_object(
     WHERE name IN ('max_wal_size', 'wal_keep_size')),
  'settings', (SELECT coalesce(json_object_agg(CASE setrole WHEN 10 THEN pg_get_userbyid(10) ELSE '' END,
     setconfig), '{}') FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole IN (0, 10)),
+ 'standbys', $standbys,
  'parameters', (SELECT json_agg(name) FROM pg_settings),
  'autovacuum', current_setting('autovacuum') = 'on' AND current_setting('track_counts') = 'on',
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
     THEN (SELECT timestamp FROM pg_last_committed_xact()) END)
-""".replace("$kept", KEPT_OF_D)
+""".replace("$kept", KEPT_OF_D).replace("$standbys", STANDBYS)
 
 
 #: parameters that every version has but pg_settings omits
@@ -73,6 +75,7 @@ def survey(context: EngineContext, login: Login) -> Survey:
         algorithm=answer.algorithm,
         settings=document["settings"],
         parameters=frozenset(document["parameters"]) | _UNLISTED,
+        waiting=missing_standby(document.get("standbys")),
     )
 
 

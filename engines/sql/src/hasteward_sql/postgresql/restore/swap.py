@@ -211,7 +211,7 @@ def drop_kept(context: EngineContext, swap_context: SwapContext, names: Iterable
 
 
 def standbys_caught_up(context: EngineContext, swap_context: SwapContext) -> str:
-    """Wait until every standby has replayed the swap. Returns the outcome as a message."""
+    """Wait until every standby has replayed the swap. Returns the outcome; "" without standbys."""
     deadline = context.clock.monotonic() + _STANDBY_SECONDS
     position = "pg_current_wal_lsn()"
     while True:
@@ -222,6 +222,8 @@ def standbys_caught_up(context: EngineContext, swap_context: SwapContext) -> str
             text = f"could not read whether the replicas have replayed the restore ({error})"
             break
         position = literal(str(found["position"]))
+        if not found["standbys"]:
+            return ""
         if not found["behind"]:
             replicas = counted(int(found["standbys"]), "replica")
             have = "has" if found["standbys"] == 1 else "have"

@@ -33,6 +33,7 @@ class Texts:
     tablespace: str
     login: str
     update: str
+    setting: str = "set in the server's configuration:"
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +102,8 @@ class Survey:
     settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
     #: all parameters of this version
     parameters: frozenset[str] = frozenset()
+    #: why every commit waits; "" if none does
+    waiting: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,8 +29,9 @@ from hasteward_sql.postgresql.restore import (
     drop_session_database,
     kept_name,
     session_database,
+    timescale,
 )
-from hasteward_sql.postgresql.restore.gates import check_bound
+from hasteward_sql.postgresql.restore.gates import check_bound, check_commits
 from hasteward_sql.postgresql.restore.load import drop_all
 from hasteward_sql.postgresql.restore.plan import activity_notes
 from hasteward_sql.postgresql.restore.sql import swap_record
@@ -55,6 +56,7 @@ def undo_restore(
 ) -> PutBack:
     """Undo the restore of `run`. Without `run`: an interrupted one, else the last one."""
     found = survey(context, destination.login)
+    check_commits(destination.texts, found)
     left, _ = leftovers(found, context.run.id)
     loading = Leftovers(left.databases, (), left.roles)
     if _is_loading(loading) and (not run or run in _runs(found, loading)):
@@ -90,6 +92,8 @@ def undo_restore(
     end_orphans(context, destination.login.place)
     drop_all(context, destination, found.algorithm, loading, phase="undo")
     _swap_back(context, swap_context, [move.exchange for move in moves])
+    if timescale.NAME in found.extensions:
+        timescale.resume(context, swap_context, [move.exchange.name for move in moves if move.back])
     undone = tuple(_undone(move) for move in moves)
     context.reporter.emit(StepDone("undo", f"in one transaction: {'; '.join(undone)}"))
     standbys_caught_up(context, swap_context)

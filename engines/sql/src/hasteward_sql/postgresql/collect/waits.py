@@ -1,0 +1,105 @@
+"""Finds out what a session of ours has waited for in vain: a lock, or a synchronous standby."""
+
+# ruff: noqa: S608 - made of constants
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from hasteward import EngineContext, HastewardError, short
+from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.facts.encoding import printable
+
+#: the standbys that commits wait for, and those of them that are connected; null if commits do not wait
+STANDBYS: Final = """
+(SELECT json_build_object('names', names, 'there', (SELECT coalesce(json_agg(application_name), '[]')
+   FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')))
+ FROM current_setting('synchronous_standby_names') names WHERE names <> '' AND NOT pg_is_in_recovery()
+ AND current_setting('synchronous_commit') NOT IN ('off', 'local')
+ AND current_setting('max_wal_senders') <> '0')
+"""
+#: Who holds the only kind of lock that stops a reader, or waits for one and so has all later readers behind
+#: it; and whoever blocks a session of ours. Never a statement: it may hold a secret.
+_SQL = f"""
+WITH here AS (SELECT oid FROM pg_database WHERE datname = current_database()),
+l AS (SELECT * FROM pg_locks WHERE pid IS DISTINCT FROM pg_backend_pid()),
+wanted AS (SELECT l.* FROM l LEFT JOIN pg_stat_activity a USING (pid)
+  WHERE a.application_name LIKE 'hasteward-%' AND NOT granted
+  OR locktype = 'relation' AND mode = 'AccessExclusiveLock' AND database IN (0, (TABLE here)))
+SELECT json_build_object('standbys', {STANDBYS}, 'locks', (SELECT coalesce(json_agg(f), '[]') FROM (
+  SELECT l.pid, a.usename, a.application_name, a.state, l.mode,
+    extract(epoch FROM now() - coalesce(a.xact_start, x.prepared))::int AS seconds, x.gid,
+    CASE WHEN l.relation IS NULL THEN l.locktype WHEN l.database IN (0, (TABLE here))
+      THEN 'table ' || l.relation::regclass ELSE 'relation ' || l.relation END AS what
+  FROM l LEFT JOIN pg_stat_activity a USING (pid) LEFT JOIN pg_class c ON c.oid = l.relation
+  LEFT JOIN LATERAL (SELECT gid, prepared FROM pg_prepared_xacts JOIN l t ON t.transactionid = transaction
+    WHERE l.pid IS NULL AND t.virtualtransaction = l.virtualtransaction) x ON true
+  WHERE l.granted AND coalesce(a.application_name, '') NOT LIKE 'hasteward-%'
+  AND (c.oid IS NULL AND l.database IS DISTINCT FROM (TABLE here) OR l.relation IS NULL
+    OR c.relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND c.relpersistence <> 't')
+  AND EXISTS (SELECT FROM wanted w
+    WHERE (w.locktype, w.database, w.relation, w.classid, w.objid, w.transactionid)
+    IS NOT DISTINCT FROM (l.locktype, l.database, l.relation, l.classid, l.objid, l.transactionid))
+  ORDER BY l.mode <> 'AccessExclusiveLock', seconds DESC NULLS LAST, what LIMIT 3) f))
+"""
+#: a stream that made no progress, or a timeout of the server
+_WAITED = re.compile(r"due to (?:statement|lock) timeout|\b55P03: ")
+_STALLED: Final = frozenset({"proof.no_trailer", "proof.no_status"})
+_NUMBER = re.compile(r"\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\(", re.IGNORECASE)
+STANDBY_HINT: Final = (
+    "bring the standby back, or take it out of synchronous_standby_names; then run this again"
+)
+
+
+def missing_standby(standbys: Mapping[str, Any] | None) -> str:
+    """Why commits wait, from the answer to `STANDBYS`; "" if they do not."""
+    if not standbys:
+        return ""
+    number = _NUMBER.match(standbys["names"])
+    if len(standbys["there"]) >= (int(number[1]) if number else 1):
+        return ""
+    return (
+        f"every commit waits for a synchronous standby that is gone: synchronous_standby_names is"
+        f" '{standbys['names']}', and connected is {', '.join(standbys['there']) or 'none of them'}"
+    )
+
+
+def with_what_it_waited_for(
+    context: EngineContext, login: Login, error: HastewardError, database: str = "", *, commits: bool = False
+) -> HastewardError:
+    """`error` with its cause in front, if it ended a wait and the server shows one. `database` is where the
+    session worked, and `commits` whether it wrote.
+    """
+    if error.code not in _STALLED and not _WAITED.search(error.message):
+        return error
+    try:
+        found = printable(query(short(context), login, _SQL, database=database or login.home))
+    except HastewardError:
+        return error
+    if commits and (cause := missing_standby(found["standbys"])):
+        hint = STANDBY_HINT
+    elif locks := found["locks"]:
+        cause = f"it waited for a lock{f' in database {database}' if database else ''}: "
+        cause += "; ".join(map(_lock, locks))
+        first = locks[0]
+        end = (
+            f"SELECT pg_terminate_backend({first['pid']})" if first["pid"] else "COMMIT or ROLLBACK PREPARED"
+        )
+        hint = f"run this again when that transaction has ended; {end} ends it"
+    else:
+        return error
+    return type(error)(f"{cause} ({error.message})", hint=hint, code=error.code)
+
+
+def _lock(row: Mapping[str, Any]) -> str:
+    about = [
+        *([f"user {row['usename']}"] if row["usename"] else []),
+        *([f"application {row['application_name']}"] if row["application_name"] else []),
+        *([row["state"]] if row["state"] else []),
+        *([f"begun {row['seconds']} s ago"] if row["seconds"] is not None else []),
+    ]
+    who = f"session {row['pid']}" if row["pid"] else f"prepared transaction {row['gid']}"
+    who += f" ({', '.join(about)})" if about else ""
+    return f"{who} holds {row['mode']} on {row['what']}"

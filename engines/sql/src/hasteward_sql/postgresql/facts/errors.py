@@ -1,0 +1,64 @@
+"""What an error of the server is about, and what helps. Pure.
+
+psql prints the SQLSTATE with ``VERBOSITY=verbose``; unlike the text, it is the same in every language.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+#: after the severity; classes 00 and 01 are notices and warnings
+_STATE = re.compile(r"(?<=:  )(?!0[01])[0-9A-Z]{5}(?=: )|(?<=ERROR: )[0-9A-Z]{5}(?=: )")
+#: insufficient_privilege, and a foreign server that only a superuser may use without a password
+_OF_RIGHTS: Final = frozenset({"42501", "2F003"})
+#: What a server has beside its databases: words or states of an error, and what to provide. In the latter,
+#: ``{0}`` is the first group of the former, and ``{set}`` says how a setting is changed.
+_SURROUNDINGS: Final = (
+    (
+        r"(?:locale name:|(?:create|open collator for) locale|collation(?=.* for encoding)) \"([^\"]*)",
+        "install the locale {0} where the server runs (locale-gen or localedef; locale -a lists them)",
+    ),
+    (
+        r"could not open (?:dictionary|affix|stop-word|synonym|thesaurus|unaccent) file \"([^\"]*)",
+        "copy the text search file {0} from the source",
+    ),
+    (
+        r"could not (?:access file|load library) \"([^\"]*)",
+        "install the library {0} where the server runs",
+    ),
+    (
+        r"extension \"([^\"]*)\" (?:has no installation script|is not available)",
+        "install the extension {0} in the version of the source",
+    ),
+    (r"shared_preload_libraries|must be preloaded", "{set} shared_preload_libraries=LIBRARY"),
+    (r"unrecognized configuration parameter \"([^\"]*)", "{set} {0}=VALUE"),
+    (r"memory required is (\d+) MB, maintenance_work_mem", "{set} maintenance_work_mem={0}MB"),
+    (r"\b(maintenance_work_mem|max_locks_per_transaction|max_stack_depth)\b", "{set} {0}=MORE"),
+    (r"tablespace \"([^\"]*)\" does not exist", "create the tablespace {0} first"),
+    (r"\b53100: |No space left on device", "give the server more disk space"),
+    (r"\b53200: |Cannot allocate memory", "give the server more memory, or {set} maintenance_work_mem=LESS"),
+)
+
+
+def sqlstate(message: str) -> str:
+    """That of the last error in what psql printed; "" if there is none."""
+    return str((_STATE.findall(message) or [""])[-1])
+
+
+def is_of_rights(message: str) -> bool:
+    """Whether a superuser would have been allowed to do it."""
+    return sqlstate(message) in _OF_RIGHTS
+
+
+def is_of_rows(message: str) -> bool:
+    """Whether rows violate a constraint."""
+    return sqlstate(message).startswith("23")
+
+
+def what_to_provide(message: str, how_to_set: str) -> str:
+    """What the server lacks, as a hint; "" if the message does not tell."""
+    for pattern, hint in _SURROUNDINGS:
+        if found := re.search(pattern, message):
+            return hint.format(*found.groups(), set=how_to_set)
+    return ""
