@@ -322,3 +322,25 @@ def test_a_day_that_ends_after_midnight_of_utc_is_not_missed() -> None:
 
 def test_the_second_of_a_spread_schedule_is_any_of_its_minute() -> None:
     assert {Schedule.parse("H 2 * * *", name=str(name)).second for name in range(600)} == set(range(60))
+
+
+@pytest.mark.parametrize(
+    ("text", "days"),
+    [
+        ("0 2 ? * MON", [2, 9]),
+        ("0 2 5 * ?", [5]),
+        ("0 2 5 * MON", [2, 5, 9]),
+        ("0 2 */4 * MON", [1, 2, 5, 9]),
+        ("0 2 5 * */3", [1, 4, 5, 7, 8]),
+        ("0 2 */1 * MON", [2, 9]),
+        ("0 2 5,* * MON", [2, 9]),
+        ("0 2 */4 * *", [1, 5, 9]),
+    ],
+)
+def test_days_are_selected_as_by_a_cronjob(text: str, days: list[int]) -> None:
+    schedule, moment, found = Schedule.parse(text), at("2026-03-01T00:00Z"), []
+
+    while (moment := schedule.next(moment)) < at("2026-03-11T00:00Z"):
+        found.append(moment.day)
+
+    assert found == days

@@ -1,5 +1,8 @@
 """Schedules: the five fields of cron, in a time zone.
 
+Days are selected as by a Kubernetes CronJob: ``?`` is ``*``, and if neither the day of the month nor that of
+the week is ``*``, it is enough that one of them matches.
+
 A field may contain ``H``, as in Jenkins: a value that is derived from a name. With ``H 2 * * *``, a thousand
 clusters are spread over the hour, and each has the same minute every night. If the minute is derived, so is
 the second; otherwise all runs of a minute would start at the same time.
@@ -62,13 +65,15 @@ class Schedule:
     def parse(cls, text: str, zone: str = UTC_ZONE, name: str = "") -> Schedule:
         """Parse a schedule. Each ``H`` is derived from `name`. Raises InvalidInput."""
         typed = " ".join(text.split())
-        fields = _NICKNAMES.get(typed.lower(), typed).upper().split()
+        fields = _NICKNAMES.get(typed.lower(), typed).upper().replace("?", "*").split()
         if len(fields) != len(_FIELDS):
             raise _invalid(typed, f"it needs {len(_FIELDS)} fields, not {len(fields)}", fields)
         resolved = [
             _resolve(fields[place], f"{title} {name}", usual)
             for place, (title, usual) in enumerate(_FIELDS.items())
         ]
+        if _is_valid(f"* * {resolved[2]} * *") and _is_valid(f"* * * * {resolved[4]}"):
+            resolved[2], resolved[4] = _days(resolved[2], resolved[4])
         if not _is_valid(" ".join(resolved)):
             raise _invalid(typed, _why(fields, resolved), fields)
         second = _number(f"second {name}") % 60 if "H" in fields[0] else 0
@@ -158,6 +163,16 @@ def _resolve(field: str, name: str, usual: range) -> str:
         return ",".join(map(str, span[_number(name) % every :: every]))
 
     return ",".join(values(term) for term in field.split(","))
+
+
+def _days(of_month: str, of_week: str) -> tuple[str, str]:
+    """Write the two fields so that CronSim reads them as a CronJob does. It follows Debian's cron, where both
+    must match if one begins with a star, as ``*/2`` does.
+    """
+    month, week = ("*" if {"*", "*/1"} & set(one.split(",")) else one for one in (of_month, of_week))
+    if "*" in {month, week}:
+        return month, week
+    return month.replace("*", "1-31"), week.replace("*", "0-6")
 
 
 @lru_cache(maxsize=8192)
