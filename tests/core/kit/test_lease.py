@@ -262,3 +262,23 @@ def test_a_holder_that_nobody_has_reaped_is_dead() -> None:
     finally:
         child.stdout.close()
         child.wait()
+
+
+@pytest.mark.parametrize("alive", [False, True])
+def test_the_next_pod_of_a_job_waits_for_the_lease_of_one_that_was_killed(
+    alive: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("platform.node", lambda: "repair-pg-202603011200-x7k2q")
+    context, api, clock = world()
+    first = "run=x host=repair-pg-202603011200-b9zzt boot=b pid=1 start=1"
+    plant(api, clock, first)
+    if alive:
+        clock.every(lease_module.RENEW_SECONDS, lambda: plant(api, clock, first) and None)
+    clock.sleep(10)
+
+    if alive:
+        with pytest.raises(Refused), held(context, CLUSTER):
+            pass
+    else:
+        with held(context, CLUSTER):
+            assert clock.monotonic() >= lease_module.DURATION_SECONDS

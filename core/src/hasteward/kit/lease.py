@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import os
 import platform
+import re
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -155,14 +156,28 @@ def _abandoned(context: EngineContext, cluster: ClusterRef, found: Json) -> bool
     renewed = _parse_time(spec.get("renewTime"))
     lasts = timedelta(seconds=int(spec.get("leaseDurationSeconds") or DURATION_SECONDS))
     # abs(): a time far in the future comes from a wrong clock, and does not keep the Lease valid
-    if renewed is not None and abs(context.clock.now() - renewed) < lasts:
+    age = lasts if renewed is None else abs(context.clock.now() - renewed)
+    if age < lasts and not _is_sibling(holder):
         return False
-    context.reporter.emit(
-        Warned("lease.expired", f"the Lease of {holder} has expired; waiting to see whether it is renewed")
-    )
-    context.clock.sleep(RENEW_SECONDS + 5)
-    again = context.kubernetes.get(LEASES, cluster.namespace, lease_name(cluster))
-    return bool((again.get("spec") or {}).get("renewTime") == spec.get("renewTime"))
+    state = "has expired" if age >= lasts else "may be that of a killed pod of this Job"
+    text = f"the Lease of {holder} {state}; waiting to see whether it is renewed"
+    context.reporter.emit(Warned("lease.expired", text))
+    left = max(0.0, (lasts - age).total_seconds())
+    for seconds in (RENEW_SECONDS + 5, *([left] if left else [])):
+        context.clock.sleep(seconds)
+        again = context.kubernetes.get(LEASES, cluster.namespace, lease_name(cluster))
+        if (again.get("spec") or {}).get("renewTime") != spec.get("renewTime"):
+            return False
+    return True
+
+
+def _is_sibling(holder: str) -> bool:
+    """Whether the holder seems to be another pod of our Job. Kubernetes replaces a killed pod within seconds,
+    so a refusal would use up the Job's retries before the Lease expires.
+    """
+    ours, theirs = platform.node(), re.search(r"\bhost=(\S+)", holder)
+    # the name of a pod ends with five random characters
+    return bool(theirs and "-" in ours and theirs[1] != ours and theirs[1][:-5] == ours[:-5])
 
 
 def held_by(kubernetes: Kubernetes, cluster: ClusterRef, now: datetime) -> str:
