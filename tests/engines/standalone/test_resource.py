@@ -8,7 +8,14 @@ from typing import Any
 import pytest
 import yaml
 
+from hasteward import PODS, Known, PodRef
+from hasteward.app.execution import Execution
+from hasteward.app.request import Access, Confirmation
+from hasteward.app.world import World
 from hasteward.domain.errors import InvalidInput
+from hasteward.testing.kubernetes import FakeKubernetes
+from hasteward_standalone.collect import place
+from hasteward_standalone.collect.clusters import DATABASES, discover
 from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, read
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import OPTIONS, DbType
@@ -62,3 +69,24 @@ def test_what_is_wrong_with_an_object_is_named(spec: Any, message: str) -> None:
     with pytest.raises(InvalidInput, match="StandaloneDatabase shop cannot be used") as caught:
         read({"metadata": {"name": "shop"}, "spec": spec})
     assert message in caught.value.message
+
+
+def test_two_objects_with_one_target_are_two_clusters() -> None:
+    api = FakeKubernetes()
+    for name, day, spec in (
+        ("uploads", 2, {"dbType": "files", "paths": ["/uploads"]}),
+        ("wiki-db", 1, {"dbType": "postgres"}),
+    ):
+        meta = {"name": name, "namespace": "web", "creationTimestamp": f"2026-03-0{day}T00:00:00Z"}
+        api.add(DATABASES, {"metadata": meta, "spec": spec | {"target": "wiki"}})
+    pod = {"metadata": {"name": "wiki-0", "namespace": "web"}, "status": {"phase": "Running"}}
+    api.add(PODS, pod | {"spec": {"containers": [{"name": "main"}]}})
+    context = Execution("discover", World(kubernetes=lambda _: api), Confirmation()).reading(Access(), {})
+
+    found = discover(context, "")
+
+    assert isinstance(found, Known)
+    named = [(one.cluster.name, one.options["db_type"]) for one in found.value]
+    assert named == [("uploads", "files"), ("wiki", "postgres")]
+    places = {place(context, one.cluster, choice(one.options)) for one in found.value}
+    assert places == {PodRef("web", "wiki-0", "main")}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
@@ -15,6 +16,7 @@ class ClusterObject:
     """The Kubernetes object that declares a cluster, as it was read.
 
     `uid` distinguishes it from an earlier object of the same name; `version` is its resourceVersion.
+    `created` is None if the object does not tell.
     """
 
     resource: Resource
@@ -23,6 +25,7 @@ class ClusterObject:
     uid: str = ""
     version: str = ""
     annotations: Mapping[str, str] = field(default_factory=dict)
+    created: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +35,8 @@ class FoundCluster:
     `declared_by` is None if no object declares it. `options` are values for the engine's own options that
     follow from the object; every run on the cluster uses them. `problem` is the reason why hasteward cannot
     work on it, "" if it can. `foreign` is set if that is no fault: the object is of the engine's kind, but
-    another engine backs its database up, and `problem` says how.
+    another engine backs its database up, and `problem` says how. `paused` is set if its servers were
+    stopped on purpose; the operator then treats it as suspended.
     """
 
     cluster: ClusterRef
@@ -40,12 +44,14 @@ class FoundCluster:
     options: Mapping[str, Value] = field(default_factory=dict)
     problem: str = ""
     foreign: bool = False
+    paused: bool = False
 
     @classmethod
     def of(cls, engine: str, resource: Resource, body: Json) -> FoundCluster:
         """A cluster that is named like its object."""
         meta = body["metadata"]
         namespace, name = str(meta["namespace"]), str(meta["name"])
+        created = meta.get("creationTimestamp")
         declared_by = ClusterObject(
             resource=resource,
             namespace=namespace,
@@ -53,5 +59,6 @@ class FoundCluster:
             uid=str(meta.get("uid") or ""),
             version=str(meta.get("resourceVersion") or ""),
             annotations=dict(meta.get("annotations") or {}),
+            created=datetime.fromisoformat(str(created)) if created else None,
         )
         return cls(ClusterRef(engine, namespace, name), declared_by)

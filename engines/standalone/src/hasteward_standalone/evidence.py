@@ -45,6 +45,7 @@ class StandaloneDatabaseSpec(BaseModel):
         secret = self.secret_ref
         return {
             "db_type": self.db_type.value,
+            "pod": None,
             "container": self.container or None,
             "secret_name": secret.name if secret else None,
             "secret_key": secret.key if secret else "password",

@@ -18,6 +18,7 @@ class Choice(BaseModel):
     model_config = ConfigDict(frozen=True, extra="ignore")
 
     db_type: DbType
+    pod: str = ""
     container: str = ""
     secret_name: str = ""
     secret_key: str = "password"  # noqa: S105 - the name of a key

@@ -73,6 +73,9 @@ EXPERIMENTAL = "MongoDB is experimental: never tested against a real server, onl
 
 OPTIONS = (
     OptionSpec("db_type", "What runs there.", Kind.CHOICE, choices=tuple(DbType)),
+    OptionSpec(
+        "pod", "Name or app label of the pod, if it is not the name of the backups (-c).", metavar="NAME"
+    ),
     OptionSpec("container", "Container in the pod, if it has several.", metavar="NAME"),
     OptionSpec(
         "secret_name",

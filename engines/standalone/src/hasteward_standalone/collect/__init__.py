@@ -30,21 +30,23 @@ _LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/name", "app")
 def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
     """Where the database runs: the host given with ``--via``, or the one running pod that `cluster` names."""
     if context.via is not None:
-        if wanted.container:
+        if wanted.container or wanted.pod:
             raise InvalidInput(
-                "--container applies to pods only; --via gives the place itself",
+                f"--{'container' if wanted.container else 'pod'} applies to pods only;"
+                " --via gives the place itself",
                 hint="--via 'docker exec -i NAME'",
                 code="option.invalid",
             )
         return context.via
+    name, flag = (wanted.pod, "--pod") if wanted.pod else (cluster.name, "-c")
     pods = context.kubernetes.list(PODS, cluster.namespace)
-    named = [pod for pod in pods if pod["metadata"]["name"] in {cluster.name, f"{cluster.name}-0"}]
-    labelled = [pod for pod in pods if _belongs(pod, cluster.name)]
+    named = [pod for pod in pods if pod["metadata"]["name"] in {name, f"{name}-0"}]
+    labelled = [pod for pod in pods if _belongs(pod, name)]
     found = named or labelled
     if not found:
         raise InvalidInput(
-            f"no pod in namespace {cluster.namespace} has the name or the app label {cluster.name}",
-            hint=f"kubectl get pods -n {cluster.namespace} --show-labels   (-c takes a pod's name)",
+            f"no pod in namespace {cluster.namespace} has the name or the app label {name}",
+            hint=f"kubectl get pods -n {cluster.namespace} --show-labels   ({flag} takes a pod's name)",
             code="pod.unknown",
         )
     running = [pod for pod in found if _runs(pod)]
@@ -52,8 +54,8 @@ def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
         names = ", ".join(pod["metadata"]["name"] for pod in found)
         what = "none of them is running" if not running else f"{len(running)} of them are running"
         raise Refused(
-            f"{cluster.name} must match exactly one running pod; it matches {names}, and {what}",
-            hint="give a pod's name with -c",
+            f"{name} must match exactly one running pod; it matches {names}, and {what}",
+            hint=f"give a pod's name with {flag}",
             code="pod.not_one",
         )
     return _container(cluster, running[0], wanted.container)
