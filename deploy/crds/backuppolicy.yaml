@@ -45,6 +45,9 @@ spec:
         - name: Ready
           type: string
           jsonPath: .status.conditions[?(@.type=="Ready")].status
+        - name: Kept
+          type: string
+          jsonPath: .status.conditions[?(@.type=="Kept")].status
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
@@ -214,7 +217,7 @@ spec:
                       rule: self.matches('^ *([^ @]+( +[^ ]+){4}|@(hourly|daily|midnight|weekly|monthly|yearly|annually)|never)?
                         *$')
                 timeZone:
-                  description: The time zone of the schedules, for example Europe/Berlin.
+                  description: The time zone of the schedules and of the retention's days, for example Europe/Berlin.
                   type: string
                   default: Etc/UTC
                   maxLength: 100
@@ -272,5 +275,20 @@ spec:
                 clusters:
                   description: The number of clusters with this policy.
                   type: integer
+                unwritten:
+                  description: The clusters and repositories whose own status the operator cannot write, and why.
+                  type: array
+                  items:
+                    description: An object to which the operator cannot write.
+                    type: object
+                    required:
+                      - name
+                      - message
+                    properties:
+                      name:
+                        description: ENGINE/NAMESPACE/NAME of a cluster, or the name of a BackupRepository.
+                        type: string
+                      message:
+                        type: string
       subresources:
         status: {}

@@ -142,6 +142,52 @@ spec:
                 lastError:
                   description: Why it could not be opened; empty if it could.
                   type: string
+                damage:
+                  description: The damage that a check has found; empty if it is gone.
+                  type: string
+                lastDamage:
+                  description: When a check last found damage.
+                  type: string
+                  format: date-time
+                promises:
+                  description: When a prune and a check last succeeded, when the next are due, and what hinders
+                    them.
+                  type: array
+                  items:
+                    description: What is known of the prunes or the checks of a repository.
+                    type: object
+                    required:
+                      - kind
+                    properties:
+                      kind:
+                        type: string
+                      repository:
+                        type: string
+                      due:
+                        description: The first time for which no run has succeeded.
+                        type: string
+                        format: date-time
+                      succeeded:
+                        description: The end of the last successful run.
+                        type: string
+                        format: date-time
+                      seconds:
+                        description: How long a run usually takes.
+                        type: integer
+                      queued:
+                        description: Since when a late run waits for others.
+                        type: string
+                        format: date-time
+                      begun:
+                        description: When a late run has begun.
+                        type: string
+                        format: date-time
+                      error:
+                        description: The code of the last failure since the last success.
+                        type: string
+                      obstacle:
+                        description: Its text.
+                        type: string
                 conditions:
                   type: array
                   items:

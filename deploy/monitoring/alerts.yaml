@@ -3,6 +3,38 @@
 groups:
   - name: hasteward
     rules:
+      # The operator judges each promise by its own schedule, so these need no threshold.
+      - alert: HastewardTaskOverdue
+        expr: >-
+          max by (engine, namespace, cluster, promise, repository, obstacle)
+          (hasteward_promise_broken_seconds{promise=~"backup|native|copy|verify"})
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: no {{ $labels.promise }} has succeeded in time ({{ $labels.obstacle }})"
+          description: It has been due for {{ $value | humanizeDuration }}. `hasteward get status -n {{ $labels.namespace }}` says why.
+
+      - alert: HastewardUpkeepOverdue
+        expr: max by (promise, repository, obstacle) (hasteward_promise_broken_seconds{promise=~"prune|check"})
+        labels: {severity: warning}
+        annotations:
+          summary: "Repository {{ $labels.repository }}: no {{ $labels.promise }} has succeeded in time ({{ $labels.obstacle }})"
+          description: It has been due for {{ $value | humanizeDuration }}. `hasteward get status -A` says why.
+
+      - alert: HastewardProtectionLost
+        expr: max by (engine, namespace, cluster, obstacle) (hasteward_promise_broken_seconds{promise="policy"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: its policy is not carried out ({{ $labels.obstacle }})"
+          description: "`hasteward get status -n {{ $labels.namespace }}` says why."
+
+      - alert: HastewardStatusNotWritten
+        expr: max by (engine, namespace, cluster, repository) (hasteward_promise_broken_seconds{promise="status"})
+        labels: {severity: warning}
+        annotations:
+          summary: The operator cannot write the status of {{ or $labels.cluster $labels.repository }}
+          description: Its runs go on. `hasteward get status -A` has the error; is the database's own operator down?
+
       - alert: HastewardBackupOverdue
         expr: max by (engine, namespace, cluster) (hasteward_backup_overdue_seconds) > 3600
         for: 5m
@@ -61,7 +93,7 @@ groups:
         expr: min by (repository) (hasteward_repository_check_result) == 0
         labels: {severity: critical}
         annotations:
-          summary: The last check of repository {{ $labels.repository }} found damage
+          summary: Repository {{ $labels.repository }} is damaged
           description: kubectl describe backuprepository {{ $labels.repository }}
 
       - alert: HastewardRepositoryNotReady
@@ -87,6 +119,14 @@ groups:
         annotations:
           summary: The operator hears nothing of the API server
           description: For {{ $value | humanizeDuration }}. What changes in the cluster goes unnoticed.
+
+      - alert: HastewardStalled
+        expr: max(hasteward_step_age_seconds) > 300
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The operator leads, but does not get on
+          description: For {{ $value | humanizeDuration }}, nothing was started or judged. Its log says why.
 
       - alert: HastewardDown
         expr: max(hasteward_leader) == 0 or absent(hasteward_leader)

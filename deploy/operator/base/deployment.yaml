@@ -1,4 +1,4 @@
-# Two replicas: one is the leader, and the other takes over within seconds.
+# Two replicas: one is the leader, and the other takes over 30 seconds after it has died.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -93,6 +93,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list]
+  # If the pod of a Job is refused or its volume cannot be mounted, only an Event says why.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [list]
 ---
 # For Jobs: the passwords of repositories, and the credentials of their backends. If a BackupRepository refers to a
 # Secret in another namespace, create a Role like this one there.

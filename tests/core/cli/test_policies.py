@@ -226,3 +226,21 @@ def test_the_repositories_of_the_cluster_are_listed_as_the_operator_found_them(c
     ]
     assert "kubernetes:broken: the disk is full\n" in done.out
     assert cli.asked == []
+
+
+def test_status_names_what_is_overdue_and_a_policy_that_is_gone(cli: Any) -> None:
+    now = cli.world.clock().now()
+    policy(cli, "daily", backupSchedule="0 2 * * *", method="native")
+    last = (now - timedelta(days=2)).isoformat()
+    late, lost = found("db/late", policy="daily", last_native_backup=last), found("db/lost", managed="true")
+    cli.toy.clusters = Known((late, lost), "the shelf")
+
+    done = cli("get", "status")
+
+    first, second = (line for line in done.out.splitlines() if line.startswith("not kept"))
+    assert done.code == 20
+    assert first == (
+        "not kept db/late: no native backup has succeeded since one was due at 2026-01-01 02:00 UTC:"
+        " no run is recorded; is hasteward's operator running?"
+    )
+    assert second.startswith(f"not kept db/lost: the annotation {PREFIX}policy is gone")

@@ -12,6 +12,7 @@ from hasteward.domain.policy import (
     PREFIX,
     SETTINGS,
     ClusterPolicy,
+    Gap,
     Method,
     Mode,
     PolicySpec,
@@ -138,6 +139,7 @@ def test_all_that_a_policy_says_is_taken_over() -> None:
         triage=Schedule("*/15 * * * *", **berlin),
         verify=Schedule("0 4 * * 0", **berlin),
         verify_namespace="drill",
+        time_zone="Europe/Berlin",
         upkeep=(Upkeep("local"), Upkeep("offsite")),
         retention=Retention(last=3, within="1y"),
         heal_seconds=1,
@@ -268,6 +270,7 @@ def test_schedules_of_a_policy_that_are_not_understood_are_replaced_by_usual_one
         verify=None,
         upkeep=(Upkeep("local"), Upkeep("offsite")),
         problems=found.problems,
+        gaps=tuple(Gap("policy.schedule", text) for text in found.problems[3:]),
     )
 
 
@@ -285,6 +288,7 @@ def test_under_a_policy_that_does_not_exist_only_the_annotations_count() -> None
         verify_namespace="hasteward-drills",
         retention=None,
         problems=found.problems,
+        gaps=(Gap("policy.gone", "there is no valid BackupPolicy default"),),
     )
 
 

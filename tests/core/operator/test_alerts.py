@@ -23,9 +23,23 @@ LABELS = {PREFIX + family.name: set(family.labels) for family in FAMILIES}
 
 CLUSTER = {"engine": "cnpg", "namespace": "db", "cluster": "pg"}
 REPOSITORY = {"repository": "s3"}
+COPY = {"promise": "copy", "repository": "s3", "obstacle": "job.pending"}
+PRUNE = {"promise": "prune", "obstacle": "prune.locks"}
+GONE = {"promise": "policy", "obstacle": "policy.gone"}
 #: by alert: a metric, its labels, its values for each minute, the last minute without the alert, and the
 #: first one with it
 CASES: dict[str, tuple[str, dict[str, str], str, int, int]] = {
+    "HastewardTaskOverdue": ("promise_broken_seconds", CLUSTER | COPY, "_x9 720+60x9", 8, 9),
+    "HastewardUpkeepOverdue": ("promise_broken_seconds", REPOSITORY | PRUNE, "_x9 720+60x9", 8, 9),
+    "HastewardProtectionLost": ("promise_broken_seconds", CLUSTER | GONE, "0+60x9", 4, 5),
+    "HastewardStatusNotWritten": (
+        "promise_broken_seconds",
+        CLUSTER | {"promise": "status"},
+        "_x9 300x9",
+        8,
+        9,
+    ),
+    "HastewardStalled": ("step_age_seconds", {}, "0+60x20", 7, 8),
     "HastewardBackupOverdue": ("backup_overdue_seconds", CLUSTER, "0+60x200", 65, 66),
     "HastewardBackupMissing": ("backup_overdue_seconds", CLUSTER, "0+3600x60", 24, 25),
     "HastewardBackupNotVerified": ("backup_verified_age_seconds", CLUSTER, "3024000+60x90", 59, 62),
@@ -61,6 +75,8 @@ def case(alert: str) -> Iterator[dict[str, Any]]:
     name, labels, values, silent, firing = CASES[alert]
     state = ",".join(f'{key}="{value}"' for key, value in labels.items())
     kept = {key: value for key, value in labels.items() if key not in {"result", "status"}}
+    if alert in {"HastewardProtectionLost", "HastewardStatusNotWritten"}:
+        del kept["promise"]
     if alert == "HastewardDown":
         kept = {}
     wanted = {

@@ -78,6 +78,8 @@ LATER = {
     Right("", "pods/log", "get"),
     # to increase the count of an Event
     *(Right("", "events", verb) for verb in ("get", "patch")),
+    # to find out why the pod of a Job does not start
+    Right("", "events", "list"),
     # to remove old Jobs
     Right("batch", "jobs", "delete"),
 }

@@ -17,9 +17,11 @@ from hasteward.domain.errors import ExitCode
 from hasteward.domain.policy import ClusterPolicy
 from hasteward.operator.job_body import JobSettings
 from hasteward.operator.jobs import JOBS, JobRunner
+from hasteward.operator.pending import pods_of
 from hasteward.operator.requests import Requests
 from hasteward.operator.tasks import Kind, Outcome, Task
 from hasteward.ports.discovery import FoundCluster
+from hasteward.testing.clock import VirtualClock
 from hasteward_lab.lab import Lab
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
@@ -82,6 +84,26 @@ def test_a_job_backs_a_real_database_up_into_a_named_repository(lab: Lab) -> Non
     lost = Task(Kind.BACKUP, NOON, ClusterRef("cnpg", lab.namespace, "nobody"), "local-backups")
     runner.start(lost, FoundCluster(lost.cluster or cluster), ClusterPolicy("default"))
     assert ended(lab, runner, lost).status is ExitCode.INVALID
+
+
+def test_a_job_whose_claim_is_missing_is_ended_with_the_reason(lab: Lab) -> None:
+    world, clock = World(), VirtualClock()
+    api = world.kubernetes(Access(lab.kubeconfig))
+    runner = JobRunner(api, Requests(world.plugins()), SETTINGS, clock)
+    text = (DEPLOY / "repository/repository.yaml").read_text().replace("local-backups", "nowhere")
+    kubectl(lab, "apply", "--server-side", "-f", "-", stdin=text)
+    check = Task(Kind.CHECK, NOON, None, "nowhere")
+    runner.start(check, None, None)
+    lab.wait(lambda: "not found" in str(pods_of(api, "hasteward", check.name)), 60)
+    assert runner.tasks([check.name]) == {check: None}
+
+    clock.sleep(60)
+
+    outcome = runner.tasks([check.name])[check]
+    assert outcome is not None
+    assert (outcome.error, '"nowhere" not found' in outcome.message) == ("job.pending", True), outcome
+    lab.wait(lambda: not pods_of(api, "hasteward", check.name), 60)
+    assert JobRunner(api, Requests(world.plugins()), SETTINGS).tasks([check.name]) == {check: outcome}
 
 
 def test_the_job_for_one_command_runs_with_its_own_role(lab: Lab) -> None:

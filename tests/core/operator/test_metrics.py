@@ -7,6 +7,7 @@ from datetime import timedelta
 from prometheus_client import generate_latest
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.promise import Breach
 from hasteward.operator.metrics import FAMILIES, PREFIX, Metrics
 from hasteward.operator.tasks import Kind
 from hasteward.testing import VirtualClock
@@ -43,6 +44,8 @@ def everything() -> tuple[Metrics, VirtualClock]:
     metrics.reconciled("cnpg", succeeded=True)
     metrics.task_ended(Kind.PRUNE, succeeded=True)
     metrics.queue({Kind.BACKUP: 3}, {Kind.VERIFY: 1}, since=now - timedelta(seconds=40))
+    metrics.judged("s3", [Breach("prune", "s3", now, "prune.locks", "")])
+    metrics.stepped()
     clock.sleep(10)
     return metrics, clock
 
@@ -123,6 +126,7 @@ def test_the_metrics_of_deleted_objects_are_removed() -> None:
     metrics.forget(PG)
     metrics.forget(PG)
     metrics.forget_repository("s3")
+    metrics.judged("s3", [])
     metrics.queue({}, {}, since=None)
 
     assert [name for name in samples(metrics) if "s3" in name or WHERE in name or "queue_age" in name] == []
@@ -150,3 +154,15 @@ def test_two_operators_in_one_process_have_separate_metrics() -> None:
     one, _ = everything()
 
     assert len(samples(Metrics(VirtualClock()))) == 2 < len(samples(one))
+
+
+def test_a_former_leader_exports_none_of_its_values() -> None:
+    clock, leads = VirtualClock(), [True]
+    metrics = Metrics(clock, leading=lambda: leads[0])
+    metrics.repository("s3", ready=False)
+    metrics.judged(PG, [Breach("backup", "s3", clock.now(), "job.pending", "")])
+    assert len(samples(metrics)) == 4
+
+    leads[0] = False
+
+    assert samples(metrics) == {"leader": 0, "watch_silence_seconds": 0}

@@ -141,7 +141,11 @@ def test_the_command_and_the_task_have_the_same_request(task: Task, plugins: Plu
     def repository(name: str) -> RepositoryRequest:
         return named_repository(session, f"kubernetes:{name}")
 
-    asked = requests.request(task, found, policy, repository)
+    asked: Any = requests.request(task, found, policy, repository)
+    if policy and task.kind is not Kind.COPY:
+        # a Job gets the time zone by TZ, not by a flag
+        assert asked.cluster.time_zone == policy.time_zone
+        asked = replace(asked, cluster=replace(asked.cluster, time_zone=""))
     assert _comparable(asked) == _comparable(session.request)
     assert confirmation(task) == replace(session.execution.confirmation, ask=confirmation(task).ask)
 

@@ -110,6 +110,7 @@ DEFINITIONS = (
             ("Suspended", "boolean", ".spec.suspend", 0),
             ("Clusters", "integer", ".status.clusters", 0),
             ("Ready", "string", READY, 0),
+            ("Kept", "string", READY.replace("Ready", "Kept"), 0),
             AGE,
         ),
         BackupPolicySpec,

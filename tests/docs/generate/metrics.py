@@ -9,6 +9,7 @@ from hasteward.operator.metrics import FAMILIES, PREFIX, STATUSES, Family, Metri
 
 #: by the first word of their names
 ABOUT = {
+    "promise": "Promises",
     "backup": "Backups",
     "verify": "Test restores",
     "triage": "Triage",
@@ -25,7 +26,7 @@ def metrics() -> Iterator[str]:
     yield ""
     yield f"`status` is {' or '.join(f'`{each}`' for each in STATUSES)}."
     yield "Timestamps are in seconds since 1970. Ages are computed when the metrics are read."
-    yield "The metrics of a cluster are removed when it is deleted or no longer has a policy."
+    yield "The metrics of a cluster are removed when it is deleted or excluded. Only the leader exports them."
     for title, families in groupby(
         FAMILIES, lambda family: ABOUT.get(family.name.split("_")[0], "The operator")
     ):

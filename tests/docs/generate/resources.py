@@ -23,7 +23,8 @@ repository itself, run `hasteward init --backups-path kubernetes:NAME`.
 """
 #: what each annotation on a cluster means
 READ = {
-    "policy": "The name of the cluster's BackupPolicy. Without it, the operator ignores the cluster.",
+    "policy": "The name of the cluster's BackupPolicy. Without it, the operator ignores the cluster;"
+    " if it vanishes without `exclude`, that is an alarm.",
     "exclude": "If `true`, the operator ignores the cluster.",
     "suspend": "If `true`, no new runs are started for the cluster.",
     "mode": "Overrides `mode`.",
@@ -40,7 +41,7 @@ READ = {
     "delete-timeout": "Overrides `deleteTimeout`.",
 }
 WRITTEN = {
-    "managed": "`true` if the operator manages the cluster.",
+    "managed": "`true` if the operator manages the cluster, `false` after it was excluded.",
     "managed-since": "Since when it does.",
     "last-backup": "The last backup that succeeded.",
     "last-backup-duration": "How long it took.",
@@ -49,6 +50,8 @@ WRITTEN = {
     "last-triage": "The last triage.",
     "last-triage-result": "`healthy`, `unhealthy`, `split-brain` or `unknown`.",
     "last-repair": "The last repair.",
+    "promises": "JSON: for each backup, copy and verify, when it last succeeded, when it is due,"
+    " and what hinders it.",
     "next-backup": "When the next backup is due, as of the last one.",
 }
 
@@ -94,7 +97,7 @@ def rows(schema: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, str, s
             yield from rows(field, f"{prefix}{name}.")
             continue
         choices = ", ".join(map(code, field.get("enum", ())))
-        kinds = "list of strings" if field["type"] == "array" else field["type"]
+        kinds = f"list of {field['items']['type']}s" if field["type"] == "array" else field["type"]
         if name == "conditions":
             kinds, meaning = "conditions", "Standard conditions of Kubernetes."
         default = field.get("default", "")

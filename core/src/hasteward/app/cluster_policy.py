@@ -18,6 +18,9 @@ if TYPE_CHECKING:
     from hasteward.app.resources.policies import Policies
     from hasteward.ports.discovery import FoundCluster
 
+#: with much earlier times, schedules cannot be computed
+_FIRST_YEAR = 1970
+
 
 @dataclass(frozen=True, slots=True)
 class ClusterPolicyData(Shape):
@@ -98,4 +101,4 @@ def annotated_time(found: FoundCluster, name: str) -> datetime | None:
         time = datetime.fromisoformat(_annotation(found, name))
     except ValueError:
         return None
-    return time if time.tzinfo else None
+    return time if time.tzinfo and time.year >= _FIRST_YEAR else None

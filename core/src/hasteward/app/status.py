@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
+from hasteward.app.broken import BrokenData, broken_promises
 from hasteward.app.cluster_policy import ClusterPolicyData, policies_for, policy_data
 from hasteward.app.clusters import Search, each
 from hasteward.app.document import Shape
@@ -59,17 +60,23 @@ class UnlistedData(Shape):
 
 @dataclass(frozen=True, slots=True)
 class StatusData(Shape):
-    """All clusters, by namespace and name. `time` is the time of the triage."""
+    """All clusters, by namespace and name. `time` is the time of the triage.
+
+    `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
+    be judged; it is empty if they could.
+    """
 
     clusters: tuple[ClusterStatusData, ...]
     unlisted: tuple[UnlistedData, ...]
     time: datetime
+    broken: tuple[BrokenData, ...] = ()
+    unjudged: str = ""
 
     @property
     def status(self) -> ExitCode:
         """UNHEALTHY takes precedence over clusters that could not be triaged."""
         states = {one.state for one in self.clusters}
-        if states & {State.UNHEALTHY, State.SPLIT_BRAIN, State.UNKNOWN}:
+        if self.broken or states & {State.UNHEALTHY, State.SPLIT_BRAIN, State.UNKNOWN}:
             return ExitCode.UNHEALTHY
         if State.UNREAD in states or any(one.asked for one in self.unlisted):
             return ExitCode.PARTIAL if self.clusters else ExitCode.DEPENDENCY
@@ -104,6 +111,7 @@ class StatusRequest:
             tuple(each(found, look, self.at_once)),
             (*(self._unlisted(*one) for one in unread), *unable),
             now,
+            *broken_promises(run.kubernetes(self.access), found, policies, now),
         )
 
     def _engines(self, run: Execution) -> tuple[list[Engine], list[UnlistedData]]:
@@ -136,7 +144,7 @@ class StatusRequest:
 def _look(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
     about = ClusterData.of(found.cluster)
     if found.problem:
-        return ClusterStatusData(about, State.UNREAD, found.problem)
+        return ClusterStatusData(about, State.UNTRIAGED if found.foreign else State.UNREAD, found.problem)
     try:
         spec = engine.require(Capability.TRIAGE)
     except InvalidInput as error:

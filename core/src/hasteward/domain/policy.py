@@ -104,12 +104,21 @@ class Upkeep:
 
 
 @dataclass(frozen=True, slots=True)
+class Gap:
+    """A reason why something that was asked for is not done at all."""
+
+    code: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterPolicy:
     """The policy of one cluster. None disables a schedule.
 
     `policy` is the name of the BackupPolicy. Backups are stored in `repositories`, and copied from the first
     of them to `copy_to`; `upkeep` is for all of these. If `retention` is None, it is not known, and no backup
-    of the cluster may be removed. `problems` describe invalid values.
+    of the cluster may be removed. `problems` describe invalid values; those that end a protection are
+    also in `gaps`.
     """
 
     policy: str
@@ -127,6 +136,8 @@ class ClusterPolicy:
     heal_seconds: float = 600.0
     delete_seconds: float = 300.0
     problems: tuple[str, ...] = ()
+    gaps: tuple[Gap, ...] = ()
+    time_zone: str = UTC_ZONE
 
     @property
     def active(self) -> bool:
@@ -149,6 +160,7 @@ def cluster_policy(
     spec = policies.get(name)
     if spec is None:
         given.invalid("policy", "is not an existing BackupPolicy; only the other annotations apply")
+        given.gaps.append(Gap("policy.gone", f"there is no valid BackupPolicy {name[:_QUOTED]}"))
         given.ambiguous = True
         spec = _MISSING
     zone = _zone(given, spec)
@@ -157,6 +169,7 @@ def cluster_policy(
     backup = _schedule(given, "backup", spec.backup_schedule, zone, cluster)
     if backup and not repositories and spec.method is not Method.NATIVE:
         given.problems.append(f"BackupPolicy {name}: no repository is set, so no backups are made")
+        given.gap("policy.no_repository")
     given.find_misspelt()
     return ClusterPolicy(
         policy=name,
@@ -174,6 +187,26 @@ def cluster_policy(
         delete_seconds=given.seconds("delete-timeout", spec.delete_timeout),
         mode=_mode(given, spec.mode),  # last, because any ambiguous annotation disables repairs
         problems=tuple(dict.fromkeys(given.problems)),
+        gaps=tuple(dict.fromkeys(given.gaps)),
+        time_zone=zone,
+    )
+
+
+def lost_policy(annotations: Mapping[str, str]) -> ClusterPolicy | None:
+    """What is left for a cluster that had a policy and names none any more; None if it is excluded."""
+    given = _Annotations(annotations)
+    if given.flag("exclude"):
+        return None
+    text = (
+        f"the annotation {PREFIX}policy is gone, so nothing is backed up. Set it again where the object is"
+        f" declared, for example in Git; if this was intended, set {PREFIX}exclude=true"
+    )
+    return ClusterPolicy(
+        "",
+        mode=_mode(given, Mode.TRIAGE),
+        suspended=given.flag("suspend"),
+        retention=None,
+        gaps=(Gap("policy.annotation_gone", text),),
     )
 
 
@@ -186,7 +219,12 @@ class _Annotations:
 
     values: Mapping[str, str]
     problems: list[str] = field(default_factory=list)
+    gaps: list[Gap] = field(default_factory=list)
     ambiguous: bool = False
+
+    def gap(self, code: str) -> None:
+        """The last problem has the effect that something is not done at all."""
+        self.gaps.append(Gap(code, self.problems[-1]))
 
     def text(self, name: str) -> str:
         """The value without surrounding whitespace; "" if it is missing."""
@@ -284,7 +322,10 @@ def _schedule(given: _Annotations, kind: str, default: str, zone: str, cluster: 
         found = given.schedule(place, text, zone, f"{cluster} {kind}")
         if found:
             return found
-    if not written or kind not in _FALLBACKS:
+    if not written:
+        return None
+    if kind not in _FALLBACKS:
+        given.gap("policy.schedule")
         return None
     return Schedule.parse(_FALLBACKS[kind], zone, f"{cluster} {kind}")
 
@@ -304,7 +345,10 @@ def _upkeep(given: _Annotations, spec: PolicySpec, zone: str, repository: str) -
     def schedule(kind: str, text: str) -> Schedule | None:
         if text.strip().lower() in {"", NEVER}:
             return None
-        return given.schedule(_field(given, f"{kind}Schedule"), text, zone, f"{repository} {kind}")
+        found = given.schedule(_field(given, f"{kind}Schedule"), text, zone, f"{repository} {kind}")
+        if found is None:
+            given.gap("policy.schedule")
+        return found
 
     return Upkeep(
         repository, check=schedule("check", spec.check_schedule), prune=schedule("prune", spec.prune_schedule)
@@ -331,4 +375,5 @@ def _retention(given: _Annotations, spec: PolicySpec) -> Retention | None:
             return Retention(last, daily, weekly, monthly, yearly, spec.keep_within)
         except InvalidInput as error:
             given.problems.append(f"retention: {error.message}")
+    given.gap("policy.retention")
     return None

@@ -9,14 +9,16 @@ from datetime import datetime
 from hasteward.app.cluster_policy import annotated_time
 from hasteward.app.clusters import Search
 from hasteward.app.execution import Execution
+from hasteward.app.promises import policy_in_effect
 from hasteward.app.request import Access, ClusterRequest
 from hasteward.app.resources.kinds import POLICIES
 from hasteward.app.resources.objects import not_installed, policy_spec
-from hasteward.domain.capability import Capability, Supported, Unsupported
+from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.option import Value
-from hasteward.domain.policy import ClusterPolicy, Mode, PolicySpec, cluster_policy
+from hasteward.domain.policy import PREFIX, ClusterPolicy, Gap, PolicySpec
+from hasteward.operator.tasks import Task
 from hasteward.plugins import Engine
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiNotFound, Json
@@ -60,37 +62,74 @@ class Clusters:
         self._specs: dict[str, PolicySpec] = {}
         #: the last result, which is reused for clusters that have not changed
         self._managed: dict[ClusterRef, ManagedCluster] = {}
+        #: the uid of each cluster in the last result, and when the last task of each was due before that
+        self._objects: dict[ClusterRef, str] = {}
+        self._history: dict[ClusterRef, datetime] = {}
+        self._unlisted: dict[str, str] = {}
+        #: the clusters that were managed, and are now excluded
+        self.released: list[FoundCluster] = []
         #: the reasons why policies or clusters could not be read
         self.problems: tuple[str, ...] = ()
         #: every BackupPolicy with the reason why it is invalid, "" if it is valid
         self.policies: Mapping[str, tuple[Json, str]] = {}
 
     def refresh(self, *, discover: bool = True) -> dict[ClusterRef, ManagedCluster]:
-        """Return all clusters with a policy. Without `discover`, only the policies are read again."""
+        """Return all clusters that have a policy or have lost it. Without `discover`, only the policies are
+        read again.
+        """
         problems = [*self._read_policies()]
         if discover or not self._found:
             problems += self._discover()
-        managed = {}
+        managed: dict[ClusterRef, ManagedCluster] = {}
+        self.released = []
         rows = [one for rows in self._found.values() for one in rows]
         # an invalid object may have the name of a valid one's cluster, and must not take its place
         for engine, found in sorted(rows, key=lambda row: bool(row[1].problem)):
-            if found.declared_by is None:
+            one = self._with_policy(engine, found)
+            if one is None:
                 continue
-            if found.problem and found.cluster in managed:
-                problems.append(f"{found.cluster}: {found.problem}")
-                continue
-            known = self._managed.get(found.cluster)
-            if known is not None and known.found == found:
-                managed[found.cluster] = known
-                continue
-            policy = cluster_policy(self._specs, found.declared_by.annotations, str(found.cluster))
-            if policy is not None:
-                request = self._search.request(engine, found)
-                policy = _invalid(policy, found.problem) if found.problem else _supported(policy, engine)
-                managed[found.cluster] = ManagedCluster(found, request, policy)
+            first = managed.setdefault(found.cluster, one)
+            if first is not one:
+                problems += [f"{found.cluster}: {found.problem}"] if found.problem else []
+                managed[found.cluster] = _one_of(first, one)
+        self._objects = {cluster: _uid(one.found) for cluster, one in managed.items()}
+        self._managed = {cluster: self._managed[cluster] for cluster in managed}
         self.problems = tuple(problems)
-        self._managed = managed
         return managed
+
+    def restore(self, tasks: Iterable[Task]) -> None:
+        """Set which tasks were started before, to notice a cluster that has lost all its annotations."""
+        self._history = {}
+        for task in tasks:
+            if task.cluster:
+                self._history[task.cluster] = max(task.due, self._history.get(task.cluster, task.due))
+
+    def unseen(self) -> dict[ClusterRef, str]:
+        """The clusters that had tasks and may still exist, but whose engine has never listed any; and why."""
+        return {
+            cluster: self._unlisted.get(cluster.engine, f"the engine {cluster.engine} is not installed")
+            for cluster in self._history
+            if cluster.engine not in self._found
+        }
+
+    def _with_policy(self, engine: Engine, found: FoundCluster) -> ManagedCluster | None:
+        cluster, declared = found.cluster, found.declared_by
+        if declared is None:
+            return None
+        known = self._managed.get(cluster)
+        if known is not None and known.found == found:
+            return known
+        last = self._history.get(cluster)
+        had_tasks = last is not None and declared.created is not None and last >= declared.created
+        was_managed = had_tasks or self._objects.get(cluster) == declared.uid
+        policy = policy_in_effect(engine, found, self._specs, was_managed=was_managed)
+        if policy is None:
+            self._history.pop(cluster, None)
+            if was_managed or declared.annotations.get(f"{PREFIX}managed") == "true":
+                self.released.append(found)
+            return None
+        known = self._managed[cluster] = ManagedCluster(found, self._search.request(engine, found), policy)
+        return known
 
     def _read_policies(self) -> Iterable[str]:
         """Update the BackupPolicies. One that has become invalid keeps its last valid values."""
@@ -129,27 +168,30 @@ class Clusters:
         for engine, cluster in found:
             rows[engine.info.name].append((engine, cluster))
         self._found |= rows
-        return [
-            f"the clusters of {engine.info.name} cannot be listed: {reading.reason}"
+        self._unlisted = {
+            engine.info.name: f"the clusters of {engine.info.name} cannot be listed: {reading.reason}"
             for engine, reading in unread
-        ]
+        }
+        return self._unlisted.values()
 
 
-def _invalid(policy: ClusterPolicy, problem: str) -> ClusterPolicy:
-    """The policy of a cluster whose object is invalid. Its backups stay due and fail, so that alerts fire."""
-    mode = Mode.TRIAGE if policy.mode is Mode.REPAIR else policy.mode
-    return replace(policy, mode=mode, triage=None, verify=None, problems=(*policy.problems, problem))
+def _uid(found: FoundCluster) -> str:
+    return found.declared_by.uid if found.declared_by else ""
 
 
-def _supported(policy: ClusterPolicy, engine: Engine) -> ClusterPolicy:
-    """The part of a policy that the engine supports."""
-    triage, drill, heal = map(engine.info.capability, (Capability.TRIAGE, Capability.DRILL, Capability.HEAL))
-    if isinstance(triage, Unsupported):
-        policy = replace(policy, triage=None)
-    if isinstance(drill, Unsupported):
-        policy = replace(policy, verify=None)
-    if isinstance(heal, Unsupported) and policy.mode is Mode.REPAIR:
-        problem = f"mode: {engine.info.name} clusters are only triaged: {heal.reason}"
-        problems = (*policy.problems, problem) if policy.triage else policy.problems
-        policy = replace(policy, mode=Mode.TRIAGE, problems=problems)
-    return policy
+def _one_of(first: ManagedCluster, second: ManagedCluster) -> ManagedCluster:
+    """Two objects declare the same cluster. Only one can be managed, so the other's policy is not kept."""
+    if not first.policy.policy:
+        return second
+    other = second.found.declared_by
+    if (
+        other is None
+        or other == first.found.declared_by
+        or not (second.policy.policy and second.policy.active)
+    ):
+        return first
+    why = second.found.problem or "give it another name"
+    gap = Gap(
+        "cluster.duplicate", f"{other.name} also declares {first.found.cluster}, and is not backed up: {why}"
+    )
+    return replace(first, policy=replace(first.policy, gaps=(*first.policy.gaps, gap)))

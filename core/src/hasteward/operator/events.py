@@ -1,9 +1,10 @@
-"""Write Kubernetes Events on the objects of the clusters."""
+"""Write Kubernetes Events on the objects of clusters and repositories."""
 
 from __future__ import annotations
 
 import hashlib
 
+from hasteward.app.resources.kinds import REPOSITORIES
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import ClusterObject
@@ -26,7 +27,8 @@ class Events:
         self._api = api
         self._clock = clock
         self._instance = instance
-        self._kinds: dict[Resource, str] = {}
+        # the operator may not get single BackupRepositories
+        self._kinds: dict[Resource, str] = {REPOSITORIES: "BackupRepository"}
 
     def record(self, about: ClusterObject, reason: str, message: str, *, warning: bool = False) -> None:
         """Write an Event. If it exists, increase its count. Never raises, so that no run fails because of it.

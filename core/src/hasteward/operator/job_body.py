@@ -68,8 +68,12 @@ def job_body(
     command: Sequence[str],
     claims: Mapping[str, str],
     labels: Mapping[str, str],
+    *,
+    zone: str = "",
 ) -> Json:
-    """The Job without its metadata. `claims` are PersistentVolumeClaims by mount path."""
+    """The Job without its metadata. `claims` are PersistentVolumeClaims by mount path. `zone` is the
+    time zone of the policy, which backups record.
+    """
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -79,7 +83,7 @@ def job_body(
             "podFailurePolicy": _failure_policy(kind),
             "template": {
                 "metadata": {"labels": dict(labels)},
-                "spec": _pod(settings, command, claims),
+                "spec": _pod(settings, command, claims, zone),
             },
         },
     }
@@ -103,7 +107,7 @@ def _failure_policy(kind: Kind) -> Json:
     }
 
 
-def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str]) -> Json:
+def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str], zone: str) -> Json:
     volumes: list[Json] = [{"name": "tmp", "emptyDir": {}}]
     mounts: list[Json] = [{"name": "tmp", "mountPath": "/tmp"}]  # noqa: S108  the pod's own
     for number, (path, claim) in enumerate(sorted(claims.items())):
@@ -135,6 +139,7 @@ def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str
                 "env": [
                     {"name": "HASTEWARD_SUMMARY", "value": _SUMMARY},
                     {"name": "HOME", "value": "/tmp"},  # noqa: S108  the pod's own
+                    *([{"name": "TZ", "value": zone}] if zone else []),
                 ],
                 "envFrom": [{"secretRef": {"name": settings.secret}}] if settings.secret else [],
                 "resources": {name: dict(values) for name, values in settings.resources.items()},

@@ -2,43 +2,54 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
 from hasteward.app.resources.kinds import REPOSITORIES
+from hasteward.app.resources.models import Restic
 from hasteward.app.resources.objects import repository
 from hasteward.app.summary import Summary, parse
-from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.domain.policy import ClusterPolicy
 from hasteward.operator.job_body import JobSettings, job_body
+from hasteward.operator.pending import PendingJobs, pods_of
 from hasteward.operator.requests import Requests
-from hasteward.operator.task_records import TaskRecord, TaskRecords, labels_of, outcome_of
+from hasteward.operator.task_records import TaskRecord, TaskRecords, labels_of, outcome_of, saved_result
 from hasteward.operator.tasks import Outcome, Task
+from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
-from hasteward.ports.kubernetes import PODS, Json, Kubernetes, Resource
+from hasteward.ports.kubernetes import ApiForbidden, Json, Kubernetes, Resource
 
 JOBS = Resource("batch", "v1", "jobs")
 
 
 class JobRunner:
-    """Implements `hasteward.operator.tasks.Runner`. `api` may use a cache."""
+    """Implements `hasteward.operator.tasks.Runner`. `api` may use a cache.
 
-    def __init__(self, api: Kubernetes, requests: Requests, settings: JobSettings) -> None:
+    With a `clock`, a Job whose pod cannot start is ended, because Kubernetes would let it wait for ever.
+    """
+
+    def __init__(
+        self, api: Kubernetes, requests: Requests, settings: JobSettings, clock: Clock | None = None
+    ) -> None:
         self._api = api
         self._requests = requests
         self._settings = settings
         self._records = TaskRecords(api, JOBS, settings.namespace, settings.history)
         #: the tasks that have ended and were not published yet
         self._ended: dict[Task, Summary] = {}
+        self._pending = PendingJobs(api, settings.namespace, clock) if clock else None
 
     def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
         """Create the Job of a task; False if it exists. Raises the Api* errors."""
         command = self._requests.command(task, cluster, policy)
-        claims = dict(self._claims(task))
-        return self._records.create(
-            task, command, job_body(self._settings, task.kind, command, claims, labels_of(task))
-        )
+        claims = {one.repository: one.volume_claim for _, one in self._repositories(task) if one.volume_claim}
+        zone = policy.time_zone if policy else ""
+        body = job_body(self._settings, task.kind, command, claims, labels_of(task), zone=zone)
+        return self._records.create(task, command, body)
 
     def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:
         """All tasks with a Job, or those of them with these names. Raises the Api* errors."""
@@ -51,29 +62,62 @@ class JobRunner:
             del self._ended[task]
         self._records.clean(task.series)
 
-    def _claims(self, task: Task) -> Iterator[tuple[str, str]]:
-        """The PersistentVolumeClaims of the task's repositories, by mount path. An invalid BackupRepository
-        is ignored here, because the run itself will report it.
-        """
+    def _repositories(self, task: Task) -> Iterator[tuple[str, Restic]]:
+        """The task's BackupRepositories. An invalid one is ignored here; the run itself will report it."""
         names = {task.repository, task.target}
         # a list, because the cache answers it without the right to get single objects
         for body in self._api.list(REPOSITORIES, "") if any(names) else ():
             if body["metadata"]["name"] not in names:
                 continue
-            try:
-                restic = repository(body).restic
-            except InvalidInput:
-                continue
-            if restic.volume_claim:
-                yield restic.repository, restic.volume_claim
+            with contextlib.suppress(InvalidInput):
+                yield str(body["metadata"]["name"]), repository(body).restic
 
     def _outcome(self, record: TaskRecord) -> Outcome | None:
-        if record.task not in self._ended:
+        task = record.task
+        if task not in self._ended:
             end = _end(record.body)
-            if end is None:
+            summary = saved_result(record) or (self._summary(record, end) if end else self._give_up(record))
+            if summary is None:
                 return None
-            self._ended[record.task] = self._summary(record, end)
-        return outcome_of(self._ended[record.task])
+            if self._pending:
+                self._pending.forget(task.name)
+            remedies = self._remedies(task, summary) if summary.error else ()
+            self._ended[task] = replace(summary, message=". ".join((summary.message, *remedies)))
+        return outcome_of(self._ended[task])
+
+    def _give_up(self, record: TaskRecord) -> Summary | None:
+        """End a Job whose pod cannot start; None if it can."""
+        stuck = self._pending.stuck(record.body) if self._pending else None
+        if stuck is None:
+            return None
+        why, now = stuck
+        summary = Summary(str(record.task.kind), "", ExitCode.DEPENDENCY, now, now, "job.pending", why)
+        # if this fails, the Job may still start; the Lease and restic's locks then keep it apart from others
+        with contextlib.suppress(HastewardError):
+            self._records.save_result(record.task, summary, {"spec": {"activeDeadlineSeconds": 1}})
+        return summary
+
+    def _remedies(self, task: Task, summary: Summary) -> Iterator[str]:
+        """What a Job lacks to use a BackupRepository. The run cannot know: it does not see its own pod."""
+        forbidden = summary.error == ApiForbidden.code and "secrets" in summary.message
+        if not (forbidden or outcome_of(summary).is_repository_error):
+            return
+        account = f"{self._settings.namespace}:{self._settings.service_account}"
+        for name, restic in self._repositories(task):
+            for secret in (restic.password_secret_ref, restic.env_secret_ref) if forbidden else ():
+                if secret and secret.namespace != self._settings.namespace:
+                    role = f"hasteward-{secret.name} -n {secret.namespace}"
+                    yield (
+                        f"Allow Jobs to read the Secret: `kubectl create role {role} --verb=get"
+                        f" --resource=secrets --resource-name={secret.name}"
+                        f" && kubectl create rolebinding {role}"
+                        f" --role=hasteward-{secret.name} --serviceaccount={account}`"
+                    )
+            if restic.repository.startswith(("/", "local:")) and not restic.volume_claim:
+                yield (
+                    f"BackupRepository {name} is a path, but Jobs have no volume there: set its"
+                    f" spec.restic.volumeClaim to a claim in namespace {self._settings.namespace}"
+                )
 
     def _summary(self, record: TaskRecord, end: Json) -> Summary:
         """The summary that the run has written, or else one from the status of its Job and its last pod."""
@@ -99,10 +143,13 @@ class JobRunner:
 
     def _last_state(self, job: str) -> dict[str, Any]:
         """The state of the Job's container that has terminated last; {} if its pods were deleted."""
+        try:
+            pods = pods_of(self._api, self._settings.namespace, job)
+        except ApiForbidden as error:
+            return {"message": error.message}
         states = [
             status["state"]["terminated"]
-            for page in self._api.pages(PODS, self._settings.namespace, labels=f"job-name={job}")
-            for pod in page.items
+            for pod in pods
             for status in (pod.get("status") or {}).get("containerStatuses") or []
             if "terminated" in status.get("state", {})
         ]

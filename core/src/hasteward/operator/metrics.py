@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
@@ -13,7 +13,8 @@ from prometheus_client import CollectorRegistry
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.operator.tasks import Kind
+from hasteward.domain.promise import Breach
+from hasteward.operator.tasks import Kind, Subject
 from hasteward.ports.context import Clock
 
 PREFIX = "hasteward_"
@@ -42,6 +43,13 @@ _CLUSTER = ("engine", "cluster", "namespace")
 _COPY = (*_CLUSTER, "repository")
 _AGE, _COUNTER = MetricType.AGE, MetricType.COUNTER
 FAMILIES = (
+    Family(
+        "promise_broken_seconds",
+        "How long a promise of a policy has been due or broken; absent while it is kept. `promise` is backup,"
+        " native, copy, verify, prune, check, policy or status, and `obstacle` the code of the cause.",
+        (*_CLUSTER, "promise", "repository", "obstacle"),
+        _AGE,
+    ),
     Family("backup_last_success_timestamp", "When the last successful backup ended.", _COPY),
     Family("backup_last_duration_seconds", "How long the last successful backup took.", _COPY),
     Family("backup_size_bytes", "The size of the data in the last successful backup.", _COPY),
@@ -74,7 +82,7 @@ FAMILIES = (
         "repository_total_size_bytes", "The size of all snapshots if they were restored.", ("repository",)
     ),
     Family("repository_deduplicated_size_bytes", "The size of the repository.", ("repository",)),
-    Family("repository_check_result", "1 if the last check found no damage, else 0.", ("repository",)),
+    Family("repository_check_result", "0 while damage is known, 1 if a check found none.", ("repository",)),
     Family("repository_check_timestamp", "When the repository was last checked.", ("repository",)),
     Family("managed_databases", "The number of clusters with a BackupPolicy.", ("engine",)),
     Family(
@@ -87,6 +95,7 @@ FAMILIES = (
     Family("tasks_running", "The number of running tasks.", ("kind",)),
     Family("queue_length", "The number of tasks that are due and have not started.", ("kind",)),
     Family("queue_age_seconds", "How long the oldest task in the queue has been due.", type=_AGE),
+    Family("step_age_seconds", "Time since the leader last judged the promises.", type=_AGE),
     Family("leader", "1 if this replica is the leader, else 0."),
     Family("watch_silence_seconds", "Time since the last response of the API server; up to 90 s is normal."),
 )
@@ -100,14 +109,14 @@ _Values = dict[tuple[str, ...], float]
 
 class Metrics:
     """`registry` provides the metrics to Prometheus. `leading` and `silent_for` are called when they are
-    read.
+    read. A replica that is not the leader only exports these two, because its other values may be outdated.
     """
 
     def __init__(
         self,
         clock: Clock,
         *,
-        leading: Callable[[], bool] = lambda: False,
+        leading: Callable[[], bool] | None = None,
         silent_for: Callable[[], float] = lambda: 0.0,
     ) -> None:
         self.registry = CollectorRegistry()
@@ -115,8 +124,27 @@ class Metrics:
         self._leading = leading
         self._silent_for = silent_for
         self._subjects: dict[_Subject, _Values] = defaultdict(dict)
+        #: since when each promise is broken, by its labels
+        self._broken: dict[Subject, _Values] = {}
         self._lock = threading.Lock()
         self.registry.register(self)
+
+    def reset(self) -> None:
+        """Forget all values, because another replica may have been the leader in the meantime."""
+        with self._lock:
+            self._subjects.clear()
+            self._broken.clear()
+
+    def judged(self, subject: Subject, breaches: Iterable[Breach]) -> None:
+        """Set the broken promises of a cluster or repository."""
+        about = ("", "", "") if isinstance(subject, str) else _subject(subject)
+        values: _Values = {
+            (*about, one.promise, one.repository, one.obstacle): one.since.timestamp() for one in breaches
+        }
+        with self._lock:
+            self._broken.pop(subject, None)
+            if values:
+                self._broken[subject] = values
 
     # -- clusters ----------------------------------------------------------------------------------------
 
@@ -197,6 +225,14 @@ class Metrics:
         with self._lock:
             self._set(_subject(cluster), "backup_overdue_seconds", since)
 
+    def suspended(self, cluster: ClusterRef) -> None:
+        """Remove the values that would raise alerts only because nothing updates them any more."""
+        stale = {"triage_result", "backup_verified_age_seconds"}
+        with self._lock:
+            values = self._subjects[_subject(cluster)]
+            for key in [key for key in values if key[0] in stale]:
+                del values[key]
+
     def forget(self, cluster: ClusterRef) -> None:
         """The cluster was deleted, or has no policy any more."""
         with self._lock:
@@ -244,6 +280,11 @@ class Metrics:
         with self._lock:
             self._subjects[()]["managed_databases", engine] = clusters
 
+    def stepped(self) -> None:
+        """The leader has begun to work, or has completed a step."""
+        with self._lock:
+            self._set((), "step_age_seconds", self._clock.now())
+
     def reconciled(self, engine: str, *, succeeded: bool) -> None:
         """A triage of a cluster has ended, or could not be executed."""
         with self._lock:
@@ -289,12 +330,15 @@ class Metrics:
         """Called by the registry."""
         now = self._clock.now().timestamp()
         rows: dict[str, list[tuple[tuple[str, ...], float]]] = defaultdict(list)
-        rows["leader"].append(((), int(self._leading())))
+        leads = None if self._leading is None else self._leading()
+        rows["leader"].append(((), int(bool(leads))))
         rows["watch_silence_seconds"].append(((), self._silent_for()))
         with self._lock:
-            for subject, values in self._subjects.items():
-                for (name, *more), value in values.items():
-                    rows[name].append(((*subject, *more), value))
+            if leads is not False:
+                for subject, values in self._subjects.items():
+                    for (name, *more), value in values.items():
+                        rows[name].append(((*subject, *more), value))
+                rows["promise_broken_seconds"] = [row for one in self._broken.values() for row in one.items()]
         for family in FAMILIES:
             create = CounterMetricFamily if family.type is MetricType.COUNTER else GaugeMetricFamily
             metric = create(PREFIX + family.name, family.help, labels=family.labels)

@@ -8,17 +8,15 @@ from dataclasses import dataclass
 from functools import partial
 
 from hasteward.app.document import stamp
+from hasteward.app.promises import LAST
+from hasteward.domain.errors import ExitCode
 from hasteward.domain.policy import ClusterPolicy
-from hasteward.domain.units import size
+from hasteward.domain.units import counted, size
 from hasteward.operator.tasks import Kind, Outcome, Task
 
-#: the annotations with the time of the last successful task of a kind
-LAST = {
-    Kind.BACKUP: "last-backup",
-    Kind.NATIVE: "last-native-backup",
-    Kind.VERIFY: "last-verify",
-    Kind.REPAIR: "last-repair",
-}
+#: the code of a backup that was saved, but is much smaller than usual
+SHRUNK = "backup.shrunk"
+DAMAGED = "check.damaged"
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +49,28 @@ def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
     kind, shown = task.kind.capitalize(), shlex.join(command)
     if outcome.succeeded:
         return EventText(f"{kind}Succeeded", f"{_result(task, outcome)}   [{shown}]")
-    message = outcome.message or "the pod has ended without an error message"
-    return EventText(f"{kind}Failed", f"{message}   [{shown}]", warning=True)
+    return EventText(f"{kind}Failed", f"{failure_of(task, outcome)[1]}   [{shown}]", warning=True)
+
+
+def failure_of(task: Task, outcome: Outcome) -> tuple[str, str]:
+    """The code and the text of what made a task fail. A run with a result may have reported no error."""
+    facts, status = outcome.facts, outcome.status
+    if task.kind is Kind.BACKUP and status is ExitCode.PARTIAL:
+        sizes = f"{size(_number(facts, 'size'))} instead of the usual {size(_number(facts, 'shrunkFrom'))}"
+        return SHRUNK, outcome.message or f"the backup was saved, but has {sizes}"
+    if task.kind is Kind.CHECK and status is ExitCode.UNPROVEN:
+        return DAMAGED, outcome.message or _listed(facts.get("findings")) or "the check has found damage"
+    if task.kind is Kind.VERIFY and not outcome.error and (differences := _listed(facts.get("differences"))):
+        return "verify.differs", f"the restored backup differs: {differences}"
+    ended = "without an exit status" if status is None else f"with exit status {status.value}"
+    text = outcome.message or _listed(facts.get("failed")) or f"it has ended {ended}"
+    return outcome.error or f"{task.kind}.failed", text
+
+
+def _listed(texts: object) -> str:
+    if isinstance(texts, Mapping):
+        texts = [f"{name}: {text}" for name, text in texts.items()]
+    return "; ".join(map(str, texts)) if isinstance(texts, list | tuple) else ""
 
 
 def _result(task: Task, outcome: Outcome) -> str:
@@ -71,15 +89,15 @@ def _result(task: Task, outcome: Outcome) -> str:
                 ", ".join(f"{member} repaired by {how}" for member, how in members) or "no repair was needed"
             )
         case Kind.COPY:
-            text = f"{count('copied')} backups copied from {task.repository} to {task.target}"
+            text = f"{counted(count('copied'), 'backup')} copied from {task.repository} to {task.target}"
         case Kind.VERIFY:
             text = f"{snapshot} was restored and compared: {facts.get('verdict')}"
         case Kind.PRUNE:
-            text = f"{count('removed')} backups removed, {count('kept')} kept"
+            text = f"{counted(count('removed'), 'backup')} removed, {count('kept')} kept"
         case Kind.CHECK:
             text = "no damage found"
         case Kind.STATS:
-            text = f"{count('backups')} backups, {size(count('stored'))}"
+            text = f"{counted(count('backups'), 'backup')}, {size(count('stored'))}"
     return text
 
 

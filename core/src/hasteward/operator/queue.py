@@ -6,7 +6,8 @@
 - If a task must wait for a cluster or repository, no task behind it may use that either. A task that has
   waited for an hour starts before all others, except repairs. So every task starts at some time.
 - After a failure, the next task of the series is delayed, longer each time. Failed backups are retried after
-  the delay, and so are other tasks if the error may be temporary.
+  the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
+  that has shrunk is not repeated: the next would be as small, and soon count as usual.
 - STATS is retried soon, because a new BackupRepository may refer to a repository that is created later. When
   it succeeds, the tasks that have failed because of the repository are not delayed any longer.
 """
@@ -38,6 +39,8 @@ _BACKUPS = frozenset({Kind.BACKUP, Kind.NATIVE, Kind.COPY})
 _TEMPORARY = frozenset({None, ExitCode.DEPENDENCY, ExitCode.REPOSITORY_LOCKED, ExitCode.INTERRUPTED})
 #: the first and the longest delay of STATS
 _STATS_DELAY, _MAX_STATS_DELAY = timedelta(minutes=1), timedelta(minutes=10)
+#: the first delay after a check or verify has found a fault, which a retry at once would only find again
+_VERDICT_DELAY = timedelta(hours=1)
 _RANKS = {kind: rank for rank, kind in enumerate(Kind)}
 
 #: the time since when a task has been due, the rank of its kind, and a unique number
@@ -76,6 +79,10 @@ class Queue:
     def __contains__(self, series: object) -> bool:
         """Whether a task of the series waits or runs."""
         return series in self._running or series in self._waiting
+
+    def runs(self, series: Series) -> bool:
+        """Whether a task of the series runs."""
+        return series in self._running
 
     def put(self, task: Task) -> None:
         """Add a task. It takes the position of a waiting task of the same series, and replaces it."""
@@ -143,7 +150,7 @@ class Queue:
         self._supersede(task)
         dropped = series in self._dropped
         self._dropped.discard(series)
-        if outcome.succeeded:
+        if outcome.succeeded or (task.kind is Kind.BACKUP and outcome.status is ExitCode.PARTIAL):
             self._end_delay(series)
             if task.kind is Kind.STATS:
                 self._repository_opened(task.repository, outcome.ended)
@@ -177,8 +184,10 @@ class Queue:
         self._failures[series] += 1
         stats, failures = task.kind is Kind.STATS, self._failures[series]
         delay = min(backoff(failures, _STATS_DELAY), _MAX_STATS_DELAY) if stats else backoff(failures)
+        if outcome.status is ExitCode.UNPROVEN and task.kind not in _BACKUPS:
+            delay = backoff(failures, _VERDICT_DELAY)
         retry = outcome.ended + delay
-        if outcome.is_repository_error:
+        if outcome.is_repository_error or outcome.error == "job.pending":
             self._refused.add(series)
         else:
             self._refused.discard(series)

@@ -115,12 +115,15 @@ class Requests:
                 return CopyRequest(source, (repository(task.target),), snapshots)
 
     def cluster(self, found: FoundCluster, policy: ClusterPolicy | None) -> ClusterRequest:
-        """The request for a cluster, with the timeouts of its policy."""
+        """The request for a cluster, with the timeouts and the time zone of its policy."""
         engine = self.plugins.engine(found.cluster.engine)
         options = {one.name: one.default for one in engine.options} | self._options(engine, found)
         flags = (flag for one, value in self._changed_options(engine, found) for flag in _flags(one, value))
         tuning = Tuning(**{_TIMEOUTS[name]: value for name, value in _timeouts(engine, policy)})
-        return ClusterRequest(found.cluster, options=options, tuning=tuning, flags=tuple(flags))
+        zone = policy.time_zone if policy else ""
+        return ClusterRequest(
+            found.cluster, options=options, tuning=tuning, flags=tuple(flags), time_zone=zone
+        )
 
     def _flags(self, verb: str, found: FoundCluster | None, policy: ClusterPolicy | None) -> Iterator[str]:
         """The flags for the engine's options and the timeouts."""

@@ -6,6 +6,7 @@ import gc
 import platform
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import TYPE_CHECKING, ClassVar, cast
 
 from hasteward.app.document import Shape
@@ -100,7 +101,7 @@ class _Operator:
         world = replace(
             run.world, entry_points=lambda: entries, kubernetes=lambda _: self._api, loaded=plugins
         )
-        requests = Requests(plugins, request.options, request.namespace)
+        requests = self._requests = Requests(plugins, request.options, request.namespace)
         self._runner = self._create_runner(requests, world)
         self._triage_pool = TriagePool(world, request.triages, self._changes.wake.set)
         self._leader = Leader(self._api, self._clock, namespace=request.jobs.namespace)
@@ -110,9 +111,9 @@ class _Operator:
             silent_for=lambda: self._client.silent_for(self._clock.monotonic()),
         )
         self._events = Events(self._api, self._clock, self._leader.identity)
-        self._announcer = Announcer(self._api, requests, self._events, self._metrics, run.recorder)
+        self._announcer = self._create_announcer()
         discovery = Execution("discover", replace(world, kubernetes=lambda _: self._cached), Confirmation())
-        self._clusters = Clusters(discovery, request.namespace, request.options)
+        self._create_clusters = partial(Clusters, discovery, request.namespace, request.options)
         self._listeners: list[Listener] = []
         self._controller: Controller | None = None
         self._problems: set[str] = set()
@@ -121,13 +122,14 @@ class _Operator:
         """Work while this replica is the leader, and wait while another one is."""
         self._listeners.append(Listener(self._request.metrics, {"/metrics": metrics(self._metrics.registry)}))
         self._listeners.append(Listener(self._request.health, probes(self._client, self._clock)))
-        self._clusters.refresh()
+        self._create_clusters().refresh()  # fills the caches, also of a replica that is not the leader
         self._leader.start()
         while True:
             if self._leader.leading():
                 self._lead()
             elif self._controller is not None:
                 self._controller = None
+                self._metrics.reset()
                 self._run.warn("operator.follows", "this replica is no longer the leader")
             self._log_problems()
             self._changes.wake.wait(self._request.pace)
@@ -148,10 +150,13 @@ class _Operator:
             self._announcer.problem(text)
         self._problems = problems
 
+    def _create_announcer(self) -> Announcer:
+        return Announcer(self._api, self._requests, self._events, self._metrics, self._run.recorder)
+
     def _create_runner(self, requests: Requests, world: World) -> InsideRunner | JobRunner:
         jobs = self._request.jobs
         if not self._request.inside:
-            return JobRunner(self._cached, requests, self._with_image(jobs))
+            return JobRunner(self._cached, requests, self._with_image(jobs), self._clock)
         return InsideRunner(
             self._cached,
             requests,
@@ -180,8 +185,9 @@ class _Operator:
     def _lead(self) -> None:
         if self._controller is None:
             self._run.recorder.emit(PhaseStarted("leader", f"{self._leader.identity} is the leader"))
+            self._announcer = self._create_announcer()
             self._controller = Controller(
-                clusters=self._clusters,
+                clusters=self._create_clusters(),
                 runner=self._runner,
                 triages=TriageSchedule(self._api, self._triage_pool, self._announcer),
                 repositories=Repositories(self._cached, self._api, self._metrics),

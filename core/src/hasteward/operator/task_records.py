@@ -125,9 +125,9 @@ class TaskRecords:
         for page in self._api.pages(self._resource, self._namespace, labels=_OURS):
             yield from page.items
 
-    def save_result(self, task: Task, summary: Summary) -> None:
-        """Save how a task has ended, so that another replica can publish it."""
-        change = {"metadata": {"annotations": {_RESULT: text_of(summary)}}}
+    def save_result(self, task: Task, summary: Summary, more: Json | None = None) -> None:
+        """Save how a task has ended, so that another replica can publish it. `more` is patched with it."""
+        change = {"metadata": {"annotations": {_RESULT: text_of(summary)}}} | (more or {})
         self._api.patch(self._resource, self._namespace, task.name, change)
 
     def mark_published(self, task: Task, summary: Summary) -> None:

@@ -7,35 +7,24 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from enum import StrEnum
 from typing import Any, Protocol
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.policy import ClusterPolicy
+from hasteward.domain.promise import Kind, Promise
 from hasteward.ports.discovery import FoundCluster
+
+__all__ = ["Kind", "Outcome", "Runner", "Series", "Subject", "Task"]
 
 #: errors whose codes begin with these words are about the repository, not about a cluster
 _REPOSITORY_ERRORS = frozenset({"repository", "restic", "rclone", "resource"})
 
 
-class Kind(StrEnum):
-    """The kinds of tasks, the most urgent first."""
-
-    REPAIR = "repair"
-    BACKUP = "backup"
-    #: a backup by the database's own operator
-    NATIVE = "native"
-    COPY = "copy"
-    VERIFY = "verify"
-    PRUNE = "prune"
-    CHECK = "check"
-    #: count the backups of a repository, and check that it can be opened
-    STATS = "stats"
-
-
 #: the tasks of one schedule: their kind, cluster, repository and target
 Series = tuple[Kind, ClusterRef | None, str, str]
+#: a cluster, or the name of a repository
+Subject = ClusterRef | str
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +46,16 @@ class Task:
     def series(self) -> Series:
         """The series of the task."""
         return self.kind, self.cluster, self.repository, self.target
+
+    @property
+    def subject(self) -> Subject:
+        """What the task is about."""
+        return self.cluster or self.repository
+
+    @property
+    def promise(self) -> Promise:
+        """The promise that the task keeps for its subject."""
+        return Promise(self.kind, self.repository, self.target)
 
     @property
     def name(self) -> str:

@@ -9,13 +9,14 @@ Repositories are checked and pruned by the policies of all clusters that use the
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.policy import ClusterPolicy, Method, Mode
+from hasteward.domain.policy import ClusterPolicy, Mode
+from hasteward.domain.promise import UPKEEP, promises
 from hasteward.domain.schedule import Schedule
 from hasteward.operator.tasks import Kind, Series, Task
 from hasteward.operator.timers import Timers
@@ -33,6 +34,7 @@ class Timetable:
         self._entries: dict[ClusterRef, frozenset[_Entry]] = {}
         #: the number of clusters with an entry; several clusters may use the same repository
         self._users: Counter[_Entry] = Counter()
+        self._upkeep: defaultdict[Series, set[Schedule]] = defaultdict(set)
         self._timers: Timers[tuple[Series, Schedule]] = Timers()
         self._last: dict[Series, datetime] = {}
         self._due: dict[Series, datetime] = {}
@@ -46,7 +48,7 @@ class Timetable:
     ) -> frozenset[Series]:
         """Set or replace the policy of a cluster, which is managed since `since`; None removes the cluster.
 
-        Returns the cluster's series that the policy no longer contains. Drop their waiting tasks.
+        Returns the series that no policy contains any more. Drop their waiting tasks.
         """
         self._update(now)
         before = self._entries.pop(cluster, frozenset())
@@ -58,15 +60,21 @@ class Timetable:
             self._add(series, schedule, now if series in known else since, now)
         for entry in before - after:
             self._remove(entry)
-        removed = frozenset(series for series in known - {series for series, _ in after} if series[1])
+        ended = known - {series for series, _ in after}
+        removed = frozenset(series for series in ended if not self._upkeep.get(series))
         for series in removed:
             self._due.pop(series, None)
         return removed
 
     def contains(self, task: Task) -> bool:
-        """Whether the policy of the task's cluster contains such tasks."""
-        entries = self._entries.get(task.cluster, frozenset()) if task.cluster else frozenset()
-        return any(series == task.series for series, _ in entries)
+        """Whether a policy contains such tasks."""
+        if task.cluster is None:
+            return bool(self.upkeep(task.kind, task.repository))
+        return any(series == task.series for series, _ in self._entries.get(task.cluster, ()))
+
+    def upkeep(self, kind: Kind, repository: str) -> Collection[Schedule]:
+        """The schedules by which a repository is pruned, or checked."""
+        return self._upkeep.get((kind, None, repository, ""), ())
 
     def due(self, now: datetime) -> list[Task]:
         """The tasks that have become due since the last call."""
@@ -81,6 +89,8 @@ class Timetable:
         self._users[series, schedule] += 1
         if schedule is None or self._users[series, schedule] > 1:
             return
+        if series[0] in UPKEEP:
+            self._upkeep[series].add(schedule)
         # a last time in the future was saved while a clock was wrong
         last = self._last[series] = min(now, max(since, self._last.get(series, since)))
         self._timers.set((series, schedule), schedule.next(last))
@@ -93,6 +103,7 @@ class Timetable:
         series, schedule = entry
         if schedule is not None:
             self._timers.cancel((series, schedule))
+            self._upkeep.get(series, set()).discard(schedule)
         if len(self._last) > 2 * len(self._users) + _MAX_DELETED:
             used = {series for series, _ in self._users}
             self._last = {series: due for series, due in self._last.items() if series in used}
@@ -109,23 +120,10 @@ class Timetable:
 
 def _entries(cluster: ClusterRef, policy: ClusterPolicy) -> Iterator[_Entry]:
     """All series that a policy contains."""
-    repositories = policy.repositories
-    if policy.backup and policy.method is not Method.DUMP:
-        yield (Kind.NATIVE, cluster, "", ""), policy.backup
-    if policy.backup and policy.method is not Method.NATIVE:
-        yield from (((Kind.BACKUP, cluster, one, ""), policy.backup) for one in repositories)
-        yield from (
-            ((Kind.COPY, cluster, repositories[0], one), None) for one in policy.copy_to if repositories
-        )
-    if policy.verify and policy.method is not Method.NATIVE and repositories:
-        yield (Kind.VERIFY, cluster, repositories[0], ""), policy.verify
+    for one, schedule in promises(policy):
+        yield (one.kind, None if one.kind in UPKEEP else cluster, one.repository, one.target), schedule
     if policy.mode is Mode.REPAIR:
-        yield (Kind.REPAIR, cluster, next(iter(repositories), ""), ""), None
-    for one in policy.upkeep:
-        if one.check:
-            yield (Kind.CHECK, None, one.repository, ""), one.check
-        if one.prune:
-            yield (Kind.PRUNE, None, one.repository, ""), one.prune
+        yield (Kind.REPAIR, cluster, next(iter(policy.repositories), ""), ""), None
 
 
 def copy_tasks(backup: Task, policy: ClusterPolicy) -> list[Task]:

@@ -158,7 +158,7 @@ class BackupPolicySpec(Part):
         min_length=1,
         max_length=100,
         pattern=r"^[A-Za-z0-9_+/-]+$",
-        description="The time zone of the schedules, for example Europe/Berlin.",
+        description="The time zone of the schedules and of the retention's days, for example Europe/Berlin.",
     )
     suspend: bool = Field(default=False, description="If true, no new runs are started.")
 
@@ -226,12 +226,36 @@ Conditions = Annotated[
 ]
 
 
+class Unwritten(Part):
+    """An object to which the operator cannot write."""
+
+    name: str = Field(description="ENGINE/NAMESPACE/NAME of a cluster, or the name of a BackupRepository.")
+    message: str
+
+
+class PromiseStatus(Part):
+    """What is known of the prunes or the checks of a repository."""
+
+    kind: str
+    repository: str | None = None
+    due: datetime | None = Field(None, description="The first time for which no run has succeeded.")
+    succeeded: datetime | None = Field(None, description="The end of the last successful run.")
+    seconds: int | None = Field(None, description="How long a run usually takes.")
+    queued: datetime | None = Field(None, description="Since when a late run waits for others.")
+    begun: datetime | None = Field(None, description="When a late run has begun.")
+    error: str | None = Field(None, description="The code of the last failure since the last success.")
+    obstacle: str | None = Field(None, description="Its text.")
+
+
 class BackupPolicyStatus(Part):
     """The status that the operator writes."""
 
     conditions: Conditions = ()
     observed_generation: int | None = Field(None, description="The generation that the status refers to.")
     clusters: int | None = Field(None, description="The number of clusters with this policy.")
+    unwritten: tuple[Unwritten, ...] = Field(
+        (), description="The clusters and repositories whose own status the operator cannot write, and why."
+    )
 
 
 class BackupRepositoryStatus(Part):
@@ -245,5 +269,11 @@ class BackupRepositoryStatus(Part):
     )
     deduplicated_size: int | None = Field(None, description="The size of the repository, in bytes.")
     last_error: str | None = Field(None, description="Why it could not be opened; empty if it could.")
+    damage: str | None = Field(None, description="The damage that a check has found; empty if it is gone.")
+    last_damage: datetime | None = Field(None, description="When a check last found damage.")
+    promises: tuple[PromiseStatus, ...] = Field(
+        (),
+        description="When a prune and a check last succeeded, when the next are due, and what hinders them.",
+    )
     conditions: Conditions = ()
     observed_generation: int | None = Field(None, description="The generation that the status refers to.")

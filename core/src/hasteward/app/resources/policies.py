@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 
 from hasteward.app.resources.kinds import POLICIES
 from hasteward.app.resources.objects import not_installed, policy_spec
@@ -15,10 +16,14 @@ from hasteward.ports.kubernetes import ApiNotFound, Kubernetes
 
 @dataclass(frozen=True, slots=True)
 class Policies:
-    """The valid BackupPolicies by name, and the errors of the others."""
+    """The valid BackupPolicies by name, and the errors of the others. `unwritten` says why the operator
+    cannot write to the objects of clusters and repositories, by their names.
+    """
 
     specs: Mapping[str, PolicySpec] = field(default_factory=dict)
     broken: tuple[str, ...] = ()
+    unwritten: Mapping[str, str] = field(default_factory=dict)
+    created: Mapping[str, datetime] = field(default_factory=dict)
 
     def of(self, found: FoundCluster) -> ClusterPolicy | None:
         """The policy of a cluster, including its annotations; None if it has none."""
@@ -38,4 +43,7 @@ def read_policies(kubernetes: Kubernetes) -> Policies:
             specs[str(body["metadata"]["name"])] = policy_spec(body)
         except HastewardError as error:
             broken.append(error.message)
-    return Policies(specs, tuple(broken))
+    rows = (row for body in bodies for row in (body.get("status") or {}).get("unwritten") or ())
+    metas = (body["metadata"] for body in bodies if body["metadata"].get("creationTimestamp"))
+    created = {one["name"]: datetime.fromisoformat(one["creationTimestamp"]) for one in metas}
+    return Policies(specs, tuple(broken), {row["name"]: row["message"] for row in rows}, created)

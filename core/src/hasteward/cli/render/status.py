@@ -20,7 +20,8 @@ _TO_LOOK_AT = {State.UNHEALTHY, State.SPLIT_BRAIN, State.UNKNOWN, State.UNREAD}
 
 
 def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[str]:
-    """One line per cluster, the commands that show more, and the engines whose clusters are not listed.
+    """One line per cluster, the commands that show more, the promises that are not kept, and the engines
+    whose clusters are not listed.
 
     The columns of policies are shown if a cluster has one.
     """
@@ -53,6 +54,14 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         if one.state in _TO_LOOK_AT:
             namespace, name, engine = _named(one)
             yield f"Look at it: hasteward triage -e {engine} -c {name} -n {namespace}"
+    yield from _policies(data, paint)
+    for other in data.unlisted:
+        mark = paint.warn if other.asked else paint.dim
+        yield f"{mark('not listed')} {other.engine}: {other.reason}"
+    yield from (f"  hint: {text}" for text in dict.fromkeys(one.next for one in data.unlisted) if text)
+
+
+def _policies(data: StatusData, paint: Paint) -> Iterable[str]:
     for one in data.clusters:
         for text in one.policy.problems if one.policy else ():
             yield f"{paint.warn('policy')} {_path(one)}: {text}"
@@ -62,10 +71,12 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
     if alone:
         names = ", ".join(alone)
         yield f"{paint.warn('no operator')} has taken over {names}: the next run will not start by itself"
-    for other in data.unlisted:
-        mark = paint.warn if other.asked else paint.dim
-        yield f"{mark('not listed')} {other.engine}: {other.reason}"
-    yield from (f"  hint: {text}" for text in dict.fromkeys(one.next for one in data.unlisted) if text)
+    for broken in data.broken:
+        cluster = broken.cluster
+        about = f"{cluster.namespace}/{cluster.name}" if cluster else f"repository {broken.repository}"
+        yield f"{paint.bad('not kept')} {about}: {broken.message}"
+    if data.unjudged:
+        yield f"{paint.dim('not judged')} prunes and checks: {data.unjudged}"
 
 
 def _named(one: ClusterStatusData) -> tuple[str, str, str]:

@@ -21,9 +21,12 @@ from typing import Any, cast
 import yaml
 from aiohttp import web
 
+from hasteward.app.promises import ANNOTATION, annotation_of
+from hasteward.app.resources.objects import policy_spec
 from hasteward.app.summary import Summary, text_of
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.policy import PREFIX
+from hasteward.domain.policy import PREFIX, PolicySpec, cluster_policy
+from hasteward.domain.promise import Kind, Record, promises
 from hasteward.operator.statuses import policy_status
 from hasteward_lab.api import app
 from hasteward_lab.api.auth import bootstrap
@@ -128,11 +131,27 @@ def _fill(context: ApiContext, clusters: int, policies: int, spec: Object, since
         # as an operator before has left it
         told = policy_status(meta, len(range(number, clusters, policies)), "", datetime.now(UTC))
         create(_OURS, "v1alpha1", "backuppolicies", body | {"status": told})
+    policy = policy_spec({"spec": {"repositories": ["near"], **spec}})
     for number in range(clusters):
         team = f"team-{number % policies}"
-        told = {f"{PREFIX}policy": team} | ({f"{PREFIX}managed-since": since} if since else {})
+        told = {f"{PREFIX}policy": team}
+        if since:
+            told |= _adopted(policy, f"crowd/{team}/box-{number}", since)
         meta = {"name": f"box-{number}", "namespace": team, "annotations": told}
         create("toys.example.com", "v1", "boxes", {"metadata": meta, "spec": {"size": "1Gi"}})
+
+
+def _adopted(spec: PolicySpec, cluster: str, since: str) -> Object:
+    """The annotations that an operator has left on a cluster when it took it over."""
+    policy = cluster_policy({"team": spec}, {f"{PREFIX}policy": "team"}, cluster)
+    assert policy is not None
+    records = {
+        promise: Record(schedule.next(datetime.fromisoformat(since)))
+        for promise, schedule in promises(policy)
+        if schedule and promise.kind is Kind.BACKUP
+    }
+    told = {"managed": "true", "managed-since": since, ANNOTATION: annotation_of(records)}
+    return {PREFIX + name: text for name, text in told.items()}
 
 
 def _calls(context: ApiContext) -> dict[str, int]:

@@ -1,0 +1,308 @@
+"""The operator with Jobs, on a virtual clock. Kubernetes is emulated: its API, and what becomes of Jobs.
+
+Its metrics are read every minute, as Prometheus would, and `alerts` evaluates the shipped rules on them.
+"""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hasteward.app.document import stamp
+from hasteward.app.execution import Execution
+from hasteward.app.request import Confirmation
+from hasteward.app.resources.kinds import POLICIES, REPOSITORIES
+from hasteward.app.status import StatusData, StatusRequest
+from hasteward.app.summary import Summary, text_of
+from hasteward.app.world import World
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.policy import PREFIX
+from hasteward.operator.announcer import Announcer
+from hasteward.operator.cache import ObjectKey
+from hasteward.operator.changes import Changes
+from hasteward.operator.clusters import Clusters
+from hasteward.operator.controller import Controller
+from hasteward.operator.events import Events
+from hasteward.operator.job_body import JobSettings
+from hasteward.operator.jobs import JOBS, JobRunner
+from hasteward.operator.metrics import Metrics
+from hasteward.operator.repositories import Repositories
+from hasteward.operator.requests import Requests
+from hasteward.operator.tasks import Kind
+from hasteward.operator.triage_pool import TriagePool
+from hasteward.operator.triage_schedule import TriageSchedule
+from hasteward.plugins import load
+from hasteward.ports.kubernetes import EVENTS, PODS, Json, Resource
+from hasteward.testing.clock import VirtualClock
+from hasteward.testing.entry import FakeEntryPoint
+from hasteward.testing.reporter import RecordingReporter
+from hasteward.testing.toy import ToyWorld
+from hasteward.testing.toy.engine import BOXES
+from hasteward.testing.toy.world import CLUSTER
+
+ALERTS = Path(__file__).parents[2] / "deploy" / "monitoring" / "alerts.yaml"
+START = datetime(2026, 3, 1, 12, tzinfo=UTC)
+NAMESPACE = "hasteward"
+
+
+@dataclass(frozen=True)
+class Fate:
+    """What becomes of a Job.
+
+    It runs for `minutes`, None for ever, and ends with `status`, None if killed.
+    With `pending`, the status of its pod stays that. With `refused`, it gets no pod, but that Event.
+    """
+
+    minutes: int | None = 2
+    status: ExitCode | None = ExitCode.OK
+    error: str = ""
+    message: str = ""
+    facts: Mapping[str, Any] = field(default_factory=dict)
+    pending: Json | None = None
+    refused: str = ""
+    deleted: bool = False
+
+
+class _Line:
+    """The operator's connection. Calls fail if they are in `errors`: ``patch boxes``, ``create backup``."""
+
+    def __init__(self, api: Any, errors: Mapping[str, HastewardError]) -> None:
+        self._api, self._errors = api, errors
+
+    def __getattr__(self, name: str) -> Any:
+        def call(resource: Resource, *more: Any, **named: Any) -> Any:
+            what = _kind(more[1]) if (name, resource) == ("create", JOBS) else resource.plural
+            if error := self._errors.get(f"{name} {what}"):
+                raise error
+            return getattr(self._api, name)(resource, *more, **named)
+
+        return call
+
+
+class FastOperator:
+    """A toy cluster with a policy, the repositories `near` and `far`, and an operator that has just begun."""
+
+    def __init__(self, *, limit: int = 10, start: datetime = START, **spec: Any) -> None:
+        self.toy, self.clock = ToyWorld(), VirtualClock(start)
+        self.api = self.toy.kubernetes
+        self.api.clock = None
+        self.entries = [FakeEntryPoint("toy", self.toy.toy)]
+        self.fate: Callable[[Kind, Json], Fate] = lambda _kind, _job: Fate()
+        self.errors: dict[str, HastewardError] = {}
+        #: the Jobs that were created, and the metrics of each minute
+        self.jobs: list[Json] = []
+        self.scrapes: list[dict[str, float]] = []
+        self._limit = limit
+        self._running: dict[str, tuple[Fate, datetime]] = {}
+        self._seen = 0
+        self._operator: tuple[Controller, Changes, Metrics] | None = None
+        self._created = stamp(start - timedelta(days=1))
+        for name in ("near", "far"):
+            self.repository(name)
+        self.policy(**spec)
+        self.cluster(CLUSTER.name, policy="default")
+        self.restart()
+
+    # -- what people do ----------------------------------------------------------------------------------
+
+    def policy(self, **spec: Any) -> None:
+        spec = {"repositories": ["near"], "pruneSchedule": ""} | spec
+        self.api.add(POLICIES, {"metadata": {"name": "default"}, "spec": spec})
+
+    def repository(self, name: str, **restic: Any) -> None:
+        secret = {"name": "restic", "namespace": NAMESPACE}
+        restic = {"repository": f"/srv/{name}", "volumeClaim": name, "passwordSecretRef": secret} | restic
+        self.api.add(REPOSITORIES, {"metadata": {"name": name}, "spec": {"restic": restic}})
+
+    def cluster(self, name: str, **annotations: str) -> None:
+        """Create a cluster, or replace it together with all its annotations."""
+        meta = {"name": name, "namespace": CLUSTER.namespace, "creationTimestamp": self._created}
+        self.api.add(BOXES, self._box | {"metadata": meta | {"annotations": _prefixed(annotations)}})
+
+    def annotate(self, **annotations: str | None) -> None:
+        change = {"metadata": {"annotations": _prefixed(annotations)}}
+        self.api.patch(BOXES, CLUSTER.namespace, CLUSTER.name, change)
+
+    def status(self) -> StatusData:
+        """What `hasteward get status` finds."""
+        return StatusRequest().perform(Execution("get status", self._world(self.api), Confirmation()))
+
+    def events(self, reason: str = "") -> list[str]:
+        """The warnings, or the Events with one reason."""
+        found = self.api.list(EVENTS, "")
+        ours = [one for one in found if one.get("reportingComponent") == "hasteward"]
+        wanted = [one for one in ours if one["reason"] == reason or (not reason and one["type"] == "Warning")]
+        return [f"{one['reason']}: {one['message']}" for one in wanted]
+
+    def started(self, kind: Kind) -> list[str]:
+        """When the Jobs of a kind were created."""
+        return [one["status"]["startTime"][11:16] for one in self.jobs if _kind(one) is kind]
+
+    def metric(self, name: str) -> dict[str, float]:
+        """The last values of a metric, by their labels."""
+        found = self.scrapes[-1].items()
+        return {
+            key.partition("{")[2][:-1]: value for key, value in found if key.startswith(f"hasteward_{name}{{")
+        }
+
+    # -- the operator ------------------------------------------------------------------------------------
+
+    def kill(self) -> None:
+        self._operator = None
+
+    def restart(self) -> None:
+        line: Any = _Line(self.api, self.errors)
+        world, changes = self._world(line), Changes()
+        requests, metrics = Requests(load(self.entries)), Metrics(self.clock, leading=lambda: True)
+        events = Events(line, self.clock, "one")
+        announcer = Announcer(line, requests, events, metrics, RecordingReporter(), at_once=1)
+        controller = Controller(
+            clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),
+            runner=JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1"), self.clock),
+            triages=TriageSchedule(line, TriagePool(world, 0, changes.wake.set), announcer),
+            repositories=Repositories(line, line, metrics),
+            announcer=announcer,
+            clock=self.clock,
+            changes=changes,
+            limit=self._limit,
+            leading=lambda: True,
+            task_resource=JOBS,
+        )
+        self._operator = controller, changes, metrics
+        self._step()
+
+    def wait(self, minutes: int) -> None:
+        for _ in range(minutes):
+            self.clock.sleep(60)
+            self._end_jobs()
+            self._step()
+            families = self._operator[2].registry.collect() if self._operator else ()
+            samples = (one for family in families for one in family.samples)
+            self.scrapes.append({_series(one.name, one.labels): one.value for one in samples})
+
+    def _step(self) -> None:
+        """Let the operator work until it has seen all changes."""
+        while self._operator:
+            controller, changes, _ = self._operator
+            with suppress(HastewardError):
+                controller.step()
+            self._start_jobs()
+            news, self._seen = self.api.history[self._seen :], len(self.api.history)
+            watched = {one.title: one for one in (JOBS, BOXES, POLICIES, REPOSITORIES)}
+            keys = frozenset(
+                ObjectKey(watched[one.key[0]], *one.key[1:]) for one in news if one.key[0] in watched
+            )
+            if not keys:
+                return
+            changes(keys)
+
+    def _world(self, api: Any) -> World:
+        return World(entry_points=lambda: self.entries, kubernetes=lambda _: api, clock=lambda: self.clock)
+
+    @property
+    def _box(self) -> Json:
+        return next(one.now for one in self.api.history if one.key[0] == BOXES.title and one.now)
+
+    # -- Kubernetes --------------------------------------------------------------------------------------
+
+    def _start_jobs(self) -> None:
+        for change in self.api.history[self._seen :]:
+            if change.key[0] != JOBS.title or change.before or not change.now:
+                continue
+            name, fate = change.key[2], self.fate(_kind(change.now), change.now)
+            status = {"startTime": stamp(self.clock.now()), "ready": int(not (fate.pending or fate.refused))}
+            self.jobs.append(self.api.patch(JOBS, NAMESPACE, name, {"status": status}))
+            self._running[name] = fate, self.clock.now()
+            if fate.refused:
+                event = {"type": "Warning", "reason": "FailedCreate", "message": fate.refused}
+                meta = {"name": name, "namespace": NAMESPACE}
+                self.api.add(EVENTS, event | {"metadata": meta, "involvedObject": {"name": name}})
+            else:
+                self._pod(name, {"phase": "Pending"} | fate.pending if fate.pending else {"phase": "Running"})
+
+    def _end_jobs(self) -> None:
+        now = self.clock.now()
+        for name, (fate, begun) in tuple(self._running.items()):
+            job = self.api.objects.get((JOBS.title, NAMESPACE, name))
+            runs = not (fate.pending or fate.refused)
+            if job is None or job["spec"]["activeDeadlineSeconds"] <= (now - begun).total_seconds():
+                end = {"type": "Failed", "reason": "DeadlineExceeded"}
+                with suppress(KeyError):
+                    self.api.remove(PODS, NAMESPACE, name)
+            elif runs and fate.minutes is not None and now - begun >= timedelta(minutes=fate.minutes):
+                end = {"type": "Complete" if fate.status is ExitCode.OK else "Failed"}
+                summary = Summary("", "", fate.status, begun, now, fate.error, fate.message, fate.facts)
+                state = {"reason": "OOMKilled"} if fate.status is None else {"message": text_of(summary)}
+                self._pod(name, {"phase": "Failed", "containerStatuses": [{"state": {"terminated": state}}]})
+            else:
+                continue
+            del self._running[name]
+            if job and fate.deleted:
+                self.api.remove(JOBS, NAMESPACE, name)
+            elif job:
+                row = end | {"status": "True", "lastTransitionTime": stamp(now)}
+                self.api.patch(JOBS, NAMESPACE, name, {"status": {"ready": 0, "conditions": [row]}})
+
+    def _pod(self, job: str, status: Json) -> None:
+        meta = {"name": job, "namespace": NAMESPACE, "labels": {"job-name": job}}
+        self.api.add(PODS, {"metadata": meta, "status": status})
+
+
+def _prefixed(annotations: Mapping[str, str | None]) -> dict[str, str | None]:
+    return {PREFIX + name.replace("_", "-"): text for name, text in annotations.items()}
+
+
+def _kind(job: Json) -> Kind:
+    return Kind(job["metadata"]["labels"][f"{PREFIX}kind"])
+
+
+def _series(name: str, labels: Mapping[str, str]) -> str:
+    return name + "{" + ",".join(f'{key}="{value}"' for key, value in sorted(labels.items()) if value) + "}"
+
+
+def alerts(name: str, scrapes: list[dict[str, float]], expected: Mapping[str, Iterable[int]]) -> Json:
+    """A test for promtool: each expression is true at its times, which are numbers of scrapes."""
+    values: dict[str, list[str]] = defaultdict(lambda: ["_"] * len(scrapes))
+    rules = ALERTS.read_text()
+    used = {series for series in set().union(*scrapes) if series.partition("{")[0] in rules}
+    for minute, scrape in enumerate(scrapes):
+        for series in used:
+            if series in scrape:
+                values[series][minute] = f"{scrape[series]:.0f}"
+            elif minute and series in scrapes[minute - 1]:
+                values[series][minute] = "stale"
+    return {
+        "name": name,
+        "interval": "1m",
+        "input_series": [{"series": series, "values": " ".join(row)} for series, row in values.items()],
+        "promql_expr_test": [
+            {
+                "expr": f"count({expr}) > bool 0",
+                "eval_time": f"{minute}m",
+                "exp_samples": [{"labels": "{}", "value": 1}],
+            }
+            for expr, minutes in expected.items()
+            for minute in minutes
+        ],
+    }
+
+
+def promtool(folder: Path, tests: list[Json]) -> None:
+    """Run tests of `alerts`."""
+    program = shutil.which("promtool")
+    if program is None:
+        pytest.skip("promtool is missing; tools/setup fetches it where Debian has it")
+    file = folder / "tests.json"
+    file.write_text(json.dumps({"rule_files": [str(ALERTS)], "evaluation_interval": "1m", "tests": tests}))
+    done = subprocess.run([program, "test", "rules", str(file)], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
