@@ -111,7 +111,10 @@ def test_one_that_fails_does_not_stop_the_others(machine: Machine) -> None:
     assert done.out.splitlines()[:3] == [
         "nightly (backup): box, repository near",
         "  error: the key broke",
-        f"    next: hasteward triage -e toy -c box -n db --config {machine.folder}/config.toml",
+        (
+            "    next: hasteward triage -e toy -c box -n db --backups-path /nowhere/near"
+            f" --config {machine.folder}/config.toml"
+        ),
     ]
     rows = [line.split()[:6] for line in done.out.splitlines()[3:]]
     assert rows[1:] == [

@@ -52,7 +52,9 @@ def is_command(text: str) -> bool:
     verb, rest = verb_of(words)
     if verb and VERBS[verb].load().arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
         rest = rest[1:]  # the positional argument
-    return bool(verb) and (not rest or (rest[0].startswith("-") and not _lacks_value(verb, rest[-1])))
+    if not verb or not rest:
+        return bool(verb) or rest == ["--help"]
+    return rest[0].startswith("-") and not _lacks_value(verb, rest[-1])
 
 
 def _lacks_value(verb: str, last: str) -> bool:
