@@ -7,10 +7,10 @@ import threading
 from collections.abc import Callable
 from datetime import datetime
 
+from hasteward.adapters.secrets import Secrets
 from hasteward.app.lines import Line, Record, line_of, plan_data
 from hasteward.app.results import PlanData, WarningData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Warned
-from hasteward.domain.saved import without_passwords
 
 
 def _nobody(_event: PhaseStarted) -> None:
@@ -29,7 +29,7 @@ class Recorder:
         self._now = now
         self._about: dict[str, int] = {}
         self._lock = threading.RLock()
-        self._secrets: set[str] = set()
+        self._hidden = Secrets()
         self.warnings: list[WarningData] = []
         self.plan: PlanData | None = None
         self.record = Record()
@@ -69,13 +69,11 @@ class Recorder:
 
     def hide(self, secret: str) -> None:
         """Hide a secret in the report."""
-        self._secrets.add(secret)
+        self._hidden.hide(secret)
 
     def clean(self, text: str) -> str:
         """The text without secrets, for a file."""
-        for secret in filter(None, self._secrets):
-            text = text.replace(secret, "***")
-        return without_passwords(text)
+        return self._hidden(text)
 
     def detail(self, text: str) -> None:
         """Show a detail to users who want to know more. It is not part of the report."""

@@ -28,6 +28,9 @@ if TYPE_CHECKING:
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.repository import Repository
 
+#: settings whose values are printed in ordinary sentences
+_NAMES = frozenset({"engine", "cluster", "namespace", "backups_path", "via", "context"})
+
 
 def hide_environment(console: Console) -> None:
     """Hide the secrets in our environment variables from all output."""
@@ -100,6 +103,9 @@ class Session(Requests):
             log=log if settings.text("log_format") == "json" else None,
         )
         hide_environment(self.console)
+        tables = settings.file.tables.values()
+        self.console.secrets.show(*(str(one.shown) for one in settings.all() if one.setting.name in _NAMES))
+        self.console.secrets.show(*(name for kind in tables if isinstance(kind, dict) for name in kind))
         dry_run = execution.dry_run
         now, monotonic = clock.now, clock.monotonic
         self.journal = Journal(self.console, self.command, run, now=now, monotonic=monotonic, dry_run=dry_run)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import re
 import shutil
@@ -15,19 +14,17 @@ from datetime import datetime
 from enum import StrEnum
 from typing import TextIO
 
+from hasteward.adapters.secrets import Secrets
 from hasteward.app.document import dumps
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.units import readable, wrapped
 from hasteward.cli.render.written import written
-from hasteward.domain.saved import without_passwords
 
 _SGR = r"\x1b\[[0-9;]*m"
 #: control characters, with which a name or a server's message could manipulate the terminal
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 _NOT_OURS = re.compile(f"({_SGR})|{_CONTROL}")
 _ANY = re.compile(f"{_SGR}|{_CONTROL}")
-#: hiding shorter values would hide ordinary words
-_SHORTEST_SECRET = 4
 
 
 #: lines of an answer that contain a command
@@ -105,7 +102,7 @@ class Console:
         self.verbose = verbose
         self._log = log
         self._lock = threading.RLock()
-        self._secrets: list[str] = []
+        self.secrets = Secrets()
         #: adds the flags of this run to a suggested command
         self.complete: Callable[[str], str] = _unchanged
         #: the time to print before each message; None to print none
@@ -136,18 +133,14 @@ class Console:
 
     def hide(self, secret: str) -> None:
         """Print this value as ``***`` from now on."""
-        if len(secret) >= _SHORTEST_SECRET:
-            # the value itself, and its JSON form
-            self._secrets += dict.fromkeys((secret, json.dumps(secret)[1:-1]))
+        self.secrets.hide(secret)
 
     def clean(self, text: str) -> str:
         """The text without secrets and control characters, for a file."""
         return self._clean(text, Paint())
 
     def _clean(self, text: str, paint: Paint) -> str:
-        for secret in self._secrets:
-            text = text.replace(secret, "***")
-        text = without_passwords(text)
+        text = self.secrets(text)
         return _NOT_OURS.sub(lambda found: found[1] or "?", text) if paint.on else _ANY.sub("?", text)
 
     def answer(self, lines: Iterable[str]) -> None:

@@ -1,0 +1,28 @@
+"""Hiding a secret must not tell what it is."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward.adapters.secrets import Secrets
+
+
+@pytest.mark.parametrize("secret", ["repository", "back", "hasteward", "tearoom"])
+def test_a_word_of_ours_or_a_name_is_left_in_sentences(secret: str) -> None:
+    secrets = Secrets([secret])
+    secrets.show("tearoom")
+    sentence = "the repository has no backup: hasteward backup --cluster=tearoom"
+
+    assert secrets(sentence) == sentence
+
+
+@pytest.mark.parametrize(
+    "shape", ["  {}", "a\n{}\nb", "RESTIC_PASSWORD={} x", '{{"password": "{}"}}', "https://me:{}@host"]
+)
+def test_a_word_of_ours_is_hidden_where_it_is_shown_as_a_secret(shape: str) -> None:
+    assert Secrets(["repository"])(shape.format("repository")) == shape.format("***")
+
+
+@pytest.mark.parametrize("secret", ["marmalade", "hunter2", "open the repository"])
+def test_anything_else_is_hidden_everywhere(secret: str) -> None:
+    assert Secrets([secret, secret[:5]])(f"it said x{secret}y") == "it said x***y"
