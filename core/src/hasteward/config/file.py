@@ -14,6 +14,7 @@ from hasteward.config.toml_errors import explain_toml_error
 from hasteward.config.values import from_toml
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.saved import NotText, others_may_read, text_of
+from hasteward.kit.small_file import read_small
 
 #: the kinds of named tables, such as ``[clusters.shop]``
 TABLES = ("clusters", "repositories", "jobs")
@@ -83,7 +84,7 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
 
 def _text(path: Path) -> str:
     try:
-        return text_of(path.read_bytes())
+        return text_of(read_small(path))
     except NotText as error:
         raise InvalidInput(
             f"the configuration file {path} is not UTF-8 text, see line {error.line}",

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.saved import NotText, text_of
+from hasteward.kit.small_file import read_small
 
 _LINE = re.compile(r"(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 
@@ -17,7 +18,7 @@ def read(name: str, place: str) -> dict[str, str]:
     file name was given. Errors never quote the file, because it contains secrets.
     """
     try:
-        text = text_of(Path(name).read_bytes())
+        text = text_of(read_small(Path(name)))
     except OSError as error:
         raise _wrong(f"{name} cannot be read: {error.strerror}", f"see {place}") from error
     except NotText as error:

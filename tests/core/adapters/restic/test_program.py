@@ -33,7 +33,7 @@ def test_version_0_18_0_is_refused_by_name(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("answer", [said("0.16.5"), "restic 0.14.0 compiled with go1.19.3 on linux/amd64"])
 def test_a_version_before_0_17_is_refused(tmp_path: Path, answer: str) -> None:
-    with pytest.raises(DependencyError, match="would also save incomplete backups") as told:
+    with pytest.raises(DependencyError, match="which is too old") as told:
         find_program(fake(tmp_path, answer))
     assert told.value.code == "restic.version"
 

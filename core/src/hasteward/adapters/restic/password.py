@@ -12,6 +12,7 @@ from pathlib import Path
 from hasteward.adapters.programs import run_program
 from hasteward.domain.errors import InvalidInput, RunFailed
 from hasteward.domain.saved import NotText, text_of
+from hasteward.kit.small_file import read_small
 from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Kubernetes
 
 #: fits into every pipe without a reader
@@ -71,7 +72,7 @@ def _none(message: str, hint: str = "") -> InvalidInput:
 def from_file(name: str, place: str) -> str:
     """Read a password file, only once, because it may be a pipe. `place` is where its name was given."""
     try:
-        value = text_of(Path(name).expanduser().read_bytes()).strip("\r\n")
+        value = text_of(read_small(Path(name).expanduser())).strip("\r\n")
     except OSError as error:
         raise _none(f"the password file {name} cannot be read: {error.strerror}", f"see {place}") from error
     except NotText as error:

@@ -40,7 +40,8 @@ def find_program(name: str = "restic") -> Program:
     found = (int(numbers[1]), int(numbers[2]), int(numbers[3] or 0))
     if found < OLDEST:
         raise DependencyError(
-            f"{path} is restic {numbers[0]}, which would also save incomplete backups",
+            f"{path} is restic {numbers[0]}, which is too old: it cannot tell a dump that was cut off"
+            " from a whole one",
             hint=_HINT,
             code="restic.version",
         )

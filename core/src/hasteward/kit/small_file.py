@@ -1,0 +1,17 @@
+"""Read a file that a user has named for a secret or for settings."""
+
+from __future__ import annotations
+
+import errno
+from pathlib import Path
+
+_LARGEST = 1024 * 1024
+
+
+def read_small(path: Path) -> bytes:
+    """Its content. Raises OSError, also for a dump or a device that was named by mistake."""
+    with path.open("rb") as file:
+        content = file.read(_LARGEST + 1)
+    if len(content) > _LARGEST:
+        raise OSError(errno.EFBIG, "it is larger than 1 MiB", str(path))
+    return content
