@@ -1,4 +1,4 @@
-"""Real servers for repositories: restic's own REST server, and SeaweedFS as S3. `make setup` fetches them."""
+"""Real servers for repositories: restic's REST server, SeaweedFS and MinIO. `make setup` fetches them."""
 
 from __future__ import annotations
 
@@ -7,11 +7,13 @@ import contextlib
 import hashlib
 import http.client
 import json
+import os
 import shutil
 import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -70,6 +72,46 @@ def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]])
         yield f"http://127.0.0.1:{door}"
 
 
+@dataclass(frozen=True)
+class Minio:
+    """A running MinIO. `root` are the variables of its first account."""
+
+    url: str
+    root: Mapping[str, str]
+    folder: Path
+
+    def account(self, name: str, policy: str) -> dict[str, str]:
+        """Create an account with this policy, and return its variables."""
+        file = self.folder / f"{name}.json"
+        file.write_text(policy, encoding="utf-8")
+        secret = f"the-secret-of-{name}"
+        self._administer("policy", "create", "here", name, str(file))
+        self._administer("user", "add", "here", name, secret)
+        self._administer("policy", "attach", "here", name, "--user", name)
+        return {"AWS_ACCESS_KEY_ID": name, "AWS_SECRET_ACCESS_KEY": secret}
+
+    def _administer(self, *words: str) -> None:
+        alias = self.url.replace("://", f"://{':'.join(self.root.values())}@")
+        environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "MC_HOST_here": alias}
+        argv = ["minio-client", "--config-dir", str(self.folder / "client"), "admin", *words]
+        done = subprocess.run(argv, env=environment, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+
+
+@contextlib.contextmanager
+def minio_server(folder: Path, region: str) -> Iterator[Minio]:
+    """MinIO on this machine alone: without its console, its search for updates and its reports."""
+    port, user, password = free_port(), "root-of-the-tests", "the-secret-of-root"
+    environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "MINIO_SITE_REGION": region}
+    environment |= {"MINIO_ROOT_USER": user, "MINIO_ROOT_PASSWORD": password}
+    environment |= dict.fromkeys(("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off")
+    argv = ["minio", "server", "--quiet", "--address", f"127.0.0.1:{port}", str(folder / "data")]
+    with _running(argv, folder / "server.log", environment) as child:
+        _until(child, lambda: _answers(port, "/minio/health/cluster"))
+        root = {"AWS_ACCESS_KEY_ID": user, "AWS_SECRET_ACCESS_KEY": password}
+        yield Minio(f"http://127.0.0.1:{port}", root, folder)
+
+
 def _sha1(password: str) -> str:
     return base64.b64encode(hashlib.sha1(password.encode()).digest()).decode()  # noqa: S324 (htpasswd's own)
 
@@ -85,9 +127,11 @@ def _pair() -> int:
 
 
 @contextlib.contextmanager
-def _running(argv: Sequence[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
+def _running(
+    argv: Sequence[str], log: Path, environment: Mapping[str, str] | None = None
+) -> Iterator[subprocess.Popen[bytes]]:
     with log.open("wb") as words:
-        child = subprocess.Popen(argv, stdout=words, stderr=words, stdin=subprocess.DEVNULL)
+        child = subprocess.Popen(argv, stdout=words, stderr=words, stdin=subprocess.DEVNULL, env=environment)
         try:
             yield child
         finally:
@@ -108,11 +152,11 @@ def _connects(port: int) -> bool:
         return door.connect_ex(("127.0.0.1", port)) == 0
 
 
-def _answers(port: int) -> bool:
+def _answers(port: int, path: str = "/status") -> bool:
     """Whether S3 answers a request: it listens before its other parts do."""
     with contextlib.suppress(OSError, http.client.HTTPException):
         door = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
         with contextlib.closing(door):
-            door.request("GET", "/status")
+            door.request("GET", path)
             return door.getresponse().status < http.HTTPStatus.INTERNAL_SERVER_ERROR
     return False

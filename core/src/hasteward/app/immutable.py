@@ -7,9 +7,10 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.adapters.stores.s3 import Bucket, ObjectLock, is_s3
+from hasteward.adapters.stores.s3 import LOCK_UNKNOWN, Bucket, ObjectLock, is_s3
 from hasteward.app.report import error_data
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.units import counted
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -38,6 +39,9 @@ def keep_locked(request: RepositoryRequest, run: Execution) -> tuple[int, ErrorD
     try:
         return extend_locks(request, run.clock.now()), None
     except HastewardError as error:
+        if error.code == LOCK_UNKNOWN:
+            run.warn("prune.locks", f"no object lock was extended: {error.message}; {error.hint}")
+            return 0, None
         text = f"the object locks were not extended, so the backups lose their protection: {error.message}"
         return 0, replace(error_data(error), code="prune.locks", message=text)
 
@@ -58,7 +62,7 @@ def protection(request: RepositoryRequest, now: datetime) -> Iterator[tuple[bool
                 "",
             )
             return
-        yield True, f"new files are locked for {lock.days} days ({lock.mode})", ""
+        yield True, f"new files are locked for {counted(lock.days, 'day')} ({lock.mode})", ""
         yield _removes(bucket, lock)
         yield _covers(bucket, now)
     except HastewardError as error:

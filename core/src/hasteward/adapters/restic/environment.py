@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from hasteward.adapters.secrets import SHORTEST
 from hasteward.domain.errors import DependencyError
 
 #: Of restic's own variables, only those for the connection and the storage format are passed on. Others would
@@ -31,7 +32,16 @@ _SECRET_NAME = re.compile(r"SECRET|PASSWORD|TOKEN|ACCOUNT_KEY|_KEY$|_PASS$|_PASS
 #: the variables with credentials for each backend, by the prefix of its locations
 _CREDENTIALS = {
     "rest": ("RESTIC_REST_",),
-    "s3": ("AWS_", "RESTIC_AWS_"),
+    # not all of MINIO_: Kubernetes sets MINIO_PORT and others for a Service of that name
+    "s3": (
+        "AWS_",
+        "RESTIC_AWS_",
+        "MINIO_ROOT_",
+        "MINIO_ACCESS_",
+        "MINIO_SECRET_",
+        "MINIO_SHARED_",
+        "MINIO_ALIAS",
+    ),
     "b2": ("B2_",),
     "azure": ("AZURE_",),
     "gs": ("GOOGLE_",),
@@ -39,18 +49,29 @@ _CREDENTIALS = {
     "rclone": ("RCLONE_",),
 }
 _ALL_CREDENTIALS = tuple(prefix for prefixes in _CREDENTIALS.values() for prefix in prefixes)
+#: what a cloud sets in a Pod instead of a secret: IRSA, Pod Identity and ECS, Azure's workload identity
+_WORKLOAD = (
+    "AWS_ROLE_",
+    "AWS_WEB_IDENTITY_",
+    "AWS_CONTAINER_",
+    "AWS_REGION",
+    "AWS_EC2_METADATA_",
+    "AZURE_CLIENT_ID",
+    "AZURE_TENANT_ID",
+    "AZURE_FEDERATED_",
+    "AZURE_AUTHORITY_",
+)
 #: a backend's credentials are passed on even if one of them equals the repository's password
 _BACKENDS = ("RESTIC_", *_ALL_CREDENTIALS)
-#: redacting shorter values would hide ordinary words of a message
-SHORTEST_SECRET = 4
+SHORTEST_SECRET = SHORTEST
 
 
 def child_environment(given: Mapping[str, str], location: str, password: str) -> dict[str, str]:
     """Restic's environment. A variable that holds the password is left out, unless a backend needs it."""
     environment = {
         name: value
-        for name, value in given.items()
-        if _for_restic(name) and (value.strip() != password.strip() or name.startswith(_BACKENDS))
+        for name, value in for_backend(given).items()
+        if value.strip() != password.strip() or name.startswith(_BACKENDS)
     }
     environment["RESTIC_REPOSITORY"] = location
     environment["RESTIC_PROGRESS_FPS"] = "0.1"
@@ -60,9 +81,25 @@ def child_environment(given: Mapping[str, str], location: str, password: str) ->
     return environment
 
 
-def _for_restic(name: str) -> bool:
-    """Whether restic receives the variable. Settings of hasteward are not passed on."""
-    return not name.startswith((_OWN, "HASTEWARD_")) or name.startswith(_LEADING)
+def for_backend(given: Mapping[str, str]) -> dict[str, str]:
+    """The variables with which a backend is reached. Settings of hasteward are not passed on."""
+    return {
+        name: value
+        for name, value in given.items()
+        if not name.startswith((_OWN, "HASTEWARD_")) or name.startswith(_LEADING)
+    }
+
+
+def with_credentials(given: Mapping[str, str], own: Mapping[str, str] | None) -> dict[str, str]:
+    """The environment for a repository whose `own` variables replace the credentials in `given`.
+
+    If they hold no secret, only a region or an account's name for example, the workload's identity stays.
+    """
+    if own is None:
+        return dict(given)
+    kept = () if any(_SECRET_NAME.search(name) for name in own) else _WORKLOAD
+    identity = {name: value for name, value in given.items() if name.startswith(kept)}
+    return without_credentials(given) | identity | dict(own)
 
 
 def without_credentials(given: Mapping[str, str]) -> dict[str, str]:

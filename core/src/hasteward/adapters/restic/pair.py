@@ -15,6 +15,8 @@ from dataclasses import replace
 from hasteward.adapters.restic.environment import credentials_for, without_credentials
 from hasteward.adapters.restic.location import backend_of, host_of, redact_location
 from hasteward.adapters.restic.process import Launcher
+from hasteward.adapters.stores.address import Address
+from hasteward.adapters.stores.credentials import Keys, role_of, source_of
 from hasteward.domain.errors import DependencyError, InvalidInput
 
 #: the name of the rclone remote
@@ -58,10 +60,10 @@ def reading_from(target: Launcher, source: Launcher) -> Launcher:
     if backend_of(source.location) == backend_of(target.location) and _differ(theirs, ours):
         if backend_of(source.location) != "s3":
             raise _one_account(backend_of(source.location))
-        if "AWS_ACCESS_KEY_ID" in theirs:
-            source, theirs = _through_rclone(source, theirs)
+        if _keys(source):
+            source, theirs = _through_rclone(source)
         else:
-            target, ours = _through_rclone(target, ours)
+            target, ours = _through_rclone(target)
     certificates = [one for each in (target, source) if (one := each.environment.get("RESTIC_CACERT"))]
     return replace(
         target,
@@ -118,10 +120,16 @@ def _quoted(text: str) -> str:
     ).decode("ascii")
 
 
-def _through_rclone(launcher: Launcher, keys: Mapping[str, str]) -> tuple[Launcher, dict[str, str]]:
+def _keys(launcher: Launcher) -> Keys | None:
+    """The keys that restic would sign with; None if it has to ask for them."""
+    found = source_of(launcher.environment)
+    return found if isinstance(found, Keys) and role_of(launcher.environment) is None else None
+
+
+def _through_rclone(launcher: Launcher) -> tuple[Launcher, dict[str, str]]:
     """The same bucket accessed through rclone, and the variables for rclone."""
-    where = redact_location(launcher.location)
-    if not {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} <= set(keys):
+    where, keys, given = redact_location(launcher.location), _keys(launcher), launcher.environment
+    if keys is None:
         raise InvalidInput(
             f"restic cannot use two accounts of S3 at once, and the keys of {where} are not known",
             hint="write AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY into its credentials_file",
@@ -133,19 +141,18 @@ def _through_rclone(launcher: Launcher, keys: Mapping[str, str]) -> tuple[Launch
             hint="install rclone and put it on PATH",
             code="rclone.missing",
         )
-    found = re.fullmatch(r"s3:(?:(https?):)?(?://)?([^/]+)/(.+)", launcher.location)
-    if found is None:
-        raise InvalidInput(f"{where} does not name a bucket", code="repository.location")
+    address = Address.of(launcher.location)
     options = {
         "TYPE": "s3",
-        "PROVIDER": "AWS" if found[2].endswith("amazonaws.com") else "Other",
-        "ENDPOINT": f"{found[1] or 'https'}://{found[2]}",
-        "ACCESS_KEY_ID": keys["AWS_ACCESS_KEY_ID"],
-        "SECRET_ACCESS_KEY": keys["AWS_SECRET_ACCESS_KEY"],
-        "SESSION_TOKEN": keys.get("AWS_SESSION_TOKEN", ""),
-        "REGION": keys.get("AWS_DEFAULT_REGION", keys.get("AWS_REGION", "")),
+        "PROVIDER": "AWS" if address.host.endswith("amazonaws.com") else "Other",
+        "ENDPOINT": address.endpoint(),
+        "ACCESS_KEY_ID": keys.id,
+        "SECRET_ACCESS_KEY": keys.secret,
+        "SESSION_TOKEN": keys.token,
+        "REGION": address.region(given) or given.get("AWS_REGION", ""),
         "ENV_AUTH": "false",
         "NO_CHECK_BUCKET": "true",
     }
     told = {f"RCLONE_CONFIG_{_REMOTE.upper()}_{name}": value for name, value in options.items() if value}
-    return replace(launcher, location=f"rclone:{_REMOTE}:{found[3]}"), told
+    path = f"{address.bucket}/{address.prefix}".removesuffix("/")
+    return replace(launcher, location=f"rclone:{_REMOTE}:{path}"), told

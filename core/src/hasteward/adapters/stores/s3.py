@@ -3,27 +3,38 @@
 from __future__ import annotations
 
 import os
+import re
 import secrets
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from pathlib import Path
+from functools import cached_property
+from http import HTTPStatus
 from typing import Any
-from urllib.parse import urlsplit
 
-from hasteward.adapters.memory import memory_file
-from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, PermissionDenied, RunFailed
+from hasteward.adapters.restic.environment import for_backend, with_credentials
+from hasteward.adapters.stores.address import Address, is_s3
+from hasteward.domain.errors import DependencyError, HastewardError, PermissionDenied, RunFailed
+from hasteward.domain.units import counted
 from hasteward.domain.versions import FileVersion
 
-_SCHEME = "s3:"
-#: parallel requests; each spends most of its time waiting for the network
-_AT_ONCE = 16
+__all__ = ["Bucket", "ObjectLock", "is_s3"]
+
+#: the files of a repository; whatever else is below its prefix, such as another repository, is not ours
+_OURS = re.compile(r"config|(?:keys|index|snapshots|locks|data(?:/[0-9a-f]{2})?)/[^/]+")
 #: restic's own lock files are short-lived and need no protection
 _LOCKS = "locks/"
 _DENIED = frozenset({"AccessDenied", "Forbidden", "403"})
-_NO_LOCK = "ObjectLockConfigurationNotFoundError"
+_UNKNOWN_KEY = frozenset({"InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken"})
+_NO_LOCK = frozenset({"ObjectLockConfigurationNotFoundError", "NoSuchObjectLockConfiguration"})
+#: the answers of a store that does not know a request
+_UNSUPPORTED = frozenset(
+    {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED, HTTPStatus.NOT_IMPLEMENTED}
+)
+#: the code of the error if a bucket may lock its files, but does not tell us
+LOCK_UNKNOWN = "store.lock_unknown"
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,11 +45,6 @@ class ObjectLock:
     days: int
 
 
-def is_s3(location: str) -> bool:
-    """Whether the repository is in an S3 bucket."""
-    return location.startswith(_SCHEME)
-
-
 class Bucket:
     """The files of one repository in a bucket.
 
@@ -46,31 +52,50 @@ class Bucket:
     """
 
     def __init__(self, location: str, credentials: Mapping[str, str] | None = None) -> None:
-        if not is_s3(location):
-            raise InvalidInput(
-                f"{location.partition(':')[0]} keeps no versions of its files: only a repository in S3 does",
-                code="repository.no_versions",
-            )
-        address = location.removeprefix(_SCHEME)
-        parts = urlsplit(address if "://" in address else f"https://{address.lstrip('/')}")
-        self.name, _, prefix = parts.path.strip("/").partition("/")
-        if not parts.hostname or not self.name:
-            raise InvalidInput(f"{location} does not name a bucket", hint="s3:https://HOST/BUCKET/PATH")
-        self.prefix = f"{prefix}/" if prefix else ""
-        self._client = _client(f"{parts.scheme}://{parts.netloc}", credentials)
+        self._address = Address.of(location)
+        self.name, self.prefix = self._address.bucket, self._address.prefix
+        self._environment = for_backend(with_credentials(os.environ, credentials))
+
+    @cached_property
+    def _client(self) -> Any:
+        # imported late, because boto3 takes a while
+        from hasteward.adapters.stores.client import connect
+
+        return connect(self._address, self._environment)
 
     def lock(self) -> ObjectLock | None:
         """The default retention for new files; None if the bucket has none."""
+        from botocore.exceptions import ClientError
+
         with self._translate_errors("reading the object lock of"):
             try:
                 answer = self._client.get_object_lock_configuration(Bucket=self.name)
-            except self._client.exceptions.ClientError as error:
-                if _code(error) == _NO_LOCK:
+            except ClientError as error:
+                if _code(error) in _NO_LOCK or self._shows_no_lock(error):
                     return None
                 raise
-        rule = answer["ObjectLockConfiguration"].get("Rule", {}).get("DefaultRetention", {})
+        rule = answer.get("ObjectLockConfiguration", {}).get("Rule", {}).get("DefaultRetention", {})
         days = rule.get("Days") or rule.get("Years", 0) * 365
         return ObjectLock(rule["Mode"], days) if days else None
+
+    def _shows_no_lock(self, refusal: Any) -> bool:
+        """Whether a file proves that there is no lock, in a bucket that does not tell its configuration.
+
+        Restic needs no right to read that. But only files with versions can be locked.
+        """
+        denied = _code(refusal) in _DENIED
+        if not denied and refusal.response["ResponseMetadata"].get("HTTPStatusCode") not in _UNSUPPORTED:
+            return False
+        head = self._client.head_object(Bucket=self.name, Key=f"{self.prefix}config")
+        if head.get("ObjectLockRetainUntilDate"):
+            return False
+        if denied and head.get("VersionId", "null") != "null":
+            raise PermissionDenied(
+                f"bucket {self.name} keeps versions, and these credentials may not ask whether it locks them",
+                hint="allow s3:GetBucketObjectLockConfiguration",
+                code=LOCK_UNKNOWN,
+            )
+        return True
 
     def may_remove_versions(self) -> bool:
         """Whether these credentials can permanently delete files. Tested with a file that does not exist."""
@@ -82,18 +107,16 @@ class Bucket:
             return False
         return True
 
-    def versions(self) -> Iterator[FileVersion]:
-        """Every version of every file, and the delete markers."""
-        pages = self._client.get_paginator("list_object_versions")
+    def versions(self, start: str = "") -> Iterator[FileVersion]:
+        """Every version of every file, and the delete markers; only of the names that begin with `start`."""
         with self._translate_errors("listing the versions in"):
-            for page in pages.paginate(Bucket=self.name, Prefix=self.prefix):
-                for one in page.get("Versions", ()):
-                    yield self._version(one, size=one["Size"], digest=one["ETag"])
-                for one in page.get("DeleteMarkers", ()):
-                    yield self._version(one, hidden=True)
-
-    def _version(self, one: Mapping[str, Any], **more: Any) -> FileVersion:
-        return FileVersion(one["Key"], one["VersionId"], one["LastModified"], one["IsLatest"], **more)
+            pages = self._client.get_paginator("list_object_versions")
+            for page in pages.paginate(Bucket=self.name, Prefix=self.prefix + start):
+                found = [
+                    _version(one, size=one["Size"], digest=one["ETag"]) for one in page.get("Versions", ())
+                ]
+                found += [_version(one, hidden=True) for one in page.get("DeleteMarkers", ())]
+                yield from (one for one in found if _OURS.fullmatch(one.path.removeprefix(self.prefix)))
 
     def files(self) -> list[FileVersion]:
         """The current version of every file, without locks. After a prune, these are exactly the files that
@@ -106,28 +129,45 @@ class Bucket:
         """Whether it is a lock file of restic."""
         return version.path.startswith(self.prefix + _LOCKS)
 
+    def content(self, version: FileVersion) -> Iterator[bytes]:
+        """The bytes of a version."""
+        with self._translate_errors("reading files in"):
+            answer = self._client.get_object(Bucket=self.name, Key=version.path, VersionId=version.id)
+            with closing(answer["Body"]) as body:
+                yield from body.iter_chunks(1024 * 1024)
+
     def locked_until(self, version: FileVersion) -> datetime | None:
         """When the file can be deleted; None if it is not locked."""
-        with self._translate_errors("reading how long files are locked in"):
-            head = self._client.head_object(Bucket=self.name, Key=version.path, VersionId=version.id)
-        until: datetime | None = head.get("ObjectLockRetainUntilDate")
+        until: datetime | None = self._head(version).get("ObjectLockRetainUntilDate")
         return until
+
+    def _head(self, version: FileVersion) -> Any:
+        with self._translate_errors("reading how long files are locked in"):
+            return self._client.head_object(Bucket=self.name, Key=version.path, VersionId=version.id)
 
     def extend_locks(self, versions: Iterable[FileVersion], lock: ObjectLock, now: datetime) -> int:
         """Extend the locks, as if the files were new; returns their number."""
         until = now + timedelta(days=lock.days)
 
+        def put(one: FileVersion, mode: str) -> None:
+            retention = {"Mode": mode, "RetainUntilDate": until}
+            with self._translate_errors("extending the locks in"):
+                self._client.put_object_retention(
+                    Bucket=self.name, Key=one.path, VersionId=one.id, Retention=retention
+                )
+
         def keep(one: FileVersion) -> None:
-            retention = {"Mode": lock.mode, "RetainUntilDate": until}
             try:
-                with self._translate_errors("extending the locks in"):
-                    self._client.put_object_retention(
-                        Bucket=self.name, Key=one.path, VersionId=one.id, Retention=retention
-                    )
-            except PermissionDenied:
-                # a lock cannot be shortened, and this one may date from a time with a longer retention
-                if (locked := self.locked_until(one)) is None or locked < until:
+                put(one, lock.mode)
+            except (PermissionDenied, RunFailed):
+                # The lock may date from a time with a longer retention or another mode, and neither can be
+                # taken back. Each store refuses that in its own words, so the file is asked.
+                head = self._head(one)
+                if (locked := head.get("ObjectLockRetainUntilDate")) and locked >= until:
+                    return
+                if head.get("ObjectLockMode", lock.mode) == lock.mode:
                     raise
+                put(one, head["ObjectLockMode"])
 
         return _each(keep, versions)
 
@@ -145,6 +185,15 @@ class Bucket:
 
         return _each(copy, versions)
 
+    def hide(self, versions: Iterable[FileVersion]) -> int:
+        """Put a delete marker on these files. Their versions stay."""
+
+        def mark(one: FileVersion) -> None:
+            with self._translate_errors("hiding files in"):
+                self._client.delete_object(Bucket=self.name, Key=one.path)
+
+        return _each(mark, versions)
+
     @contextmanager
     def _translate_errors(self, doing: str) -> Iterator[None]:
         """Convert the library's errors to ours."""
@@ -160,9 +209,19 @@ class Bucket:
                     hint="the policies in deploy/s3 say what the administrator of the repository needs",
                     code="store.denied",
                 ) from error
+            if _code(error) in _UNKNOWN_KEY:
+                raise PermissionDenied(
+                    f"{what} failed: the store does not accept these credentials ({_code(error)})",
+                    hint="check the backend's credentials",
+                    code="store.denied",
+                ) from error
             raise RunFailed(f"{what} failed: {error}", code="store.failed") from error
         except BotoCoreError as error:
             raise DependencyError(f"{what} failed: {error}", code="store.unreachable") from error
+
+
+def _version(one: Mapping[str, Any], **more: Any) -> FileVersion:
+    return FileVersion(one["Key"], one["VersionId"], one["LastModified"], one["IsLatest"], **more)
 
 
 def _code(error: Any) -> str:
@@ -171,61 +230,18 @@ def _code(error: Any) -> str:
 
 def _each(act: Callable[[FileVersion], None], versions: Iterable[FileVersion]) -> int:
     """Call `act` for every version in parallel. The first error is raised after all were tried."""
+    from hasteward.adapters.stores.client import AT_ONCE
+
     done, failed = 0, None
-    with ThreadPoolExecutor(_AT_ONCE) as pool:
-        for waiting in [pool.submit(act, one) for one in versions]:
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        started = [pool.submit(act, one) for one in versions]
+        for waiting in started:
             try:
                 waiting.result()
                 done += 1
             except HastewardError as error:
                 failed = failed or error
     if failed is not None:
-        failed.message = f"{failed.message}; {done} files are done"
+        failed.message = f"{failed.message}; done: {done} of {counted(len(started), 'file')}"
         raise failed
     return done
-
-
-def _authorities(given: Mapping[str, str]) -> str | None:
-    """A file with the certificate authorities that restic trusts; None for the usual ones.
-
-    They are no credentials, so ours also apply to a repository that has its own. boto3 takes only one file.
-    """
-    listed = given.get("RESTIC_CACERT") or os.environ.get("RESTIC_CACERT", "")
-    if "," not in listed:
-        return listed or None
-    try:
-        return memory_file(b"\n".join(Path(name).read_bytes() for name in listed.split(",") if name))
-    except OSError as error:
-        raise InvalidInput(f"{error.filename} in RESTIC_CACERT cannot be read: {error.strerror}") from error
-
-
-def _client(endpoint: str, credentials: Mapping[str, str] | None) -> Any:
-    import boto3
-    from botocore.config import Config
-
-    given = os.environ if credentials is None else credentials
-    own = {}
-    if credentials is not None:
-        # pass empty values, so that boto3 does not fall back to our own environment
-        own = {
-            "aws_access_key_id": credentials.get("AWS_ACCESS_KEY_ID", ""),
-            "aws_secret_access_key": credentials.get("AWS_SECRET_ACCESS_KEY", ""),
-            "aws_session_token": credentials.get("AWS_SESSION_TOKEN"),
-        }
-    region = given.get("AWS_DEFAULT_REGION") or given.get("AWS_REGION") or "us-east-1"
-    return boto3.client(
-        "s3",
-        endpoint_url=endpoint,
-        region_name=region,
-        verify=_authorities(given),
-        config=Config(
-            s3={"addressing_style": "auto" if "amazonaws" in endpoint else "path"},
-            max_pool_connections=_AT_ONCE,
-            connect_timeout=10,
-            retries={"mode": "standard", "max_attempts": 4},
-            # S3-compatible stores often do not support the newer checksums
-            request_checksum_calculation="when_required",
-            response_checksum_validation="when_required",
-        ),
-        **own,
-    )
