@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.restic.location import init_command
+from hasteward.adapters.restic.location import command_for
 from hasteward.app.resources.kinds import REPOSITORIES
 from hasteward.domain.errors import RepositoryMissing
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden, ApiNotFound
@@ -92,7 +92,8 @@ def test_a_copy_between_two_of_them_shows_each_its_own(cli: Any, calls: list[str
 
 def test_the_next_command_names_it_as_it_was_named(cli: Any, calls: list[str]) -> None:
     def missing(call: str) -> None:
-        raise RepositoryMissing("there is none", hint=init_command(cli.asked[0].location))
+        (asked,) = cli.asked
+        raise RepositoryMissing("there is none", hint=command_for(asked.location, asked.words, "init"))
 
     cli.repository.on_call = missing
 

@@ -123,6 +123,22 @@ def test_one_that_fails_does_not_stop_the_others(machine: Machine) -> None:
     ]
 
 
+def test_the_error_hook_is_told_which_job_has_failed_and_why(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def broken() -> None:
+        raise RunFailed("the key broke", code="toy.key")
+
+    machine.cli.toy.trouble = broken
+    monkeypatch.setenv("HASTEWARD_ERROR_HOOK", f"sh -c 'cat > {machine.folder}/$HASTEWARD_ERROR'")
+    machine("nightly")
+
+    assert [one["message"] for one in json.loads((machine.folder / "toy.key").read_text())["errors"]] == [
+        "nightly (backup): box, repository near: the key broke",
+        "nightly (backup): crate, repository near: the key broke",
+    ]
+
+
 @pytest.mark.parametrize(
     "only", [["--only", "backup", "nightly"], ["backup", "nightly"], ["--only", "backup"]]
 )

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime, timedelta
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hasteward.domain.versions import FileVersion, to_bring_back
+from hasteward.domain.versions import FileVersion, before_loss, to_bring_back
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
@@ -76,3 +78,35 @@ def test_whatever_happened_every_file_of_that_time_is_read_again(
     assert {path: now[path] for path in then if then[path] is not None} == {
         path: content for path, content in then.items() if content is not None
     }
+
+
+def _played(acts: str) -> list[FileVersion]:
+    """``config=a@1`` writes a file at second 1, and ``config=@2`` deletes it."""
+    done = [re.split("[=@]", act) for act in acts.split()]
+    last = {path: number for number, (path, _, _) in enumerate(done)}
+    return [
+        FileVersion(
+            path, str(number), NOON + timedelta(seconds=int(at)), last[path] == number, not text, 0, text
+        )
+        for number, (path, text, at) in enumerate(done)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("acts", "second", "files"),
+    [
+        ("config=a@0 x=1@5", None, ""),
+        ("config=a@0 x=1@5 x=@8 config=@9", 5, "config x"),
+        ("config=a@0 x=1@5 x=@5 config=@5", 5, "config x"),
+        ("config=a@0 x=1@5 x=bad@7 y=1@8 config=@9", 5, "config x"),
+        ("config=a@0 x=1@5 config=bad@9", 5, "config"),
+        ("config=a@0 x=1@5 x=@6 config=@6 config=b@8 y=1@9", 5, "config x"),
+        ("config=a@0 config=@1 config=b@2 y=1@3 y=@4 config=@4", 3, "config y"),
+        ("config=a@0 config=@1 config=a@2", None, ""),
+    ],
+)
+def test_the_time_before_a_loss_brings_everything_back(acts: str, second: int | None, files: str) -> None:
+    when = before_loss(_played(acts), "config")
+
+    assert when == (None if second is None else NOON + timedelta(seconds=second))
+    assert [one.path for one in to_bring_back(_played(acts), when or NOON)] == files.split()

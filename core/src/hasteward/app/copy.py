@@ -19,7 +19,7 @@ from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.saved import without_passwords
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter
-from hasteward.domain.units import size
+from hasteward.domain.units import counted, size
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
@@ -64,19 +64,22 @@ class CopyData(Shape):
 class _Target:
     """A target during the run."""
 
-    location: str
+    request: RepositoryRequest
     repository: Repository | None = None
     lacks: list[Lack] = field(default_factory=list)
     there: int = 0
     error: HastewardError | None = None
 
     @property
+    def location(self) -> str:
+        return without_passwords(self.request.location)
+
+    @property
     def size(self) -> int:
         return sum(one.backup.size or 0 for one in self.lacks)
 
     def __str__(self) -> str:
-        count = len(self.lacks)
-        return f"{count} backup{'' if count == 1 else 's'} ({size(self.size)}) to {self.location}"
+        return f"{counted(len(self.lacks), 'backup')} ({size(self.size)}) to {self.location}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,7 +120,7 @@ class CopyRequest:
 
     def _begin(self, run: Execution, request: RepositoryRequest) -> _Target:
         """Start opening and listing the target in the background."""
-        target = _Target(without_passwords(request.location))
+        target = _Target(request)
         try:
             target.repository = run.repository(request, beside=self.repository)
             target.repository.prefetch("snapshots")
@@ -138,11 +141,24 @@ class CopyRequest:
             there = target.repository.snapshots()
             target.lacks, target.there = lacking(found, there, self.wanted, self.since)
         except RepositoryMissing as error:
-            # the adapter suggests a command, which would be completed with the password of the source
-            error.hint = "create it first, with `hasteward init --from`, so that both share common data"
+            error.hint = self._creating(target.request, error.hint)
             target.error = error
         except HastewardError as error:
             target.error = error
+
+    def _creating(self, target: RepositoryRequest, hint: str) -> str:
+        """The hint for a missing target, with the source's chunker, so that both share common data."""
+        from hasteward.adapters.restic.location import command_for
+
+        source = self.repository
+        plain = command_for(target.location, target.words, "init")
+        if target.words == target.flags:
+            # its URL has a password and is not printed, so the command would create the source
+            return hint.replace(plain, "use `hasteward init --from`")
+        if source.words == source.flags or source.flags not in {(), target.flags}:
+            return hint  # --from cannot say how to open the source
+        like = command_for(target.location, target.words, "init", "--from", source.words[1])
+        return hint.replace(plain, like)
 
 
 def _plan(source: str, targets: Sequence[_Target]) -> Plan | None:

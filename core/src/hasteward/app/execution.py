@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import secrets
-import shlex
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -113,8 +112,6 @@ class Execution:
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
         self._repositories: list[Repository] = []
-        #: ``--backups-path LOCATION`` -> ``--backups-path NAME``, to replace in the hints of errors
-        self._called: dict[str, str] = {}
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
 
     # -- plugins and ports ---------------------------------------------------------------------------------
@@ -155,9 +152,6 @@ class Execution:
 
             shown = os.environ if request.credentials is None else request.credentials
             require_apart(beside.location, request.location, shown)
-        if request.name:
-            found, called = (shlex.join(["--backups-path", it]) for it in (request.location, request.name))
-            self._called[found] = called
         secret = self.secret(request.password, request.access)
         # if there are several, only restic's adapter knows whose password was rejected
         self.password_source = "" if self._repositories else secret.source
@@ -300,8 +294,6 @@ class Execution:
             error.hint = f"the password was taken from {self.password_source}; give this repository's own"
         if error is not None:
             status = error.exit_code
-            for found, called in self._called.items():
-                error.hint = error.hint.replace(found, called)
         finished = Finished(
             status, data, error, lambda: self._report(finished), lambda: self.envelope(finished)
         )

@@ -57,6 +57,8 @@ class InitRequest:
             like.open()
         repository, location = run.repository(self.repository), self.repository.location
         plan = _plan(self.like.location if self.like else "")
+        if not self.force:
+            self._require_not_lost(repository)
         if run.dry_run:
             accepted = self._would_accept(repository)
             plan = _ACCEPT if accepted else plan
@@ -77,6 +79,22 @@ class InitRequest:
             )
             return InitData(info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT), accepted=True)
         return InitData(info.id, info.location, dry_run=False, plan=plan_data(plan), accepted=False)
+
+    def _require_not_lost(self, repository: Repository) -> None:
+        """Refuse to bury a deleted repository that can be restored, also if this machine never knew it."""
+        from hasteward.adapters.restic.location import command_for
+
+        if not getattr(repository, "way_back", str)():
+            return
+        try:
+            repository.open()
+        except RepositoryMissing as error:
+            anew = command_for(self.repository.location, self.repository.words, "init", "--force")
+            raise Refused(
+                f"the repository at {without_passwords(self.repository.location)} was deleted",
+                hint=f"{error.hint}; to give it up and begin anew: {anew}",
+                code="repository.gone",
+            ) from error
 
     def _would_accept(self, repository: Repository) -> bool:
         """Whether one is there already. Without `force`, that is an error."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
@@ -17,9 +18,10 @@ from hasteward.app.request import (
     RepositoryRequest,
 )
 from hasteward.app.results import PlanData
-from hasteward.domain.errors import InvalidInput, RunFailed
+from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.saved import without_passwords
 from hasteward.operations.rotate import opened_by, rotate
 from hasteward.ports.keys import Key, PasswordPlace
 
@@ -111,7 +113,7 @@ class KeyAddRequest:
         if made is None:
             raise RunFailed(
                 f"a key was added, but the password from {new.source} does not open it",
-                hint="hasteward key list   # and remove the newest",
+                hint="remove the newest: hasteward key list",
                 code="key.not_added",
             )
         return KeyChangeData(KeyData.of(made), (), new.source, dry_run=False, plan=plan_data(plan))
@@ -140,7 +142,7 @@ class KeyRemoveRequest:
         if key.current:
             raise InvalidInput(
                 f"key {key.short_id} belongs to the password that was given",
-                hint="hasteward key rotate   # replaces it",
+                hint="to replace it: hasteward key rotate",
                 code="key.in_use",
             )
         whose = f"key {key.short_id} (made {key.created:%Y-%m-%d %H:%M} UTC by {key.user} on {key.host})"
@@ -153,15 +155,21 @@ class KeyRemoveRequest:
 
 @dataclass(frozen=True, slots=True)
 class KeyRotateRequest:
-    """Replace the password in its file or Secret with a new one."""
+    """Replace the password in its file or Secret with a new one.
+
+    `sharing` are the repositories that take their password from there, by name; None for one that cannot be
+    opened. BackupRepository objects that name the same Secret are found here.
+    """
 
     command: ClassVar[str] = "key rotate"
     repository: RepositoryRequest
+    sharing: tuple[tuple[str, RepositoryRequest | None], ...] = ()
 
     def perform(self, run: Execution) -> KeyChangeData:
         """Replace it. Whenever the run is killed, the stored password opens the repository."""
         place = self._place(run)
         keys, _ = _opened(run, self.repository)
+        self._require_alone(run, place)
         plan = Plan(
             "replace the repository's password",
             (
@@ -176,6 +184,40 @@ class KeyRotateRequest:
         done = rotate(keys, place, lambda text: run.recorder.emit(StepDone("key", text)))
         removed = tuple(KeyData.of(key) for key in done.removed)
         return KeyChangeData(KeyData.of(done.key), removed, place.name, dry_run=False, plan=plan_data(plan))
+
+    def _require_alone(self, run: Execution, place: PasswordPlace) -> None:
+        """Refuse to take the password away from another repository."""
+        sharing = dict((*self._declared(run), *self.sharing))
+        if others := [name for name, one in sharing.items() if self._is_other(run, one)]:
+            raise Refused(
+                f"{place.name} also holds the password of {without_passwords(', '.join(others))}, which the"
+                " new password would not open",
+                hint="copy the password to a file or Secret that only this repository uses, name that in its"
+                " settings, and run this again",
+                code="key.shared",
+            )
+
+    def _declared(self, run: Execution) -> Iterator[tuple[str, RepositoryRequest | None]]:
+        """The BackupRepository objects with the same Secret, as far as we may list them."""
+        password, access = self.repository.password, self.repository.access
+        if not isinstance(password, PasswordSecret):
+            return
+        from hasteward.app.resources.repository import with_secret
+
+        yield from with_secret(run.kubernetes(access), password.reference, access)
+
+    def _is_other(self, run: Execution, other: RepositoryRequest | None) -> bool:
+        """Whether it may be another repository that needs the password. One can have several addresses."""
+        if other is None:
+            return True
+        if other.location == self.repository.location:
+            return False
+        try:
+            return run.repository(other).open().id != run.repository(self.repository).open().id
+        except WrongPassword:
+            return False
+        except HastewardError:
+            return True
 
     def _place(self, run: Execution) -> PasswordPlace:
         from hasteward.adapters.restic.password_places import PasswordInFile, PasswordInSecret

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
+from hasteward.domain.saved import without_passwords
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 
@@ -86,7 +87,9 @@ class RepositoryRequest:
     ``RESTIC_REST_USERNAME``, ...); None takes those of our own environment.
 
     `access` leads to the Secret that holds the password, if one does. `name` is the value of
-    ``--backups-path`` if that is not the location (``kubernetes:NAME``); suggested commands use it.
+    ``--backups-path`` if that is not the location (``kubernetes:NAME``). `table` is its name in the
+    configuration file, and `flags` are the other flags that lead to it; suggested commands use them. `claim`
+    is the PersistentVolumeClaim that holds it.
     """
 
     location: str
@@ -96,6 +99,15 @@ class RepositoryRequest:
     stall_seconds: float = 300.0
     access: Access = field(default_factory=Access)
     name: str = ""
+    table: str = field(default="", compare=False)
+    flags: tuple[str, ...] = field(default=(), compare=False)
+    claim: str = ""
+
+    @property
+    def words(self) -> tuple[str, ...]:
+        """The flags for a suggested command. A location with a password is not included."""
+        place = self.table or self.name or self.location
+        return (*(("--backups-path", place) if without_passwords(place) == place else ()), *self.flags)
 
 
 @dataclass(frozen=True, slots=True)

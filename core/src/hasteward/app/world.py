@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import SystemClock
 from hasteward.app.request import Access, RepositoryRequest
-from hasteward.domain.errors import Refused, RepositoryMissing
+from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
+from hasteward.domain.snapshot import Snapshot
 from hasteward.plugins import EntryPoint, Plugins, installed_entry_points, load
 from hasteward.ports.context import Clock
 from hasteward.ports.host import Host
@@ -21,6 +23,8 @@ from hasteward.ports.repository import Repository, RepositoryInfo
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.known import KnownRepositories
+
+_INIT_JOB = "deploy/repository/init.yaml is a Job that creates a repository on a claim"
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,11 +101,19 @@ def processes() -> Host:
 
 def restic(request: RepositoryRequest, secret: Secret) -> Repository:
     """A restic repository, whose id is compared with the one that was at this location before."""
-    from hasteward.adapters.restic.location import require_mount
+    from hasteward.adapters.restic.location import is_mounted_here, require_mount
     from hasteward.adapters.restic.password import Password
     from hasteward.adapters.restic.program import find_program
     from hasteward.adapters.restic.repository import ResticRepository
+    from hasteward.app.lost import way_back
 
+    if request.claim and not is_mounted_here(request.location):
+        raise InvalidInput(
+            f"{request.name} is on the PersistentVolumeClaim {request.claim}, which is not mounted at"
+            f" {request.location} here",
+            hint=f"only a Job that mounts the claim can use it; {_INIT_JOB}",
+            code="repository.in_cluster",
+        )
     if request.require_mount:
         require_mount(request.location)
     repository = ResticRepository(
@@ -110,9 +122,13 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         find_program(),
         credentials=request.credentials,
         patience=request.stall_seconds,
+        named=request.words,
     )
     known = known_repositories()
-    return cast("Repository", PinnedRepository(repository, request.location, known.check, known.require_new))
+    check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))
+    back, create = partial(way_back, request), _INIT_JOB if request.claim else ""
+    pinned = PinnedRepository(repository, request.location, check, require_new, way_back=back, create=create)
+    return cast("Repository", pinned)
 
 
 def known_repositories() -> KnownRepositories:
@@ -133,7 +149,11 @@ def known() -> Mapping[str, str]:
 
 
 class PinnedRepository:
-    """A repository whose id is compared with the one that was at this location before."""
+    """A repository whose id is compared with the one that was at this location before.
+
+    `way_back` returns a hint on how to restore one that was deleted, if that is possible. `create` is the
+    hint for a missing one that `init` cannot create from any machine.
+    """
 
     def __init__(
         self,
@@ -141,20 +161,41 @@ class PinnedRepository:
         location: str,
         check: Callable[[str, str], None],
         require_new: Callable[[str], None] = lambda _: None,
+        *,
+        way_back: Callable[[], str] = str,
+        create: str = "",
     ) -> None:
         self._repository = repository
         self._location = location
         self._check = check
         self._require_new = require_new
+        self.way_back, self._create = way_back, create
         self._info: RepositoryInfo | None = None
 
     def open(self) -> RepositoryInfo:
         """Check that it exists, that the password is correct, and that it is the same one as before."""
         if self._info is None:
-            info = self._repository.open()
-            self._check(self._location, info.id)
+            with self._advising():
+                info = self._repository.open()
+                self._check(self._location, info.id)
             self._info = info
         return self._info
+
+    def snapshots(self) -> list[Snapshot]:
+        """Every snapshot with our tags."""
+        with self._advising():
+            return self._repository.snapshots()
+
+    @contextmanager
+    def _advising(self) -> Iterator[None]:
+        try:
+            yield
+        except RepositoryMissing as error:
+            error.hint = self.way_back() or self._create or error.hint
+            raise
+        except Refused as error:
+            error.hint = "; ".join(filter(None, (self.way_back(), error.hint)))
+            raise
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:
         """Create it, and record its id."""

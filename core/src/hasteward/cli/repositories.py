@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from hasteward.app.request import Password, PasswordFile, PasswordSecret
 from hasteward.app.resources.kinds import name_in
 from hasteward.cli.requests import Requests
 from hasteward.cli.shared import ACCESS, REPOSITORY
+from hasteward.config import password as ways
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.tables import tables
 from hasteward.config.values import expand_home
+from hasteward.domain.errors import HastewardError, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.app.request import RepositoryRequest
@@ -64,6 +68,50 @@ def named_repository(session: Session, name: str) -> RepositoryRequest:
     asked.settings = resolve_job(REPOSITORY, said, os.environ, chosen.file)
     asked.execution, asked.console = session.execution, session.console
     return asked.repository()
+
+
+def sharing_password(session: Session, password: Password) -> Iterator[tuple[str, RepositoryRequest | None]]:
+    """Every repository of the configuration that takes its password from the same file or Secret, also by
+    inheriting it, with its name. None stands for one whose other settings are wrong.
+    """
+    file = session.settings.file
+    place = REPOSITORY_SETTINGS["backups_path"]
+    named = {name: _table_values(file, name) for name in tables(file, "repositories")}
+    # a path or a URL uses the password at the top of the file, or that of the environment
+    jobs = [file.values, *(one.values for one in tables(file, "jobs").values())]
+    targets = [one for job in jobs for one in _listed(job.get("to"))]
+    for text in (*_listed(file.values.get(place.name)), *map(os.environ.get, place.env), *targets):
+        if text and text not in named:
+            named[text] = {place.name: Resolved(place, expand_home(text), Origin.FLAG)}
+    for name, said in named.items():
+        asked = Requests()
+        asked.settings = resolve_job(REPOSITORY, said, os.environ, file)
+        asked.execution, asked.console = session.execution, session.console
+        if _takes_from(asked.settings, password):
+            try:
+                yield name, asked.repository()
+            except HastewardError:
+                yield name, None
+
+
+def _listed(value: object) -> list[str]:
+    return [one for one in (value if isinstance(value, list | tuple) else [value]) if isinstance(one, str)]
+
+
+def _takes_from(settings: Settings, password: Password) -> bool:
+    try:
+        found = ways.chosen(settings)
+    except InvalidInput:
+        return False
+    if name_in(settings.text("backups_path")) is not None and not found.origin.is_particular:
+        return False  # a BackupRepository inherits none
+    way = found.setting.name
+    if isinstance(password, PasswordSecret):
+        return way == ways.SECRET and found.value == password.reference
+    if not isinstance(password, PasswordFile) or way not in {ways.FILE, ways.COMMAND}:
+        return False
+    words = settings.items(way) if way == ways.COMMAND else (settings.text(way),)
+    return Path(password.name).expanduser().resolve() in {Path(expand_home(one)).resolve() for one in words}
 
 
 def _table_values(file: ConfigFile, name: str) -> dict[str, Resolved]:

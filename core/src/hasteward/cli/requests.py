@@ -31,6 +31,7 @@ from hasteward.config.resolve import Origin, Settings, without_flags
 from hasteward.config.setting import engine_settings
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.prefix import place_name
 from hasteward.domain.saved import others_may_read
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
@@ -41,6 +42,8 @@ if TYPE_CHECKING:
 
 #: settings that lead to a cluster, in addition to the engine's own options
 _PLACE = ("via", "kubeconfig", "context")
+#: settings that lead to a repository, in addition to its location, except secrets
+_OPENING = (password.FILE, password.COMMAND, password.SECRET, "credentials_file", "kubeconfig", "context")
 _TUNING = (
     ("stall_seconds", "stall_timeout"),
     ("heal_seconds", "heal_timeout"),
@@ -83,11 +86,12 @@ class Requests:
         if prefix is None:
             return None
         try:
-            return HostRef(tuple(shlex.split(str(prefix))))
+            words = tuple(shlex.split(str(prefix)))
         except ValueError as error:
             raise InvalidInput(
                 f"--via {prefix!r} cannot be split into words: {error}", code="via.invalid"
             ) from None
+        return HostRef(words, place_name(words))
 
     @cached_property
     def namespace(self) -> str:
@@ -178,8 +182,12 @@ class Requests:
             found = RepositoryRequest(location, self._password(), self._credentials(), access=access)
         else:
             found = self._declared(name, access)
+        place = chosen.resolved("backups_path")
+        typed = [one for one in chosen.all() if one.origin is Origin.FLAG and one.setting.name in _OPENING]
         return replace(
             found,
+            table=place.table if place.origin is Origin.TABLE else "",
+            flags=tuple(word for one in typed for word in flags(one)),
             require_mount=chosen.flag("require_mount"),
             stall_seconds=chosen.seconds("stall_timeout"),
         )

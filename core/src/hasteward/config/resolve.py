@@ -40,6 +40,8 @@ class Resolved:
     value: Value
     origin: Origin
     place: str = ""
+    #: the name of the table, if it comes from one
+    table: str = ""
 
     @property
     def shown(self) -> Value:

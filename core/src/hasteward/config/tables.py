@@ -56,7 +56,7 @@ class Table:
                 value = from_toml(known[name], raw, key)
             except InvalidInput as error:
                 raise self.wrong(key, error.message, error.hint, error.code) from None
-            found[name] = Resolved(known[name], value, Origin.TABLE, f"{name} in {self}")
+            found[name] = Resolved(known[name], value, Origin.TABLE, f"{name} in {self}", self.name)
         return found
 
     def text(self, key: str, default: str) -> str:

@@ -253,6 +253,7 @@ def test_a_full_disk_leaves_a_repository_that_can_be_read_and_the_next_run_compl
 
     assert failed.error is not None
     assert failed.error.code == "restic.full"
+    assert failed.error.message.endswith(": no space left on device")
     assert open_at(target, password=OTHER).snapshots() == []
     ballast.unlink()
     assert copied(location, target).status is ExitCode.OK

@@ -129,4 +129,4 @@ def test_a_full_repository_names_what_makes_room() -> None:
     error = failure(Outcome(1, b"", stderr), doing="saving x", location="/my backups", redact=Redactor([]))
 
     assert error.code == "restic.full"
-    assert error.hint.endswith(": restic -r '/my backups' prune --max-repack-size 0")
+    assert error.hint.endswith(": hasteward prune --backups-path '/my backups' --dry-run")

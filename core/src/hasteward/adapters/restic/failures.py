@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-import shlex
 import signal
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from hasteward.adapters.restic.location import init_command, local_path, redact_location
+from hasteward.adapters.restic.location import command_for, local_path, redact_location
+from hasteward.adapters.secrets import Secrets
 from hasteward.domain.errors import (
     DependencyError,
     HastewardError,
@@ -34,6 +34,9 @@ _FULL = re.compile(
 _RETRYING = re.compile(r"^.* returned error, retrying after [^:]*: (.*)$", re.MULTILINE)
 #: the file whose request is retried, ``data/3f5a…``
 _RETRIED = re.compile(r"(?:<|\\u003c)(\w+/[0-9a-f]+).* returned error, retrying")
+#: a frame of a Go stack trace: the function, and below it the file and line
+_FRAME = re.compile(r"^.*\n\t\S+:\d+.*$", re.MULTILINE)
+_CRASH = re.compile(r"^(?:panic|fatal error): .*", re.MULTILINE)
 _CACHE = "unable to open cache"
 _HELD_BY = re.compile(r"already locked (?:exclusively )?by (.*)")
 
@@ -57,7 +60,7 @@ class Outcome:
 
         said = find_message(ExitErrorMessage, self.stderr)
         if said is None:
-            return _first_line("\n".join(reversed(self.stderr.splitlines())))
+            return _plain_reason(self.stderr)
         reason = _first_line(said.message)
         if "context canceled" in reason:
             # restic's way to say that another part of it failed first, which it has reported
@@ -80,6 +83,19 @@ class Outcome:
         """The last error of the backend while restic was retrying."""
         found: list[str] = _RETRYING.findall(self.stderr)
         return found[-1] if found else ""
+
+
+def _plain_reason(stderr: str) -> str:
+    """The error in output that is not JSON: why Go has crashed, or the last message before a stack trace."""
+    if crash := _CRASH.search(stderr):
+        return crash[0]
+    lines = [line for line in _FRAME.sub("", stderr).splitlines() if line.strip()]
+    # a fatal error may have more lines, which explain it
+    fatal = [line for line in lines if line.startswith("Fatal: ")]
+    # the other parts of restic give up after the one that has failed
+    causes = [line for line in lines if "context canceled" not in line]
+    last = "".join((fatal or lines)[-1:])
+    return _first_line(causes[-1] if causes and "context canceled" in last else last)
 
 
 def _first_line(text: str) -> str:
@@ -106,40 +122,31 @@ def _nobody(_reason: str) -> None:
     """The default: retries are not reported."""
 
 
-class Redactor:
+class Redactor(Secrets):
     """Removes secrets from text of restic, a backend or a library."""
 
-    def __init__(self, secrets: Iterable[str]) -> None:
-        # the longest first, or a secret that contains another would be hidden only in part
-        self._secrets = sorted(set(secrets), key=len, reverse=True)
 
-    def __repr__(self) -> str:
-        return f"Redactor({len(self._secrets)} secrets)"
-
-    def __call__(self, text: str) -> str:
-        """The text without secrets."""
-        for secret in self._secrets:
-            text = text.replace(secret, "***")
-        return redact_location(text)
-
-
-def failure(outcome: Outcome, *, doing: str, location: str, redact: Redactor) -> HastewardError:
-    """The error for a restic that failed."""
+def failure(
+    outcome: Outcome, *, doing: str, location: str, redact: Redactor, named: Sequence[str] = ()
+) -> HastewardError:
+    """The error for a restic that failed. `named` are the flags that lead to the repository."""
     where = redact_location(location)
     words = redact(outcome.reason())
     match outcome.status:
         case code if code == _NO_REPOSITORY:
-            return RepositoryMissing(f"there is no restic repository at {where}", hint=_create_hint(location))
+            return RepositoryMissing(
+                f"there is no restic repository at {where}", hint=_create_hint(location, named)
+            )
         case code if code == _LOCKED:
             from hasteward.adapters.restic.messages import ExitErrorMessage, find_message
 
             said = find_message(ExitErrorMessage, outcome.stderr)
-            holder = _HELD_BY.search(said.message) if said else None
+            holder = _HELD_BY.search(said.message if said else outcome.stderr)
             by = f" by {redact(holder[1])}" if holder else ""
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
-                hint="wait until the other restic has ended; if it is dead, remove its lock:"
-                f" {shlex.join(['restic', '-r', where, 'unlock'])}",
+                hint="run it again when the other restic has ended; if that is dead, a run removes its lock"
+                " once it is 30 minutes old",
             )
         case code if code == _WRONG_PASSWORD:
             return WrongPassword(
@@ -159,19 +166,19 @@ def failure(outcome: Outcome, *, doing: str, location: str, redact: Redactor) ->
             " the cache only contains copies of the repository's files",
             code="restic.cache",
         )
-    return _by_words(f"{doing} failed: {words or f'restic exited with {outcome.status}'}", words, where)
+    message = f"{doing} failed: {words or f'restic exited with {outcome.status}'}"
+    return _by_words(message, words, command_for(location, named, "prune", "--dry-run"))
 
 
-def _by_words(message: str, words: str, where: str) -> HastewardError:
+def _by_words(message: str, words: str, prune: str) -> HastewardError:
     """The error for exit code 1, which can mean anything; only the message tells whether the backend was the
     reason.
     """
     if _FULL.search(words):
-        # without repacking, prune itself needs no space
-        prune = shlex.join(["restic", "-r", where, "prune", "--max-repack-size", "0"])
         return RunFailed(
             message,
-            hint=f"free some space on the storage of the repository; to delete unused data: {prune}",
+            hint="free some space on the storage of the repository; a prune needs none, and this"
+            f" shows what it would remove: {prune}",
             code="restic.full",
         )
     if _DENIED.search(words):
@@ -197,9 +204,9 @@ def stalled(outcome: Outcome, *, doing: str, seconds: float, redact: Redactor) -
     )
 
 
-def _create_hint(location: str) -> str:
+def _create_hint(location: str, named: Sequence[str]) -> str:
     path = local_path(location)
-    create = f"create it: {init_command(location)}"
+    create = f"create it: {command_for(location, named, 'init')}"
     if path is not None and not path.is_dir():
         return f"the directory does not exist: is the volume mounted? if it is, {create}"
     return create

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -43,7 +44,14 @@ class ResticKeys:
 
     def list(self, password: str) -> list[Key]:
         """Every key, oldest first."""
-        answer = self._with(password).run(["key", "list", "--json", "--no-lock"], doing="listing the keys")
+        return self._listed(self._with(password))
+
+    def current(self) -> str:
+        """The id of the key that the launcher's own password opens."""
+        return next(key.id for key in self._listed(self._launcher) if key.current)
+
+    def _listed(self, launcher: Launcher) -> builtins.list[Key]:
+        answer = launcher.run(["key", "list", "--json", "--no-lock"], doing="listing the keys")
         try:
             found = _KEYS.validate_json(answer)
         except ValueError as error:
@@ -61,7 +69,7 @@ class ResticKeys:
         if len(self.list(password)) >= MOST_KEYS:
             raise InvalidInput(
                 f"the repository at {self._where} has {MOST_KEYS} keys, and restic tries no more than that",
-                hint="hasteward key list   # and remove one that is not needed",
+                hint="remove one that is not needed: hasteward key list",
                 code="key.too_many",
             )
         launcher = replace(self._with(password), passwords={"--new-password-file": new})

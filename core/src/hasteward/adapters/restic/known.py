@@ -6,10 +6,10 @@ import contextlib
 import json
 import os
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from hasteward.adapters.restic.location import init_command, local_path, redact_location
+from hasteward.adapters.restic.location import command_for, local_path, redact_location
 from hasteward.domain.errors import InvalidInput, Refused
 
 
@@ -28,7 +28,7 @@ class KnownRepositories:
     def __init__(self, file: Path | None) -> None:
         self._file = file
 
-    def check(self, location: str, repository_id: str) -> None:
+    def check(self, location: str, repository_id: str, named: Sequence[str] = ()) -> None:
         """Record a new location. Refuse a known one that now contains another repository."""
         key = place_of(location)
         known = self._load()
@@ -39,12 +39,12 @@ class KnownRepositories:
             raise Refused(
                 f"the repository at {key} is {repository_id[:8]}, but it was {before[:8]} when last used",
                 hint="check that the right volume is mounted and the URL is correct; if it is intended: "
-                + init_command(location, "--force"),
+                + command_for(location, named, "init", "--force"),
                 code="repository.changed",
             )
         self._store(known | {key: repository_id})
 
-    def require_new(self, location: str) -> None:
+    def require_new(self, location: str, named: Sequence[str] = ()) -> None:
         """Refuse to create a repository at a known location, because its volume may only be unmounted."""
         key = place_of(location)
         before = self._load().get(key)
@@ -52,7 +52,7 @@ class KnownRepositories:
             raise Refused(
                 f"there is no repository at {key} any more, but {before[:8]} was there when last used",
                 hint="check that the right volume is mounted; if it was removed on purpose: "
-                + init_command(location, "--force"),
+                + command_for(location, named, "init", "--force"),
                 code="repository.gone",
             )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+from collections.abc import Sequence
 from pathlib import Path
 
 from hasteward.domain.errors import Refused
@@ -20,10 +21,18 @@ def redact_location(text: str) -> str:
     return without_passwords(text)
 
 
+def command_for(location: str, named: Sequence[str], *words: str) -> str:
+    """A command for this repository. `named` are the flags by which the user has named it, if they are known.
+
+    A location with a password is not included.
+    """
+    place = named or (["--backups-path", location] if redact_location(location) == location else [])
+    return shlex.join(["hasteward", *words[:1], *place, *words[1:]])
+
+
 def init_command(location: str, *flags: str) -> str:
-    """The command that creates a repository there. A location with a password is not included."""
-    place = ["--backups-path", location] if redact_location(location) == location else []
-    return shlex.join(["hasteward", "init", *place, *flags])
+    """The command that creates a repository there."""
+    return command_for(location, (), "init", *flags)
 
 
 def backend_of(location: str) -> str:
@@ -64,6 +73,13 @@ def require_mount(location: str) -> None:
             hint="mount the volume for the repository, or omit --require-mount",
             code="repository.not_mounted",
         )
+
+
+def is_mounted_here(location: str) -> bool:
+    """Whether a volume of the cluster can be at this path: one is mounted there, or in a Pod above it."""
+    real = Path(location).resolve()
+    point = _mount_point_of(real)
+    return point == real or (point != Path("/") and "KUBERNETES_SERVICE_HOST" in os.environ)
 
 
 def _mount_point_of(real: Path) -> Path:

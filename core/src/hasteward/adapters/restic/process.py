@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import re
 import select
 import shutil
 import signal
@@ -17,7 +18,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from hasteward.adapters.restic.environment import (
-    SHORTEST_SECRET,
     cache_usable,
     child_environment,
     secrets_in,
@@ -33,6 +33,9 @@ PIPE_BYTES = 1024 * 1024
 _STDERR_KEPT = 64 * 1024
 #: with less I/O than this until the stall timeout, restic is retrying and makes no progress
 _PROGRESS_BYTES = 64 * 1024
+#: the commands that delete files, which moves next to no bytes; they count the files in their output
+_DELETING = frozenset({"forget", "prune"})
+_COUNTED = re.compile(rb"(\d+ / \d+ [a-z ]+)\s*\Z")
 _TERM_SECONDS = 5.0
 _LOOK_SECONDS = 0.5
 
@@ -68,7 +71,9 @@ class ResticProcess:
         redact: Redactor,
         retries: Retries | None = None,
         listen: Callable[[bytes], None] | None = None,
+        named: Sequence[str] = (),
     ) -> None:
+        self._named = named
         self._child = child
         self._retries = retries or Retries()
         self._heard = listen
@@ -132,12 +137,13 @@ class ResticProcess:
 
         `tell` is called with the number of bytes that were transferred so far.
         """
-        mark, since = self._work_done(), time.monotonic()
+        mark, counted, since = self._work_done(), b"", time.monotonic()
         while not self._ended.wait(min(_LOOK_SECONDS, stall_seconds)):
             now, done = time.monotonic(), self._work_done()
             tell(done)
-            if done - mark >= _PROGRESS_BYTES:
-                mark, since = done, now
+            count = _COUNTED.search(_content(self._stdout, 256))
+            if done - mark >= _PROGRESS_BYTES or (count and count[1] != counted):
+                mark, counted, since = done, count[1] if count else counted, now
             elif now - since >= stall_seconds:
                 raise ResticStalled
         return self.outcome()
@@ -171,7 +177,7 @@ class ResticProcess:
 
     def failure(self, doing: str, location: str) -> HastewardError:
         """The domain error for the way it ended."""
-        return failure(self.outcome(), doing=doing, location=location, redact=self.redact)
+        return failure(self.outcome(), doing=doing, location=location, redact=self.redact, named=self._named)
 
     def stall_error(self, doing: str, seconds: float) -> HastewardError:
         """The domain error for ResticStalled."""
@@ -239,6 +245,8 @@ class Launcher:
     passwords: Mapping[str, str] = field(default_factory=dict, repr=False)
     #: called repeatedly with everything that restic has printed so far
     listen: Callable[[bytes], None] | None = None
+    #: the flags that lead to the repository, for suggested commands
+    named: Sequence[str] = ()
 
     def start(
         self, arguments: Sequence[str], *, descriptors: Sequence[int] = (), stream_stdout: bool = False
@@ -248,6 +256,8 @@ class Launcher:
         environment = child_environment(self.environment, self.location, value)
         if arguments[0] == "backup":
             environment["TMPDIR"] = temporary_directory(environment)
+        if deleting := arguments[0] in _DELETING:
+            environment["RESTIC_PROGRESS_FPS"] = f"{max(0.1, 4 / self.patience):.2f}"
         if self.source:
             environment["RESTIC_FROM_REPOSITORY"] = self.source
         options = [] if cache_usable(environment) else ["--no-cache"]
@@ -262,7 +272,7 @@ class Launcher:
                 environment["RESTIC_PASSWORD_FILE"] = f"/dev/fd/{secret}"
             else:
                 # restic strips spaces from a file, but not from stdin; --quiet hides its notice about stdin
-                stdin, options = secret, [*options, "--quiet"]
+                stdin, options = secret, options if deleting else [*options, "--quiet"]
             stdout, stderr = (_memory_file(name, stack) for name in ("stdout", "stderr"))
             argv = [*_death_signal(), self.program.path, *options, *arguments]
             argv += [f"{option}=/dev/fd/{descriptor}" for option, descriptor in more.items()]
@@ -282,7 +292,7 @@ class Launcher:
                 raise DependencyError(
                     f"restic could not be started: {error}", code="restic.missing"
                 ) from error
-            own = _long_enough(value.strip(), *self.passwords.values())
+            own = (value.strip(), *self.passwords.values())
             return ResticProcess(
                 child,
                 stdout=os.dup(stdout),
@@ -290,6 +300,7 @@ class Launcher:
                 redact=Redactor([*own, *secrets_in(self.environment)]),
                 retries=self.retries,
                 listen=self.listen,
+                named=self.named,
             )
 
     def run(self, arguments: Sequence[str], *, doing: str) -> bytes:
@@ -341,11 +352,6 @@ def _memory_file(name: str, stack: ExitStack) -> int:
     descriptor = os.memfd_create(f"restic-{name}")
     stack.callback(os.close, descriptor)
     return descriptor
-
-
-def _long_enough(*passwords: str) -> list[str]:
-    """Passwords that are long enough to be redacted. Redacting a short one would hide ordinary words."""
-    return [password for password in passwords if len(password) >= SHORTEST_SECRET]
 
 
 def _death_signal() -> list[str]:

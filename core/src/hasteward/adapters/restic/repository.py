@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import datetime
 from typing import Literal, Protocol, cast
 
-from hasteward.adapters.restic.environment import without_credentials
+from hasteward.adapters.restic.environment import with_credentials
 from hasteward.adapters.restic.location import redact_location
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
@@ -40,7 +40,7 @@ class ResticRepository:
 
     `environment` is added to our own environment. If `credentials` (the variables of the backend) are given,
     none are taken from there. `patience` is the stall timeout in seconds of calls that have no parameter for
-    it.
+    it. `named` are the flags that lead to it, for suggested commands.
 
     Reads take no lock, because a read-only or append-only repository cannot store one, and because they must
     not wait for a prune or for the lock of a dead process.
@@ -55,13 +55,12 @@ class ResticRepository:
         *,
         credentials: Mapping[str, str] | None = None,
         patience: float = 60.0,
+        named: Sequence[str] = (),
     ) -> None:
         if not location:
             raise InvalidInput("no repository was given", hint="set --backups-path or HASTEWARD_BACKUPS_PATH")
-        merged = {**os.environ, **(environment or {})}
-        if credentials is not None:
-            merged = {**without_credentials(merged), **credentials}
-        self.launcher = Launcher(program, location, password, merged, patience)
+        merged = with_credentials({**os.environ, **(environment or {})}, credentials)
+        self.launcher = Launcher(program, location, password, merged, patience, named=named)
         self._pending: dict[tuple[str, ...], Pending] = {}
 
     def __repr__(self) -> str:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import base64
 import binascii
+import contextlib
 import re
+from collections.abc import Iterator
 
 from hasteward.adapters.restic.environment import credentials_for
 from hasteward.adapters.restic.location import backend_of
@@ -14,7 +16,7 @@ from hasteward.app.resources.kinds import REPOSITORIES, location_of
 from hasteward.app.resources.models import SecretRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.saved import NotText, text_of
-from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Json, Kubernetes
+from hasteward.ports.kubernetes import SECRETS, ApiForbidden, ApiNotFound, Json, Kubernetes
 
 _NAME = re.compile("[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
@@ -42,7 +44,30 @@ def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None)
         credentials=_credentials(kubernetes, credentials, name, backend_of(restic.repository)),
         access=access or Access(),
         name=location_of(name),
+        claim=restic.volume_claim or "",
     )
+
+
+def with_secret(
+    kubernetes: Kubernetes, reference: str, access: Access
+) -> Iterator[tuple[str, RepositoryRequest | None]]:
+    """The BackupRepositories whose password is ``NAMESPACE/NAME/KEY``, as ``kubernetes:NAME``; none if they
+    may not be listed. None stands for one whose credentials cannot be read.
+    """
+    try:
+        bodies = kubernetes.list(REPOSITORIES, "")
+    except (ApiNotFound, ApiForbidden):
+        return
+    for body in bodies:
+        try:
+            secret = objects.repository(body).restic.password_secret_ref
+        except InvalidInput:
+            continue
+        if f"{secret.namespace}/{secret.name}/{secret.key}" == reference:
+            request = None
+            with contextlib.suppress(HastewardError):
+                request = request_of(body, kubernetes, access)
+            yield location_of(body["metadata"]["name"]), request
 
 
 def _get(kubernetes: Kubernetes, name: str) -> Json:

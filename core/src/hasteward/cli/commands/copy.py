@@ -38,6 +38,7 @@ TYPE = Setting(
 
 
 def _text(data: CopyData, paint: Paint) -> Iterable[str]:
+    from hasteward.cli.render.hints import hint_lines
     from hasteward.cli.render.human import dry_run
     from hasteward.domain.units import size
 
@@ -46,8 +47,7 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
     for one in data.targets:
         if one.error:
             yield f"{paint.bad(one.location)}: {one.error.message}"
-            if one.error.hint:
-                yield f"  hint: {one.error.hint}"
+            yield from (f"  {mark}: {text}" for mark, text in hint_lines(one.error.hint) if text)
         elif not data.dry_run or not one.copied:
             new = f"{len(one.copied)} copied ({size(one.size)})" if one.copied else "nothing new"
             yield f"{paint.good(one.location)}: {new}" + (f", {one.there} already there" if one.there else "")

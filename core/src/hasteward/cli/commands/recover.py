@@ -25,12 +25,17 @@ TO = Setting(
 
 
 def _text(data: RecoverData, paint: Paint) -> Iterable[str]:
-    if not data.files:
+    from hasteward.domain.units import counted
+
+    if not data.files and not data.hidden:
         yield "No file was deleted or overwritten since then"
-    elif data.dry_run:
-        yield f"{data.files} files would be restored"
-    else:
-        yield paint.good(f"{data.files} files are restored")
+        return
+    if data.files:
+        files = counted(data.files, "file")
+        yield f"{files} would be restored" if data.dry_run else paint.good(f"Restored {files}")
+    for name in data.hidden:
+        yield f"{name} {'would be' if data.dry_run else 'is'} hidden, because restic cannot read it"
+    if not data.dry_run:
         yield "next: hasteward check"
 
 
@@ -55,7 +60,8 @@ VERB = Verb(
     _run,
     "For a repository in a bucket with versioning. Restores the files that were deleted or overwritten after"
     " that time, by accident or by somebody with the credentials of the backups. Newer files stay, including"
-    " backups. Needs the credentials of the administrator (deploy/s3).",
+    " backups, but those that restic cannot read are hidden."
+    " Needs the credentials of the administrator (deploy/s3).",
     settings=(TO, DRY_RUN, *REPOSITORY),
     exit_codes={
         code: text

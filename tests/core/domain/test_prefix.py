@@ -1,0 +1,23 @@
+"""What messages call the place behind ``--via``."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward.domain.prefix import place_name
+
+
+@pytest.mark.parametrize(
+    ("prefix", "name"),
+    [
+        ("docker exec -i shop-db", "shop-db"),
+        ("sudo docker compose exec -T -u dba --env A=b db", "db"),
+        ("/usr/bin/ssh -T -o BatchMode=yes -i key joe@db1 sudo -u dba", "db1"),
+        ("ssh db1 podman exec -i shop-db", "shop-db on db1"),
+        ("sudo -u dba", "sudo -u dba"),
+        ("env SOCKET=/run/a PORT=5432 PATH=/opt/bin:/bin", "env SOCKET=/run/a …"),
+        ("", ""),
+    ],
+)
+def test_a_place_is_named_by_its_container_or_host(prefix: str, name: str) -> None:
+    assert place_name(prefix.split()) == name
