@@ -7,12 +7,9 @@ import io
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from hasteward.domain.errors import ExitCode
-
-if TYPE_CHECKING:
-    from hasteward.app.results import ErrorData
 
 
 def camel(name: str) -> str:
@@ -36,9 +33,9 @@ class Shape:
         return ExitCode.OK
 
     @property
-    def errors_within(self) -> tuple[ErrorData, ...]:
-        """The errors of the parts that failed, if `status` is not OK. They become the `errors` of the answer,
-        where hooks, notices and the operator look for the reason.
+    def errors_within(self) -> tuple[Any, ...]:
+        """The `ErrorData` of the parts that failed, if `status` is not OK. They become the `errors` of the
+        answer, where hooks, notices and the operator look for the reason.
         """
         return ()
 

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.restic.environment import credentials_for, with_credentials
 from hasteward.adapters.stores.address import Address, proxy_for
 from hasteward.adapters.stores.credentials import (
     Container,
@@ -20,6 +19,7 @@ from hasteward.adapters.stores.credentials import (
     role_of,
     source_of,
 )
+from hasteward.adapters.stores.variables import credentials_for, with_credentials
 from hasteward.domain.errors import InvalidInput
 
 IRSA = {"AWS_ROLE_ARN": "arn:role", "AWS_WEB_IDENTITY_TOKEN_FILE": "/token", "AWS_REGION": "eu-west-3"}

@@ -13,13 +13,13 @@ from contextlib import AbstractContextManager
 from datetime import datetime
 from typing import Literal, Protocol, cast
 
-from hasteward.adapters.restic.environment import with_credentials
 from hasteward.adapters.restic.location import redact_location
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
 from hasteward.adapters.restic.program import Program
 from hasteward.adapters.restic.read import SmallFile, reading
 from hasteward.adapters.restic.save import saving
+from hasteward.adapters.stores.variables import with_credentials
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
 from hasteward.ports.repository import Repository, RepositoryInfo, SaveStream

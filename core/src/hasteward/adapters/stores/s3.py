@@ -14,8 +14,8 @@ from functools import cached_property
 from http import HTTPStatus
 from typing import Any
 
-from hasteward.adapters.restic.environment import for_backend, with_credentials
 from hasteward.adapters.stores.address import Address, is_s3
+from hasteward.adapters.stores.variables import for_backend, with_credentials
 from hasteward.domain.errors import DependencyError, HastewardError, PermissionDenied, RunFailed
 from hasteward.domain.units import counted
 from hasteward.domain.versions import FileVersion

@@ -1,0 +1,98 @@
+"""The environment variables with which the storage of a repository is reached. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from hasteward.adapters.secrets import SHORTEST
+
+#: Of restic's own variables, only those for the connection and the storage format are passed on. Others would
+#: change the meaning of a command: RESTIC_HOST, for example, would hide all snapshots. Passwords are passed
+#: by file descriptor.
+_OWN = "RESTIC_"
+_LEADING = (
+    "RESTIC_REST_",
+    "RESTIC_AWS_",
+    "RESTIC_CACERT",
+    "RESTIC_TLS_CLIENT_CERT",
+    "RESTIC_HTTP_USER_AGENT",
+    "RESTIC_KEY_HINT",
+    "RESTIC_FEATURES",
+    "RESTIC_CACHE_DIR",
+    "RESTIC_COMPRESSION",
+    "RESTIC_PACK_SIZE",
+    "RESTIC_READ_CONCURRENCY",
+)
+_SECRET_NAME = re.compile(r"SECRET|PASSWORD|TOKEN|ACCOUNT_KEY|_KEY$|_PASS$|_PASSCODE$|_SAS$")
+#: the variables with credentials for each backend, by the prefix of its locations
+_CREDENTIALS = {
+    "rest": ("RESTIC_REST_",),
+    # not all of MINIO_: Kubernetes sets MINIO_PORT and others for a Service of that name
+    "s3": (
+        "AWS_",
+        "RESTIC_AWS_",
+        "MINIO_ROOT_",
+        "MINIO_ACCESS_",
+        "MINIO_SECRET_",
+        "MINIO_SHARED_",
+        "MINIO_ALIAS",
+    ),
+    "b2": ("B2_",),
+    "azure": ("AZURE_",),
+    "gs": ("GOOGLE_",),
+    "swift": ("OS_", "ST_"),
+    "rclone": ("RCLONE_",),
+}
+ALL_CREDENTIALS = tuple(prefix for prefixes in _CREDENTIALS.values() for prefix in prefixes)
+#: what a cloud sets in a Pod instead of a secret: IRSA, Pod Identity and ECS, Azure's workload identity
+_WORKLOAD = (
+    "AWS_ROLE_",
+    "AWS_WEB_IDENTITY_",
+    "AWS_CONTAINER_",
+    "AWS_REGION",
+    "AWS_EC2_METADATA_",
+    "AZURE_CLIENT_ID",
+    "AZURE_TENANT_ID",
+    "AZURE_FEDERATED_",
+    "AZURE_AUTHORITY_",
+)
+
+
+def for_backend(given: Mapping[str, str]) -> dict[str, str]:
+    """The variables with which a backend is reached. Settings of hasteward are not passed on."""
+    return {
+        name: value
+        for name, value in given.items()
+        if not name.startswith((_OWN, "HASTEWARD_")) or name.startswith(_LEADING)
+    }
+
+
+def with_credentials(given: Mapping[str, str], own: Mapping[str, str] | None) -> dict[str, str]:
+    """The environment for a repository whose `own` variables replace the credentials in `given`.
+
+    If they hold no secret, only a region or an account's name for example, the workload's identity stays.
+    """
+    if own is None:
+        return dict(given)
+    kept = () if any(_SECRET_NAME.search(name) for name in own) else _WORKLOAD
+    identity = {name: value for name, value in given.items() if name.startswith(kept)}
+    return without_credentials(given) | identity | dict(own)
+
+
+def without_credentials(given: Mapping[str, str]) -> dict[str, str]:
+    """The environment without credentials of any backend, for a repository that has its own."""
+    return {name: value for name, value in given.items() if not name.startswith(ALL_CREDENTIALS)}
+
+
+def credentials_for(backend: str, given: Mapping[str, str]) -> dict[str, str]:
+    """The variables in `given` for one backend (``s3``, ``rest``); a local directory has none."""
+    prefixes = _CREDENTIALS.get(backend, ())
+    return {name: value for name, value in given.items() if name.startswith(prefixes) and value}
+
+
+def secrets_in(environment: Mapping[str, str]) -> list[str]:
+    """The values of variables whose names mark them as secrets; no message may contain them."""
+    return [
+        value for name, value in environment.items() if _SECRET_NAME.search(name) and len(value) >= SHORTEST
+    ]
