@@ -91,7 +91,8 @@ def test_the_schema_describes_the_answer(
     document = schema(command)
     assert set(envelope) == set(document["properties"]) == set(document["required"])
     data = document["$defs"]["Data"]
-    assert set(envelope["data"]) == set(data["properties"]) == set(data["required"])
+    # a field that was added later is not required, so that older answers stay valid
+    assert set(envelope["data"]) == set(data["properties"]) >= set(data["required"])
     for name, value in envelope["data"].items():
         reference = data["properties"][name].get("items", {}).get("$ref")
         if reference and value:
