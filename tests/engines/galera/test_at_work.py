@@ -73,6 +73,7 @@ def test_the_last_seconds_of_a_recovery_are_left_to_the_operator(
 ) -> None:
     """After ten minutes it gives that bootstrap up, and stops all members again."""
     stage.world.latch, stage.world.servers["db-2"].stale = "False", True
+    stage.world.servers["db-1"].unprobed, stage.world.servers["db-1"].restarts = True, 3
     stage.world.recovery = {"bootstrap": {"pod": "db-2", "time": chosen}}
 
     assert remedies(stage.triage()) == [wanted, "none", "none"]
@@ -109,6 +110,7 @@ def test_without_the_right_to_query_servers_their_probes_count(stage: Stage) -> 
 
     context = stage.context()
     stage.api.on_call = view
+    stage.api.denied = {("create", "pods/exec")}
 
     report = plugin.triage(context, CLUSTER)
 

@@ -80,6 +80,7 @@ ENDS = {
     "flow-control-stall": End("wait", "galera-commits-hang", lift=_applied),
     "force-left-set": End("wait", "galera-forced-left", lift=lambda lab: lab.start("db-0"), unattended=True),
     "frozen": End(BLIND, lift=lambda lab: lab.kill("db-1")),
+    "hangs-on-full-volume": End("reseed", "galera-disk"),
     "killed-one-rejoined": End("nothing"),
     "latched-but-healthy": End("relief", "galera-latch-hazard"),
     "lineage-split": SPLIT,

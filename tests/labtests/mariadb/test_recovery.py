@@ -145,6 +145,44 @@ def test_a_change_of_the_template_replaces_every_pod_and_keeps_the_data(lab: Lab
     assert marks(lab) == ["before"]
 
 
+def test_a_recovery_job_that_fails_holds_its_claim_and_comes_again_even_if_it_is_deleted() -> None:
+    scenario = load.scenario("galera-recovery-job-fails")
+    with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
+        run.reach(lab, scenario)
+        assert hand.condition(lab, "Ready", "reason") == "Failed"
+        assert "\n" in hand.condition(lab, "Ready", "message")
+
+        lab.wait(lambda: [pod.rpartition("-")[0] for pod in lab.pods] == ["db-2-recovery"], 120)
+        hand.suspend(lab)
+        lab.client.call("DELETE", "/apis/batch/v1/namespaces/db/jobs/db-2-recovery")
+
+        # the pass ends at its timeout, and starts all pods before it looks at the suspension
+        lab.wait(lambda: hand.condition(lab, "Ready", "reason") == "Suspended", 120)
+        assert set(PODS) <= set(lab.pods)
+
+
+def test_with_maxscale_the_primary_that_is_named_does_not_become_it(lab: Lab) -> None:
+    named = {"maxScaleRef": {"name": "proxy"}, "galera": {"primary": {"podIndex": 1}}}
+    lab.client.call("PATCH", lab.cluster_path, {"spec": named})
+    # a later change that is carried out shows that the operator has seen this one
+    lab.client.call("PATCH", lab.cluster_path, {"spec": {"storage": {"size": "2Gi"}}})
+    lab.wait(lambda: hand.condition(lab, "StorageResized") == "True", 60)
+    assert lab.primary == "db-0"
+
+    lab.client.call("PATCH", lab.cluster_path, {"spec": {"maxScaleRef": None}})
+
+    lab.wait(lambda: lab.primary == "db-1", 60)
+
+
+def test_a_larger_size_fails_every_pass_if_the_claims_cannot_grow(lab: Lab) -> None:
+    lab.client.call("PATCH", "/apis/storage.k8s.io/v1/storageclasses/lab", {"allowVolumeExpansion": False})
+
+    lab.client.call("PATCH", lab.cluster_path, {"spec": {"storage": {"size": "2Gi"}}})
+
+    lab.wait(lambda: "must support resize" in hand.condition(lab, "Ready", "message"), 60)
+    assert hand.condition(lab, "StorageResized") == "False"
+
+
 def test_row_04_one_volume_for_all_and_a_policy_that_gives_it_back() -> None:
     """Rank 4; pkg/builder/statefulset_builder.go: reuseStorageVolume and the retention policy."""
     spec = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Forbidden, Known, Unread
+from hasteward import Known, Unread
 from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts, View
 from hasteward_galera.facts.formatting import counted
 from hasteward_galera.resources import ZERO
@@ -51,14 +51,9 @@ def cannot_accept_writes(member: MemberEvidence) -> bool:
 
 
 def serves_by_probe(member: MemberEvidence) -> bool:
-    """Whether we may not query its server, but its pod is ready: the probe demands Primary and Synced."""
+    """Whether our role allows no query, and its pod is ready: the probe demands Primary and Synced."""
     pod = member.pod
-    return (
-        isinstance(member.server, Forbidden)
-        and isinstance(pod, Known)
-        and pod.value.alive
-        and pod.value.ready
-    )
+    return member.view_only and isinstance(pod, Known) and pod.value.alive and pod.value.ready
 
 
 def serves_without_history(member: MemberEvidence) -> bool:

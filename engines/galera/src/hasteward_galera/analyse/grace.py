@@ -10,13 +10,14 @@ from hasteward import Known
 from hasteward_galera.analyse.components import components
 from hasteward_galera.evidence import CRASHES, ClusterFacts, Evidence, MemberEvidence
 
+_NOT_RESTARTED = "error restarting Pods"
 #: messages of a recovery that will fail again
 _FAILED = (
     "recovery status not completed",
     "bootstrap source not found",
     "error getting state",
     "error performing recovery",
-    "error restarting Pods",
+    _NOT_RESTARTED,
 )
 #: after this time the operator gives up a bootstrap, and stops all members again
 _BOOTSTRAP_SECONDS = 10 * 60
@@ -35,13 +36,16 @@ class Work(StrEnum):
 def work_of(evidence: Evidence) -> Work | None:
     """None if the operator does nothing, or if a member is in a state that its work does not end."""
     facts = evidence.cluster
-    if facts.suspended or any(_is_stuck(member) for member in evidence.members):
+    if facts.suspended:
+        return None
+    if facts.latched:
+        # it restarts every member that is not Synced; failures before the bootstrap stay in its message
+        fresh = facts.bootstrap_seconds < _BOOTSTRAP_SECONDS and _NOT_RESTARTED not in failed_recovery(facts)
+        return Work.RECOVERING if fresh and components(evidence) else None
+    if any(_is_stuck(member) for member in evidence.members):
         return None
     if facts.creating:
         return Work.CREATING
-    if facts.latched:
-        fresh = facts.bootstrap_seconds < _BOOTSTRAP_SECONDS and not failed_recovery(facts)
-        return Work.RECOVERING if fresh and components(evidence) else None
     unready = [one for one in evidence.members[: facts.replicas] if not _is_ready(one)]
     pending = "Updated" in facts.conditions and facts.conditions["Updated"].status == "False"
     one_by_one = len(unready) == 1 or (pending and not unready)

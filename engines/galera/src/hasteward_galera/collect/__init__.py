@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -89,8 +90,8 @@ _ENDING_SECONDS = 10.0
 _STALL_SECONDS = 5.0
 #: a server that does not start ends within this time, and its pod says so
 _RESTART_SECONDS = 3.0
-#: between two attempts of a recovery whose Job fails, the operator starts and stops all pods in this time
-_NEXT_JOB_SECONDS = 90.0
+#: how long --deep waits for a moment in which nothing starts a server on the files
+_RESTLESS_SECONDS = 120.0
 Rows = Mapping[str, Mapping[str, Any]]
 
 
@@ -119,14 +120,19 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     Raises InvalidInput if the cluster does not exist.
     """
     evidence = _collect(context, cluster)
-    deadline = context.clock.monotonic() + _NEXT_JOB_SECONDS
-    while context.depth >= Depth.DEEP and _between_jobs(evidence) and context.clock.monotonic() < deadline:
-        context.reporter.emit(StepDone("triage", "the operator restarts all members; reading again"))
-        context.clock.sleep(3 * _RESTART_SECONDS)
-        evidence = _collect(context, cluster)
-    for _ in range(_TRIES - 1):
+    if context.depth < Depth.DEEP:
+        return evidence
+    deadline = context.clock.monotonic() + _RESTLESS_SECONDS
+    for tries in itertools.count(1):
         names = [member.name for member in evidence.members if _was_restarting(member)]
-        if context.depth < Depth.DEEP or not names or not components(evidence):
+        # the back-off of a crash loop doubles, and between two recoveries the operator stops all members
+        passes = components(evidence) or fails_in_jobs(evidence.cluster)
+        started = any(_needs_stop(member) for member in evidence.members)
+        if (
+            not names
+            or not passes
+            or (tries >= _TRIES and (not started or context.clock.monotonic() > deadline))
+        ):
             break
         context.reporter.emit(StepDone("triage", f"{listed(names)} was being restarted; reading again"))
         context.clock.sleep(_RESTART_SECONDS)
@@ -134,19 +140,16 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     return evidence
 
 
-def _between_jobs(evidence: Evidence) -> bool:
-    """Whether the operator is about to stop all members. That is sooner than it could be suspended."""
-    unread = (member.files.reason for member in evidence.members if isinstance(member.files, Unread))
-    return fails_in_jobs(evidence.cluster) and any(BY_STOP in why for why in unread)
+def _needs_stop(member: MemberEvidence) -> bool:
+    return isinstance(member.files, Unread) and BY_STOP in member.files.reason
 
 
 def _was_restarting(member: MemberEvidence) -> bool:
-    """Whether a crash loop restarted its server during the read. The next back-off is longer."""
+    """Whether its server was started or stopped during the read."""
     if not isinstance(member.pod, Known) or member.pod.value.ready:
-        return False
-    started = isinstance(member.files, Unread) and BY_STOP in member.files.reason
+        return _needs_stop(member)
     ending = member.pod.value.restarts > 0 and _is_silent(member)
-    return started or ending or (member.stale_bootstrap and has_no_socket(member))
+    return _needs_stop(member) or ending or (member.stale_bootstrap and has_no_socket(member))
 
 
 def _collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
@@ -168,10 +171,17 @@ def _collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     members = tuple(
         _member(context, cluster, facts, inventory, name) for name in _names(cluster, facts, inventory)
     )
+    if isinstance(secret, Forbidden) and _may_not_exec(context, cluster):
+        members = tuple(replace(member, view_only=True) for member in members)
     evidence = Evidence(facts, stateful_set, inventory.reading, members)
     evidence = _with_servers(context, cluster, evidence, secret)
     evidence = _with_stalls(context, cluster, evidence, secret)
     return with_space(context, cluster, deepen(context, cluster, evidence))
+
+
+def _may_not_exec(context: EngineContext, cluster: ClusterRef) -> bool:
+    found = attempt("our rights", lambda: context.kubernetes.may("create", PODS, cluster.namespace, "exec"))
+    return isinstance(found, Known) and not found.value
 
 
 def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:

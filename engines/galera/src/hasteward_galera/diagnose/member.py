@@ -99,7 +99,7 @@ def _health(
 ) -> list[Finding]:
     name = member.name
     if isinstance(member.server, Forbidden):
-        may = f"kubectl auth can-i create pods/exec -n {cluster.namespace}"
+        may = f"kubectl auth can-i --list -n {cluster.namespace}"
         return [("galera-member-unread", Severity.WARNING, f"the server of {name} may not be queried", may)]
     match assessment.health:
         case Health.DOWN:

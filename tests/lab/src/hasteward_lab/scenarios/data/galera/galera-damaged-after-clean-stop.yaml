@@ -11,7 +11,7 @@ steps:
   - do: {action: corrupt, pod: db-2, path: ibdata1, how: ones}
   - do: {action: lose, pod: db-2, pattern: mysql}
   - do: {action: start, pod: db-2}
-  - wait: {until: {value: {object: pods/db-2, path: status.containerStatuses.1.restartCount, equals: 5}}, within: 80}
+  - wait: {until: {value: {object: pods/db-2, path: status.containerStatuses.0.restartCount, equals: 4}}, within: 80}
 expect:
   authority: undeterminable
   newest: [db-0, db-1]
