@@ -27,7 +27,7 @@ def choices(stage: Stage, **request: Any) -> list[str]:
     """The flags of the commands that a refusal names."""
     with pytest.raises(Refused) as caught:
         steps(stage, **request)
-    return [line.partition(f": {REPAIR} ")[2] for line in caught.value.hint.splitlines()]
+    return [line.partition(f": {REPAIR} ")[2] for line in caught.value.hint.splitlines() if REPAIR in line]
 
 
 def captured(texts: list[str]) -> list[str]:

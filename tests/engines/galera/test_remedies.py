@@ -10,6 +10,7 @@ from galera_kit import OTHER, ZERO, Stage, U, World, grastate, gvwstate, node
 
 from hasteward import plugins
 from hasteward.cli import parser
+from hasteward.cli.render.hints import hint_lines
 
 
 def _operator(world: World) -> None:
@@ -78,8 +79,13 @@ def test_every_remedy_is_a_command_that_exists(
 
     assert report.diagnoses
     for diagnosis in report.diagnoses:
-        words = shlex.split(diagnosis.remedy.partition("   (")[0])
-        assert words[0] in {"hasteward", "kubectl"}, diagnosis
         assert diagnosis.evidence, diagnosis
-        if words[0] == "hasteward":
-            parser.parse(words[1:], lambda: found)
+        for line in diagnosis.remedy.splitlines():
+            (command,) = [text for mark, text in hint_lines(line) if mark == "next"]
+            words = shlex.split(command)
+            assert words[0] in {"hasteward", "kubectl"}, diagnosis
+            assert not {"--dry-run", "--watch", "-it"} & set(words), (
+                "it must end, unasked, with some progress"
+            )
+            if words[0] == "hasteward":
+                parser.parse(words[1:], lambda: found)

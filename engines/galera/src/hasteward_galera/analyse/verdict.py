@@ -221,8 +221,10 @@ def _complete(member: MemberEvidence | None, component: Component) -> bool:
 
 
 def _counted_in(member: MemberEvidence, component: Component) -> bool:
-    """Whether a member that could not be queried is in the component's view."""
+    """Whether a member that could not be queried is in the component's view. Its files, if read, say more."""
     if member.name in component.members or member.name not in component.names:
+        return False
+    if isinstance(member.files, Known):
         return False
     server = server_of(member)
     runs = isinstance(member.pod, Unread) or (isinstance(member.pod, Known) and member.pod.value.alive)

@@ -96,7 +96,9 @@ def parse_recovered(answers: Mapping[str, Answer]) -> Recovered | Absent:
     status, log = answers["recover"].exit_status, answers["recover"].text
     found = _RECOVERED.findall(log)
     if status != 0 or not found:
-        text = f"wsrep-recover printed no position: {decisive_line(log) or f'it exited with {status}'}"
+        skipped = "WSREP: disabled, skipping position recovery"
+        why = skipped if skipped in log else decisive_line(log) or f"it exited with {status}"
+        text = f"wsrep-recover printed no position: {why}"
         if status in _NOT_ITS_FAULT or disk_full(log) or _NO_MEMORY.search(log):
             raise ValueError(text)
         return Absent(text)

@@ -13,7 +13,7 @@ _TRANSFER = re.compile(
     r"State transfer required|Requesting state transfer|Receiving IST|SST started on joiner"
 )
 _ERROR = re.compile(r"\[(?:ERROR|FATAL)\]:? +(.+)")
-_WARNING = re.compile(r"\[Warning\] +(.+)")
+_COMPLAINT = re.compile(r"\[(?:ERROR|FATAL|Warning)\]:? +(.+)")
 #: errors that only follow from an earlier one
 _CONSEQUENCE = re.compile(
     r"Aborting|Plugin '\w+' (?:init function|registration)|Plugin initialization aborted"
@@ -60,10 +60,10 @@ def decisive_line(log: str) -> str:
     """
     lines = _since_synced(log).splitlines()
     errors = [found[1] for line in lines if (found := _ERROR.search(line))]
-    warnings = [found[1] for line in lines if (found := _WARNING.search(line))]
-    full = [one for one in (*errors, *warnings) if _DISK_FULL.search(one)]
+    full = [found[1] for line in lines if (found := _COMPLAINT.search(line)) and _DISK_FULL.search(line)]
     causes = [one for one in errors if not _CONSEQUENCE.search(one)]
-    return _public(next(iter((*full, *causes, *errors)), ""))
+    # its last attempt to write is the one that it ended with, or waits for
+    return _public(next(iter((*full[-1:], *causes, *errors)), "").partition("... (Expect up to")[0])
 
 
 def _public(line: str) -> str:
