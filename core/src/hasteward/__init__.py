@@ -105,6 +105,7 @@ if TYPE_CHECKING:
     from hasteward.kit.scratch import Quarters as Quarters
     from hasteward.kit.sections import SectionWriter as SectionWriter
     from hasteward.kit.sections import require_end as require_end
+    from hasteward.kit.small_file import read_small as read_small
     from hasteward.kit.steps import Memo as Memo
     from hasteward.kit.steps import StepHandler as StepHandler
     from hasteward.kit.steps import walk as walk
@@ -199,6 +200,7 @@ _HOMES = {
     "kit.steps": "Memo StepHandler walk",
     "kit.undo": "KeptBy last_restore",
     "kit.admission": "Provisions",
+    "kit.small_file": "read_small",
     "kit.helperpod": (
         "Helper Mount Scratch SecretMount end_helper helper_pod is_helper manifest start_helper"
     ),

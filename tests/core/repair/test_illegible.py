@@ -13,13 +13,14 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
+from hasteward.hookspecs import hookimpl
 from hasteward.repair.decision import Decision, Refusal, Rule
 from hasteward.repair.feasible import feasible
 from hasteward.repair.gates import decide
-from hasteward.testing import ToyWorld
+from hasteward.testing import ToyEngine, ToyWorld
 
 REPAIR = "hasteward repair -e toy -c box -n db"
-UNKNOWN = "whatever only box-3 has (its files give no position)"
+UNKNOWN = "whatever only box-3 may have"
 
 
 def member(number: int, remediation: Remediation = Remediation.NONE, **more: Any) -> Assessment:
@@ -102,7 +103,7 @@ def test_a_choice_that_the_engine_cannot_carry_out_has_the_reason_and_no_command
 
     assert caught.value.hint.splitlines() == [
         f"overwrite box-3, which gives up {UNKNOWN} (captured first): {REPAIR} -i 3 --force",
-        "not possible now: to keep the data of box-3 (the first member is always the primary)",
+        "box-3 cannot be promoted: the first member is always the primary",
     ]
 
 
@@ -122,6 +123,34 @@ def test_a_member_that_could_not_be_read_closes_the_way(world: ToyWorld) -> None
 
     with pytest.raises(Refused, match="--force does not override this"):
         world.repair(world.engine, RepairRequest(3, force=True))
+
+
+def test_a_member_whose_server_is_down_is_captured_without_an_attempt_to_dump_it(world: ToyWorld) -> None:
+    world.harm("illegible", "box-3")
+
+    result = world.repair(world.engine, RepairRequest(3, force=True))
+
+    assert [one.member for one in result.saved] == ["", "box-3"]
+    assert not any("dump box-3" in step.text for step in world.approval.plans[0].steps)
+
+
+@pytest.mark.parametrize("state", ["illegible", "torn"])
+def test_a_cluster_without_data_to_back_up_is_no_dead_end(state: str) -> None:
+    """If the files are captured, the repair goes on; otherwise the refusal names the way."""
+
+    class Empty(ToyEngine):
+        @hookimpl
+        def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> Any:
+            raise Refused("it has no rows", hint="check the server", code="dump.empty")
+
+    world, request = ToyWorld(state, engine=Empty()), RepairRequest(3, force=True)
+
+    if state == "illegible":
+        assert [one.member for one in world.repair(world.engine, request).saved] == ["box-3"]
+    else:
+        with pytest.raises(Refused) as caught:
+            world.repair(world.engine, request)
+        assert caught.value.hint == "check the server\n--no-escrow repairs without a backup of the cluster"
 
 
 def reports() -> Iterator[TriageReport]:

@@ -75,7 +75,7 @@ def holdings(member: Assessment) -> str:
 def at_stake(report: TriageReport, member: Assessment) -> str:
     """The same as `holdings`, for a report that may have illegible members."""
     if member.member in report.illegible:
-        return f"whatever only {member.member} has (its files give no position)"
+        return f"whatever only {member.member} may have"
     return holdings(member)
 
 

@@ -4,7 +4,7 @@ member has.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability, Supported
@@ -117,10 +117,15 @@ class Escrow:
 
 
 def steps(
-    engine: Engine, cluster: ClusterRef, targets: tuple[Target, ...], *, wanted: bool
+    engine: Engine,
+    cluster: ClusterRef,
+    targets: tuple[Target, ...],
+    *,
+    wanted: bool,
+    silent: Collection[str] = (),
 ) -> tuple[Step, ...]:
     """The steps of the escrow, for the plan. Raises Refused if an escrow is required, but the engine cannot
-    dump.
+    dump. The servers of `silent` members are known not to answer.
     """
     if not wanted or not any(target.remediation.overwrites for target in targets):
         return ()
@@ -131,5 +136,6 @@ def steps(
             code="escrow.unsupported",
         )
     whole = Step(f"back up {cluster.namespace}/{cluster.name} as escrow (type=backup, reason=escrow)")
-    own = [Step(f"dump {t.member} while it still answers (type=diverged)") for t in targets if t.capture]
+    dumped = [one.member for one in targets if one.capture and one.member not in silent]
+    own = [Step(f"dump {member} while it still answers (type=diverged)") for member in dumped]
     return (whole, *own)

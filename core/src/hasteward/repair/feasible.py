@@ -24,12 +24,14 @@ def feasible(engine: Engine, context: EngineContext, report: TriageReport, refus
     first = objections[0]
     if left or first is None:
         barred = [
-            f"not possible now: to {one.text.partition(', ')[0]} ({why.message})"
+            f"{one.target.member} cannot be {'repaired' if one.request.promote is None else 'promoted'}:"
+            f" {why.message}"
             for one, why in zip(refusal.choices, objections, strict=True)
             if why is not None
         ]
         return replace(refusal, hint="\n".join([offered(left), *barred]), choices=left)
-    return Refusal(refusal.rule, f"{refusal.message}; {first.message}", first.hint or refusal.hint)
+    message = f"{refusal.message}; {first.message}"
+    return replace(refusal, message=message, hint=first.hint or refusal.hint, choices=())
 
 
 def _objection(engine: Engine, context: EngineContext, report: TriageReport, one: Choice) -> Refused | None:

@@ -57,12 +57,13 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | Non
             )
         case Authority.DIVERGED if not named:
             idle = "" if report.primaries else ", and none accepts writes"
-            return _for_a_person(
-                report,
+            refusal = Refusal(
                 Rule.DIVERGED,
                 f"the members have diverged{idle}: {report.authority_reason}; choose whose data stays;"
                 " that of the others is captured first",
+                f"hasteward triage {names} --deep",
             )
+            return _with_choices(report, refusal)
         case Authority.LEADER_NOT_PRIMARY if not named:
             return Refusal(
                 Rule.LEADER_NOT_PRIMARY,
@@ -103,14 +104,13 @@ def _waits(report: TriageReport) -> str:
     return f"{'; '.join(waits)}; until then, "
 
 
-def _for_a_person(report: TriageReport, rule: Rule, message: str) -> Refusal:
-    """A refusal that names every choice that the gates allow, and prefers none."""
+def _with_choices(report: TriageReport, refusal: Refusal) -> Refusal:
+    """The refusal with every choice that the gates allow, if there is any. It prefers none."""
     decided = [(request, decide(report, request)) for request in candidates(report)]
     choices = tuple(
         choice(report, request, found.targets[0]) for request, found in decided if isinstance(found, Decision)
     )
-    hint = offered(choices) or f"hasteward triage {report.cluster.flags} --deep"
-    return Refusal(rule, message, hint, choices)
+    return replace(refusal, hint=offered(choices) or refusal.hint, choices=choices)
 
 
 def _promote_command(report: TriageReport) -> str:
@@ -223,13 +223,14 @@ def _with_illegible(report: TriageReport, request: RepairRequest) -> Decision | 
     """No further reading would help, so a person may decide. Nothing is overwritten without a capture."""
     ordinal = request.instance if request.promote is None else request.promote
     if ordinal is None or not request.force:
-        return _for_a_person(
-            report,
+        refusal = Refusal(
             Rule.UNDETERMINABLE,
             f"cannot tell which member has the latest data: {report.authority_reason}; the files of"
             f" {', '.join(report.illegible)} give no position, so only you can decide, with --force; files"
             " are captured before they are overwritten",
+            f"hasteward triage {report.cluster.flags} --deep",
         )
+        return _with_choices(report, refusal)
     member = find_member(report, ordinal)
     if isinstance(member, Refusal):
         return member

@@ -24,7 +24,7 @@ from hasteward.domain.repair import (
     Target,
     words,
 )
-from hasteward.domain.report import Authority, Remediation, TriageReport
+from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.kit.helperpod import end_helper, left_helpers
 from hasteward.kit.journal import StoredJournal, unfinished
 from hasteward.operations.leased import leased_on_approval
@@ -247,7 +247,9 @@ def _plan_and_run(
         if not decision.targets and carried is None:
             return result if _offer_cleanup(run.context, run.cluster, left) else replace(result, dry_run=True)
         plan = _plan(run, before, decision.targets)
-        first = escrow.steps(run.engine, run.cluster, decision.targets, wanted=run.request.escrow)
+        first = escrow.steps(
+            run.engine, run.cluster, decision.targets, wanted=run.request.escrow, silent=_silent(before)
+        )
         plan = replace(plan, waits=(*plan.waits, *decision.waiting))
         title = f"repair {run.cluster.namespace}/{run.cluster.name}"
         if not run.context.approve(words(title, plan, before=first, after=postponed_steps(carried))):
@@ -366,10 +368,24 @@ def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ..
                 Warned("escrow.none", "no backup is made before the repair (--no-escrow)")
             )
         return
-    run.escrow.cluster_dump(_backup_source(report, targets))
+    try:
+        run.escrow.cluster_dump(_backup_source(report, targets))
+    except Refused as error:
+        # a cluster without data needs no backup if all that is overwritten is captured
+        captured = all(one.capture for one in targets if one.remediation.overwrites)
+        if not captured:
+            error.hint = f"{error.hint}\n--no-escrow repairs without a backup of the cluster".lstrip()
+        if not captured or error.code != "dump.empty":
+            raise
+        run.context.reporter.emit(Warned("escrow.none", f"no backup is made first: {error.message}"))
     for target in targets:
-        if target.capture:
+        if target.capture and target.member not in _silent(report):
             run.escrow.diverged_dump(target)
+
+
+def _silent(report: TriageReport) -> set[str]:
+    """The members of which only the files could be read."""
+    return {one.member for one in report.assessments if one.health is Health.DOWN} & set(report.illegible)
 
 
 def _backup_source(report: TriageReport, targets: tuple[Target, ...]) -> int | None:

@@ -34,6 +34,7 @@ from hasteward import (
     download,
     helper_like,
     in_a_pod,
+    read_small,
     text_of,
     upload,
 )
@@ -207,7 +208,7 @@ def _keys(name: str) -> tuple[str, ...]:
     if not name:
         return ()
     try:
-        return tuple(text_of(Path(name).expanduser().read_bytes()).split())
+        return tuple(text_of(read_small(Path(name).expanduser())).split())
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else error
         raise InvalidInput(f"{name} cannot be read: {why}", code="secret.file") from None

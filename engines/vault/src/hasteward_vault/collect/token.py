@@ -16,6 +16,7 @@ from hasteward import (
     DependencyError,
     EngineContext,
     InvalidInput,
+    read_small,
 )
 from hasteward_vault.facts.token import DEFAULT, Origin, TokenSource, parse_source
 
@@ -90,7 +91,7 @@ def _from_secret(context: EngineContext, cluster: ClusterRef, source: TokenSourc
 
 def _from_file(source: TokenSource) -> str:
     try:
-        return Path(source.name).expanduser().read_text(encoding="utf-8")
+        return read_small(Path(source.name).expanduser()).decode()
     except (OSError, UnicodeDecodeError) as error:
         why = error.strerror if isinstance(error, OSError) else "it is not text"
         raise InvalidInput(

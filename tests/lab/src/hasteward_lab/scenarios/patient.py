@@ -67,7 +67,7 @@ def _in_files(tool: Hasteward, where: tuple[str, ...], ordinal: int) -> set[str]
     user = ["--user=root"] if os.geteuid() == 0 else []
     subprocess.run(
         [server, "--no-defaults", *user, f"--datadir={data}", f"--tmpdir={tool.folder}", "--bootstrap"],
-        input=f"SELECT DISTINCT mark FROM {galera.SCHEMA}.{galera.TABLE} INTO OUTFILE './marks';",  # noqa: S608
+        input=f"SELECT DISTINCT mark FROM {galera.SCHEMA}.{galera.TABLE} INTO OUTFILE './marks';",  # noqa: S608  ours
         text=True,
         capture_output=True,
         timeout=120,
