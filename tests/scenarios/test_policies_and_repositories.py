@@ -79,5 +79,5 @@ def test_the_cluster_says_where_backups_go_and_how_many_stay(declared: Any) -> N
 
     assert policies.splitlines()[1].split()[-2:] == ["main", "1"]
     assert "backup in " in status
-    assert "Pruned: 1 removed, 1 stay\n" in pruned
+    assert "Pruned: 1 removed, 1 stays\n" in pruned
     assert repositories.splitlines()[1].split()[0::2][:2] == ["kubernetes:main", "ready"]

@@ -16,6 +16,7 @@ from hasteward.domain.rotation import EVERYTHING, NOTHING, Share, share_again
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, entries, manifest_path
 
 FIRST = datetime(2025, 3, 1, tzinfo=UTC)
+CHECKED = FIRST + timedelta(days=10)
 LAST_TWO = Policy(2, 0, 0, 0)
 
 
@@ -28,7 +29,7 @@ def backup(name: str, day: int | datetime, size: int = 1000, **more: Any) -> lis
 
 def record(run: str, verdict: str, hurt: Iterable[str] = (), settles: Iterable[str] = ()) -> list[Snapshot]:
     return [
-        Snapshot(f"{run}{place}", FIRST, "d", SnapshotTags("", "", "", records.TYPE, run=run, **tags), "t")
+        Snapshot(f"{run}{place}", CHECKED, "d", SnapshotTags("", "", "", records.TYPE, run=run, **tags), "t")
         for place, tags in enumerate(records.record_tags(verdict, hurt, ["3f"], settles))
     ]
 
@@ -121,13 +122,21 @@ def test_a_damaged_backup_pushes_nothing_out() -> None:
     assert kept(LAST_TWO, *made, record("r", records.DAMAGED, "de")) == "bcde"
 
 
+def test_a_backup_that_may_share_the_damage_pushes_no_checked_one_out() -> None:
+    made = [backup(name, day) for day, name in enumerate("abcdef", 7)]
+    found = record("r", records.DAMAGED, "c")
+
+    assert kept(LAST_TWO, *made, found) == "abef"
+    assert kept(LAST_TWO, *made, found, record("s", records.SOUND, settles="r")) == "ef"
+
+
 def test_damage_is_known_until_a_check_that_knew_it_settles_it() -> None:
     first, beside = record("r", records.DAMAGED, "a"), record("s", records.DAMAGED, "b")
     sound = record("t", records.SOUND, settles="r")
 
     assert records.known_damage(flat(first, sound)) is None
     assert records.known_damage(flat(first, beside, sound)) == records.KnownDamage(
-        FIRST, frozenset("s"), frozenset("b"), frozenset({"3f"})
+        CHECKED, frozenset("s"), frozenset("b"), frozenset({"3f"})
     )
     assert leftovers(flat(first, beside, sound)) == {"r0", "t0"}
 

@@ -261,7 +261,7 @@ def _not_removed(location: str, still: int, asked: int) -> HastewardError:
             code="repository.append_only",
         )
     return RunFailed(
-        f"{still} of {asked} snapshots could not be removed from {location}", hint="run it again"
+        f"{still} of {counted(asked, 'snapshot')} could not be removed from {location}", hint="run it again"
     )
 
 

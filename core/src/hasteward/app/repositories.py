@@ -159,6 +159,7 @@ def _look_declared(run: Execution, body: Json, access: Access) -> RepositoryData
         backups=said.snapshot_count,
         size=said.total_size,
         checked=said.last_check,
+        damage_found=said.last_damage if said.damage else None,
     )
 
 

@@ -8,8 +8,8 @@ have one. These rules are different:
   new resource) a cluster continues its count; a copy that is backed up at the same time does not.
 - Each selection of a cluster is a series of its own.
 - A worse backup never displaces a better one. Damaged and unproven snapshots, those that a drill found to
-  differ, those with an impossible date and those of an empty successor count as worse. Each is counted only
-  with those that are at least as good.
+  differ, those with an impossible date, those of an empty successor and those that may share known damage
+  count as worse. Each is counted only with those that are at least as good.
 - The newest proven and the newest verified backup of a series are always kept.
 - A backup belongs to the day that it was made on in the time zone that it records.
 """
@@ -77,8 +77,9 @@ class Decision:
     reasons: tuple[str, ...]
 
 
-#: (damaged, unproven, found to differ, impossible date, of an empty successor): the greater, the worse
-_Rank = tuple[bool, bool, bool, bool, bool]
+#: (damaged, unproven, found to differ, impossible date, of an empty successor, may share damage):
+#: the greater, the worse
+_Rank = tuple[bool, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,13 +111,8 @@ def _jobs(found: Sequence[SnapshotEntry], now: datetime) -> Iterator[_Job]:
     for entry in found:
         snapshot = entry.snapshot
         differs = entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
-        rank = (
-            entry.damaged,
-            not entry.proven,
-            differs,
-            snapshot.id in misdated,
-            entry.predecessor is not None,
-        )
+        lesser = entry.predecessor is not None
+        rank = entry.damaged, not entry.proven, differs, snapshot.id in misdated, lesser, entry.suspect
         # include the cluster: two with the same name may have been backed up in the same second
         groups[_cluster_key(snapshot), snapshot.tags.job or snapshot.id].append((rank, entry))
     for ranked in groups.values():

@@ -134,8 +134,9 @@ class SnapshotEntry:
     `manifest_id` and `manifest_tree` are empty if it is unproven. `forecast` is the expected duration of a
     restore in seconds, from its own drill, or from the newest drill at the same path, scaled by size.
 
-    `damaged` means that a check has found that it cannot be restored. If it is of an empty or much smaller
-    successor of another cluster, `predecessor` is the last backup of that one.
+    `damaged` means that a check has found that it cannot be restored, `suspect` that it is newer than known
+    damage and may need the damaged data too. If it is of an empty or much smaller successor of another
+    cluster, `predecessor` is the last backup of that one.
     """
 
     snapshot: Snapshot
@@ -146,6 +147,7 @@ class SnapshotEntry:
     forecast: float | None = None
     damaged: bool = False
     predecessor: Snapshot | None = None
+    suspect: bool = False
 
     @property
     def verified(self) -> bool:
@@ -222,12 +224,12 @@ def entries(snapshots: Sequence[Snapshot]) -> list[SnapshotEntry]:
             )
         )
     found.sort(key=lambda entry: (entry.snapshot.time, entry.snapshot.id), reverse=True)
-    damage = records.known_damage(snapshots)
-    return _completed(found, damage.hurt if damage else frozenset())
+    return _completed(found, records.known_damage(snapshots))
 
 
-def _completed(found: Sequence[SnapshotEntry], hurt: frozenset[str]) -> list[SnapshotEntry]:
+def _completed(found: Sequence[SnapshotEntry], damage: records.KnownDamage | None) -> list[SnapshotEntry]:
     """Add what is known from other snapshots. `found` is newest first."""
+    hurt = damage.hurt if damage else frozenset()
     # a damaged snapshot file is recorded by its manifest, and may still be listed from restic's cache
     damaged = {
         one.snapshot.id
@@ -250,6 +252,7 @@ def _completed(found: Sequence[SnapshotEntry], hurt: frozenset[str]) -> list[Sna
             forecast=_forecast(one, rates.get(one.snapshot.path)),
             damaged=one.snapshot.id in damaged,
             predecessor=predecessors.get(one.snapshot.id),
+            suspect=bool(damage and damage.packs and one.snapshot.time >= damage.found),
         )
         for one in found
     ]

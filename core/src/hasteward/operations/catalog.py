@@ -76,7 +76,11 @@ def find(
                 hint="hasteward verify" if verified else "hasteward get backups",
                 code="snapshot.none",
             )
-        return _instead_of(entry, found, wanted, tell) if entry.damaged else entry
+        entry = _instead_of(entry, found, wanted, tell) if entry.damaged else entry
+        if entry.suspect:
+            text = f"snapshot {entry.snapshot.short_id} is newer than damage that a check has found"
+            tell(Warned("repository.damaged", f"{text}, and may need the damaged data too"))
+        return entry
     entry = called(found, reference)
     have = entry.snapshot
     # the engine says what a snapshot lacks of a selection

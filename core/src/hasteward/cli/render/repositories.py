@@ -51,9 +51,9 @@ def repositories(data: RepositoriesData, paint: Paint, *, wide: bool = False) ->
         elif one.state == State.KNOWN and one.name:
             yield f"{one.name}: {one.reason}"
         if one.damage_found:
-            hurt = f"{counted(one.damaged or 0, 'backup')} cannot be restored"
+            hurt = f"; {counted(one.damaged, 'backup')} cannot be restored" if one.damaged else ""
             found = f"`hasteward check` found damage at {moment(one.damage_found)}"
-            yield f"{paint.bad(one.name or one.location)}: {found}; {hurt}"
+            yield f"{paint.bad(one.name or one.location)}: {found}{hurt}"
 
 
 def _numbers(one: RepositoryData) -> tuple[str, str]:
