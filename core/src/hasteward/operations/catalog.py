@@ -57,7 +57,7 @@ def find(
     be damaged), ``latest-verified`` (the newest of those that is verified) or the beginning of an id.
 
     If several of `wanted` match snapshots of the same job, the first one is preferred. `tell` receives
-    warnings about damage. Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the
+    warnings. Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the
     snapshot does not match `wanted`; Unproven if all that ``latest`` could mean are damaged.
     """
     found = entries(repository.snapshots())
@@ -66,8 +66,14 @@ def find(
         verified = reference == LATEST_VERIFIED
         found = [one for one in found if one.verified or not verified]
         if wanted[0].selection:
-            found = list(_holding(repository, found, wanted, selections or {}))
             what += f" with {', '.join(wanted[0].selection)}"
+            known = list(_holding(repository, found, wanted, selections or {}))
+            if newest_proven(known, *wanted):
+                found = known
+            elif old := newest_proven(found, *wanted):
+                # before selections were recorded only the name counted, and scripts may rely on that
+                text = f"there is no backup of {what}; {old.snapshot.short_id} is used because of its name"
+                tell(Warned("snapshot.other_selection", text))
         entry = chosen(found, wanted) if chosen else newest_proven(found, *wanted)
         if entry is None:
             raise InvalidInput(
