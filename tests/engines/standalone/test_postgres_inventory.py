@@ -98,6 +98,7 @@ ROWS_DIFFER = ["rows of table public.t: not the same"]
     [
         (table(b"t", b'(a, "b, (\n")', b"1\t2\n3\t4\n"), table(b"t", b'("b, (\n", a)', b"4\t3\n2\t1\n"), []),
         (table(b"t", b"(a, b)", b"1\t2\n"), table(b"t", b"(b, a)", b"1\t2\n"), ROWS_DIFFER),
+        (table(b"t", b"AS NEW", b"1\n"), table(b"t", b"AS NEW", b"2\n"), ROWS_DIFFER),
         (table(b"t", b"(json)", b"1\n"), table(b"t", b'("json")', b"1\n"), []),
         (table(b"t", b"(a, b)", b"1\t2\n"), table(b"t", b"(a, c)", b"1\t2\n"), ROWS_DIFFER),
         (table(b"t", b"", b"\n\n"), table(b"t", b"", b"\n"), ["rows of table public.t: 1 instead of 2"]),

@@ -16,8 +16,9 @@ import pytest
 import standalone_kit
 from postgres_kit import Postgres, drill
 
-from hasteward import HostRef, InvalidInput, Refused, RunFailed, Unproven, Untried, Warned
+from hasteward import HastewardError, HostRef, InvalidInput, Refused, RunFailed, Unproven, Untried, Warned
 from hasteward.domain.verdict import VerdictResult
+from hasteward.ports.context import Tuning
 from hasteward_sql.postgresql.collect.waits import missing_standby
 from hasteward_sql.postgresql.facts.configuration import configuration_line, like_the_source
 from hasteward_sql.postgresql.facts.errors import is_of_rights, what_to_provide
@@ -152,6 +153,20 @@ def test_the_scratch_server_is_set_up_like_the_source_and_an_option_adds_the_res
 
 
 @pytest.mark.servers
+def test_rows_that_are_written_differently_without_a_setting_of_the_source_are_no_verdict(
+    app: Any, keeper: Any
+) -> None:
+    with configured(app, bytea_output="escape"):
+        app.psql("CREATE TABLE u AS SELECT 'a'::bytea AS b", "app")
+        keeper.backup()
+    lacking = """grep -qs bytea_output "$TMPDIR/one.conf" && case "$*" in *one.conf*) exit 1 ;; esac
+exec "$real" "$@" """
+
+    with wrapped(app, "postgres", lacking) as folder, pytest.raises(Untried, match="not accept bytea_output"):
+        drill(keeper, programs=folder)
+
+
+@pytest.mark.servers
 def test_rows_that_no_server_would_load_are_a_verdict_and_no_matter_of_rights(app: Any, keeper: Any) -> None:
     app.psql(
         "CREATE TABLE u (id int REFERENCES t);"
@@ -220,12 +235,18 @@ def session(server: Postgres, name: str, sql: str) -> Iterator[str]:
 
 
 @pytest.mark.servers
+@pytest.mark.parametrize(
+    "tuning", [Tuning(lock_seconds=1), Tuning(stall_seconds=8)], ids=["timeout", "stall"]
+)
 def test_a_backup_that_waits_for_a_lock_names_the_lock_the_table_and_the_session(
-    app: Any, keeper: Any
+    app: Any, keeper: Any, tuning: Tuning
 ) -> None:
+    context = keeper.context
+    keeper.context = lambda: replace(context(), tuning=tuning)
+
     with (
         session(app, "migration", "BEGIN; ALTER TABLE t ADD x int") as pid,
-        pytest.raises(RunFailed) as caught,
+        pytest.raises(HastewardError) as caught,
     ):
         keeper.backup()
 

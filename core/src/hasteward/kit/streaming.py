@@ -205,7 +205,7 @@ def _conclude(what: str, where: Place, *, length: int, tail: bytes, nonce: str, 
             f"{ending.stderr_suffix()}",
             hint="nothing was kept; run the same command again",
             code="proof.no_trailer",
-        )
+        ) from ending.broken
     if trailer.exit_status != 0:
         return trailer
     if ending.broken is not None or status is None:

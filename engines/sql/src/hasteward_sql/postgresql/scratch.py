@@ -30,6 +30,7 @@ from hasteward import (
     RestoreSource,
     RunFailed,
     ServerKind,
+    Thing,
     Unproven,
     Warned,
     capture,
@@ -116,7 +117,7 @@ _TEXTS: Final = Texts(
 @dataclass(slots=True)
 class PostgresScratch:
     """Implements `hasteward.ScratchServer` and `hasteward.Rewording`. It is `like_source` if it has all the
-    settings of the source on which a load depends.
+    settings of the source on which a load depends; `rejected` names those that it has not accepted.
     """
 
     context: EngineContext
@@ -125,6 +126,7 @@ class PostgresScratch:
     server: Server
     as_superuser: bool
     like_source: bool = False
+    rejected: str = ""
     blocks: Blocks = field(default_factory=dict)
     columns: Columns = field(default_factory=dict)
     _target: Target | None = None
@@ -183,6 +185,8 @@ class PostgresScratch:
         assert self._target is not None  # noqa: S101  it is asked after the restore
         was, now, loader = stored.things(), restored.things(), Loader(self.context, self._target)
         same: set[str] = set()
+        if self.rejected:
+            _check_written_alike(was, now, self.rejected)
         for item in self._target.items:
             defined = stored.definitions[item.name]
             names = defined.names | restored.definitions[item.name].names
@@ -201,6 +205,18 @@ class PostgresScratch:
         what, algorithm = f"the dump of the definitions of {item.name}", target.swap_context.algorithm
         download(self.context, login.place, argv, found.write, what=what, algorithm=algorithm)
         return found
+
+
+def _check_written_alike(stored: Mapping[str, Thing], restored: Mapping[str, Thing], rejected: str) -> None:
+    """Without a setting of the source, the same rows may be written differently: that is no verdict."""
+    for name, was in stored.items():
+        now = restored.get(name, was)
+        if was.rows and was.rows == now.rows and was.digest != now.digest:
+            raise RunFailed(
+                f"{name}: their text differs, but the scratch server does not accept {rejected}",
+                hint="install that locale or time zone where the scratch server runs",
+                code="scratch.setting",
+            )
 
 
 def start(
@@ -222,17 +238,18 @@ def start(
     if "open" in said and not in_pod:
         text = "the scratch server has network access, so code in the dump could connect to other machines"
         context.reporter.emit(Warned("scratch.open", text))
-    without = [line for line in said if line.startswith("without ")]
-    for line in without:
-        text = f"the scratch server runs {line}, which the source had: it does not accept that value"
+    rejected = ", ".join(line.removeprefix("without ") for line in said if line.startswith("without "))
+    if rejected:
+        text = f"the scratch server does not accept these settings of the source: {rejected}"
         context.reporter.emit(Warned("scratch.setting", text))
     server = connect(context, Login(place, _superuser(manifest), host=f"{folder}/run"))
     _make_tablespaces(context, server, answer.algorithm, manifest, folder)
     # an isolated pod may run code of the dump as superuser; on this machine, --as-superuser must allow it
     needed = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
     changed = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED}
-    like_source = "configuration" in manifest.catalog and not without and not changed
-    return PostgresScratch(context, cluster, manifest, server, options.as_superuser or needed, like_source)
+    like_source = "configuration" in manifest.catalog and not rejected and not changed
+    as_superuser = options.as_superuser or needed
+    return PostgresScratch(context, cluster, manifest, server, as_superuser, like_source, rejected)
 
 
 def _configuration(

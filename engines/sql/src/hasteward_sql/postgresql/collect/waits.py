@@ -24,12 +24,13 @@ STANDBYS: Final = """
 #: it; and whoever blocks a session of ours. Never a statement: it may hold a secret.
 _SQL = f"""
 WITH here AS (SELECT oid FROM pg_database WHERE datname = current_database()),
-l AS (SELECT * FROM pg_locks WHERE pid IS DISTINCT FROM pg_backend_pid()),
-wanted AS (SELECT l.* FROM l LEFT JOIN pg_stat_activity a USING (pid)
+l AS (SELECT *, (locktype, database, relation, classid, objid, transactionid)::text AS tag FROM pg_locks
+  WHERE pid IS DISTINCT FROM pg_backend_pid()),
+wanted AS (SELECT tag FROM l LEFT JOIN pg_stat_activity a USING (pid)
   WHERE a.application_name LIKE 'hasteward-%' AND NOT granted
-  OR locktype = 'relation' AND mode = 'AccessExclusiveLock' AND database IN (0, (TABLE here)))
+  OR $reader AND locktype = 'relation' AND mode = 'AccessExclusiveLock' AND database IN (0, (TABLE here)))
 SELECT json_build_object('standbys', {STANDBYS}, 'locks', (SELECT coalesce(json_agg(f), '[]') FROM (
-  SELECT l.pid, a.usename, a.application_name, a.state, l.mode,
+  SELECT l.pid, a.usename, a.application_name, a.state, l.mode, a.backend_type = 'startup' AS replayed,
     extract(epoch FROM now() - coalesce(a.xact_start, x.prepared))::int AS seconds, x.gid,
     CASE WHEN l.relation IS NULL THEN l.locktype WHEN l.database IN (0, (TABLE here))
       THEN 'table ' || l.relation::regclass ELSE 'relation ' || l.relation END AS what
@@ -39,14 +40,11 @@ SELECT json_build_object('standbys', {STANDBYS}, 'locks', (SELECT coalesce(json_
   WHERE l.granted AND coalesce(a.application_name, '') NOT LIKE 'hasteward-%'
   AND (c.oid IS NULL AND l.database IS DISTINCT FROM (TABLE here) OR l.relation IS NULL
     OR c.relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND c.relpersistence <> 't')
-  AND EXISTS (SELECT FROM wanted w
-    WHERE (w.locktype, w.database, w.relation, w.classid, w.objid, w.transactionid)
-    IS NOT DISTINCT FROM (l.locktype, l.database, l.relation, l.classid, l.objid, l.transactionid))
+  AND tag IN (TABLE wanted)
   ORDER BY l.mode <> 'AccessExclusiveLock', seconds DESC NULLS LAST, what LIMIT 3) f))
 """
-#: a stream that made no progress, or a timeout of the server
+#: a timeout of the server
 _WAITED = re.compile(r"due to (?:statement|lock) timeout|\b55P03: ")
-_STALLED: Final = frozenset({"proof.no_trailer", "proof.no_status"})
 _NUMBER = re.compile(r"\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\(", re.IGNORECASE)
 STANDBY_HINT: Final = (
     "bring the standby back, or take it out of synchronous_standby_names; then run this again"
@@ -72,10 +70,12 @@ def with_what_it_waited_for(
     """`error` with its cause in front, if it ended a wait and the server shows one. `database` is where the
     session worked, and `commits` whether it wrote.
     """
-    if error.code not in _STALLED and not _WAITED.search(error.message):
+    stalled = isinstance(error.__cause__, HastewardError) and error.__cause__.code == "stream.stalled"
+    if not stalled and not _WAITED.search(error.message):
         return error
     try:
-        found = printable(query(short(context), login, _SQL, database=database or login.home))
+        sql = _SQL.replace("$reader", str(not commits))
+        found = printable(query(short(context), login, sql, database=database or login.home))
     except HastewardError:
         return error
     if commits and (cause := missing_standby(found["standbys"])):
@@ -83,17 +83,23 @@ def with_what_it_waited_for(
     elif locks := found["locks"]:
         cause = f"it waited for a lock{f' in database {database}' if database else ''}: "
         cause += "; ".join(map(_lock, locks))
-        first = locks[0]
-        end = (
-            f"SELECT pg_terminate_backend({first['pid']})" if first["pid"] else "COMMIT or ROLLBACK PREPARED"
-        )
-        hint = f"run this again when that transaction has ended; {end} ends it"
+        hint = f"run this again when that transaction has ended; {_ending(locks[0])}"
     else:
         return error
     return type(error)(f"{cause} ({error.message})", hint=hint, code=error.code)
 
 
+def _ending(row: Mapping[str, Any]) -> str:
+    if row["replayed"]:
+        return "pg_locks on the primary shows its session"
+    if row["pid"]:
+        return f"SELECT pg_terminate_backend({row['pid']}) ends it"
+    return "COMMIT PREPARED or ROLLBACK PREPARED ends it"
+
+
 def _lock(row: Mapping[str, Any]) -> str:
+    if row["replayed"]:
+        return f"a transaction on the primary holds {row['mode']} on {row['what']}"
     about = [
         *([f"user {row['usename']}"] if row["usename"] else []),
         *([f"application {row['application_name']}"] if row["application_name"] else []),

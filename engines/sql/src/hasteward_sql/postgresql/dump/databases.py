@@ -108,7 +108,9 @@ class DatabaseWriter:
                 if self._writer.torn or not self._is_gone(row):
                     login = self._source.login
                     told = explained(error, source=login, database=name, where=self._source.parameters)
-                    raise with_what_it_waited_for(self._context, login, told, name) from error
+                    # a replica only replays a lock: the session that holds it is on the primary
+                    asked = (self._source.primary if self._source.in_recovery else None) or login
+                    raise with_what_it_waited_for(self._context, asked, told, name) from error
                 self._leave_out(name)
                 prefetched = _Prefetched()
         return entries

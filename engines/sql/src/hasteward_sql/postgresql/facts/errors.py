@@ -16,7 +16,7 @@ _OF_RIGHTS: Final = frozenset({"42501", "2F003"})
 #: ``{0}`` is the first group of the former, and ``{set}`` says how a setting is changed.
 _SURROUNDINGS: Final = (
     (
-        r"(?:locale name:|(?:create|open collator for) locale|collation(?=.* for encoding)) \"([^\"]*)",
+        r'(?:locale name:|"lc_\w+":|(?:create|collator for) locale|collation(?=.* for encoding)) "([^"]*)',
         "install the locale {0} where the server runs (locale-gen or localedef; locale -a lists them)",
     ),
     (
@@ -37,6 +37,10 @@ _SURROUNDINGS: Final = (
     (r"\b(maintenance_work_mem|max_locks_per_transaction|max_stack_depth)\b", "{set} {0}=MORE"),
     (r"tablespace \"([^\"]*)\" does not exist", "create the tablespace {0} first"),
     (r"\b53100: |No space left on device", "give the server more disk space"),
+    (
+        r"server closed the connection unexpectedly",
+        "the server may have been killed: see whether it lacks memory",
+    ),
     (r"\b53200: |Cannot allocate memory", "give the server more memory, or {set} maintenance_work_mem=LESS"),
 )
 

@@ -205,6 +205,10 @@ class DumpInventory(LineInventory):
 
     def _around_rows(self, lines: bytes) -> None:
         self._via_root |= _VIA_ROOT in lines
+        # rows in a form that is not known here must not pass unseen
+        for line in _said(lines):
+            if not line.startswith(_VIA_ROOT):
+                self._named(self._name).digest += hash(line)
 
     def _begin_rows(self, table: bytes, columns: Sequence[bytes]) -> None:
         name = (

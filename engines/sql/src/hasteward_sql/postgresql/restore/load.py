@@ -213,9 +213,9 @@ class Loader:
         quiet = [] if self._role or timescale.uses(item) else [NO_TRIGGERS]
         counts = item.entry["counts"]
         whole = self._destination.disposable and counts is not None and sum(counts.values()) < _LOCKABLE
-        asked = (item.loaded_as, section, stored, self._load_login, "synchronous_commit=off", *quiet)
+        asked = (item.loaded_as, section, stored, self._load_login)
         try:
-            self._feed(*asked, settings=LOAD_SETTINGS, whole=whole)
+            self._feed(*asked, "synchronous_commit=off", *quiet, settings=LOAD_SETTINGS, whole=whole)
         except RunFailed as error:
             if self._role is None or error.hint or not is_of_rights(error.message):
                 raise
