@@ -120,3 +120,9 @@ def test_only_what_means_something_else_differs(
     stored: bytes, restored: bytes, named: list[str], step: int
 ) -> None:
     assert differing(stored, restored, step) == named
+
+
+def test_thousands_of_tables_may_arrive_at_once() -> None:
+    dump = b"".join(table(b"t%d" % number, b"(a)", b"1\n") for number in range(2000))
+
+    assert len(read(dump, len(dump), {})) == 2000

@@ -86,21 +86,22 @@ class DumpInventory(LineInventory):
         self._defined = Definitions()
         #: reads whole lines of the current object
         self._read: Callable[[bytes], None] = self._definition
-        self._in_table = self._via_root = False
+        self._in_table = self._in_rows = self._via_root = False
         self._reordered: Callable[[list[bytes]], Sequence[bytes]] | None = None
         self._sequence = (b"", b"")
         self._sequences: dict[tuple[bytes, bytes], tuple[Thing, bytes]] = {}
         self._large_object = 0
 
     def _entered(self, kind: str, name: str) -> Take:
-        self._about, self._in_table, self._read = f"database {name}: ", False, self._definition
+        self._about, self._read = f"database {name}: ", self._definition
+        self._in_table = self._in_rows = False
         match kind:
             case "create":
                 self._read = self._properties
-                return self._statements
+                return self._content
             case "database":
                 self._defined = self.definitions.setdefault(name, Definitions())
-                return self._statements
+                return self._content
             case "sequences":
                 return self._positions
             case "rights" | "memberships" | "everybody":
@@ -130,22 +131,29 @@ class DumpInventory(LineInventory):
                 thing.digest = hash(_VALUE.sub(b", " + value + b", true);", line))
         return rest
 
+    def _content(self, data: bytes) -> bytes:
+        """Read statements and rows in turn, until one of them needs more."""
+        while True:
+            in_rows = self._in_rows
+            data = self._rows(data) if in_rows else self._statements(data)
+            if self._in_rows == in_rows:
+                return data
+
     def _statements(self, data: bytes) -> bytes:
+        """Returns what is left: an incomplete line, or everything from the first row of a table on."""
         lines, rest = whole(data)
         while lines:
             begin, end = heading(lines, title)
             until = begin - 3 if end >= 0 else len(lines)
-            if self._in_table:
-                copy = _COPY.search(lines, 0, until)
-                if copy is None and end < 0 and (at := lines.find(b"COPY ")) >= 0:
-                    # the name of a column may hold a line break
-                    self._outside_rows(lines[:at])
-                    return lines[at:] + rest
-                if copy is not None:
+            if self._in_table and (at := lines.find(b"COPY ", 0, until)) >= 0:
+                if copy := _COPY.search(lines, at, until):
                     self._outside_rows(lines[: copy.start()])
                     self._begin_rows(b".".join(_names(copy[1])), _names(copy[2] or b""))
                     # in an empty table, the line break before the first row is the one before the end marker
-                    return self._rows(lines[copy.end() - 1 :] + rest)
+                    return lines[copy.end() - 1 :] + rest
+                if end < 0 and lines.count(b'"', at) % 2:  # a line break in the name of a column
+                    self._outside_rows(lines[:at])
+                    return lines[at:] + rest
             self._outside_rows(lines[:until])
             if end < 0:
                 break
@@ -196,7 +204,9 @@ class DumpInventory(LineInventory):
     def _large_objects(self, lines: bytes) -> None:
         """Each piece counts with its object and with all pieces before it."""
         for verb, arguments in _LARGE_OBJECT.findall(lines):
-            self._large_object = hash((self._large_object if verb == b"write" else 0, verb, arguments))
+            # of bytes: the hash of a tuple is almost a sum, so that exchanged pieces could add up alike
+            before = self._large_object if verb == b"write" else 0
+            self._large_object = hash(b"%d %s %s" % (before, verb, arguments))
             thing = self._named(f"{self._about}large objects")
             thing.digest += self._large_object
             thing.rows = (thing.rows or 0) + (verb == b"_create")
@@ -214,7 +224,7 @@ class DumpInventory(LineInventory):
         name = (
             f"{self._about}rows of table {table.decode('utf-8', 'replace')}" if self._via_root else self._name
         )
-        self._thing, self._take, self._in_table = self._named(name), self._rows, False
+        self._thing, self._in_rows, self._in_table = self._named(name), True, False
         self._thing.rows = self._thing.rows or 0
         self._thing.digest += hash(frozenset(columns))
         first = self._columns.setdefault(name, columns)
@@ -236,8 +246,8 @@ class DumpInventory(LineInventory):
             return data[begin:]
         if end > begin:
             self._block(data[begin + 1 : end])
-        self._take = self._statements
-        return self._statements(data[end + len(_END) :])
+        self._in_rows = False
+        return data[end + len(_END) :]
 
     def _block(self, data: bytes) -> None:
         """Add whole rows to the digest and the row count; `data` lacks the line break after the last row."""
