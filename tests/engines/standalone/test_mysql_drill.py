@@ -54,6 +54,8 @@ CREATE TABLE heap (n INT, KEY (n)) ENGINE MyISAM PARTITION BY HASH (n) PARTITION
 INSERT INTO heap SELECT seq FROM seq_1_to_100; DELETE FROM heap WHERE n < 50;
 INSERT INTO heap VALUES (1), (2);
 CREATE VIEW v AS SELECT _latin1 X'E4' AS a, NOT id BETWEEN 1 AND 2, N'x' FROM t;
+CREATE TABLE gone (n INT); CREATE USER clerk; GRANT SELECT ON gone TO clerk; GRANT SELECT ON t TO clerk;
+DROP TABLE gone;
 INSERT INTO mysql.time_zone VALUES (1, 'N'); INSERT INTO mysql.time_zone_name VALUES ('Europe/Berlin', 1);
 INSERT INTO mysql.time_zone_transition_type VALUES (1, 0, 3600, 0, 'CET');
 SET time_zone = 'Europe/Berlin'; CREATE EVENT nightly ON SCHEDULE EVERY 1 DAY DO SELECT 1;
@@ -121,7 +123,7 @@ class Spoiling:
 def test_whatever_a_restore_changes_is_named(special: Any) -> None:
     changes = (
         "UPDATE t SET raw = X'E4275C000B' WHERE id = 1; DELETE FROM heap WHERE n = 1;"
-        "ALTER TABLE heap DROP KEY n;"
+        "ALTER TABLE heap DROP KEY n; REVOKE SELECT ON t FROM clerk;"
         "ALTER TABLE wide MODIFY c0 CHAR(250) COLLATE latin1_bin NOT NULL DEFAULT 'x'; DROP EVENT nightly;"
         "ALTER VIEW v AS SELECT _latin1 X'E4' AS a, NOT id BETWEEN 1 AND 3, N'x' FROM t"
     )
@@ -130,6 +132,7 @@ def test_whatever_a_restore_changes_is_named(special: Any) -> None:
 
     assert sorted(one.removeprefix("schema app: ") for one in result.differences) == [
         "event nightly is missing",
+        "grants clerk@%: not the same",
         "rows of table heap: 52 instead of 53",
         "rows of table t: not the same",
         "table heap: not the same",

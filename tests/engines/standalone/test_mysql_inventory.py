@@ -99,6 +99,15 @@ def test_only_values_that_no_dump_determines_are_left_out(
     assert (differs(b"('x',2);\n"), differs(b"('y',1);\n")) == (compared, True)
 
 
+def test_a_negative_zero_is_zero_but_not_in_a_text() -> None:
+    stored, number, text = (
+        table(b"`a` double", b"`b` text") + b"INSERT INTO `t` VALUES (%b,'(%b)');\n" % pair
+        for pair in ((b"-0", b"-0"), (b"0", b"-0"), (b"-0", b"0"))
+    )
+
+    assert [len(between("tables", stored, one)) for one in (number, text)] == [0, 1]
+
+
 def program(sql: bytes, mode: bytes = b"") -> bytes:
     return (
         b"/*!50003 SET sql_mode  = '%b' */ ;\nDELIMITER ;;\nCREATE DEFINER=`event`@`%%` %b\n;;\nDELIMITER ;\n"
@@ -128,6 +137,7 @@ ONCE = b"EVENT `e` ON SCHEDULE AT '%b-01-01 00:00:00' ON COMPLETION PRESERVE %b 
         (program(b"FUNCTION `f`() A", b"ANSI"), program(b"FUNCTION `f`() A"), ["function f: not the same"]),
         (program(ONCE % (b"2030", b"ENABLE")), program(ONCE % (b"2030", b"DISABLE")), []),
         (program(ONCE % (b"2030", b"ENABLE")), b"", []),
+        (program(b"PROCEDURE `p`() A; "), program(b"PROCEDURE `p`() A"), []),
         (
             program(ONCE % (b"2031", b"ENABLE")),
             program(ONCE % (b"2031", b"DISABLE")),
@@ -135,16 +145,16 @@ ONCE = b"EVENT `e` ON SCHEDULE AT '%b-01-01 00:00:00' ON COMPLETION PRESERVE %b 
         ),
         (program(ONCE % (b"2031", b"ENABLE")), b"", ["event e is missing"]),
     ],
-    ids=["lost", "order", "body", "mode", "ended", "ended and dropped", "disabled", "dropped"],
+    ids=["lost", "order", "body", "mode", "ended", "ended and dropped", "delimiter", "disabled", "dropped"],
 )
 def test_stored_programs_are_compared_one_by_one(stored: bytes, restored: bytes, found: list[str]) -> None:
     assert between("programs", stored, restored) == [f"schema app: {one}" for one in found]
 
 
 def test_privileges_are_the_same_in_any_order_but_not_on_other_columns() -> None:
-    stored = b"GRANT SELECT (`a`, `b`), UPDATE (`a`) ON `app`.`t` TO `u`@`%`;\n"
-    turned = b"GRANT UPDATE (`a`), SELECT (`b`, `a`) ON `app`.`t` TO `u`@`%`;\n"
-    other = b"GRANT SELECT (`a`), UPDATE (`a`, `b`) ON `app`.`t` TO `u`@`%`;\n"
+    stored = b"GRANT SELECT (`a`, `b`), UPDATE (`a`) ON `mysql`.`t` TO `u`@`%`;\n"
+    turned = b"GRANT UPDATE (`a`), SELECT (`b`, `a`) ON `mysql`.`t` TO `u`@`%`;\n"
+    other = b"GRANT SELECT (`a`), UPDATE (`a`, `b`) ON `mysql`.`t` TO `u`@`%`;\n"
 
     assert [between("grants", stored, one) for one in (turned, other)] == [[], ["grants app: not the same"]]
 

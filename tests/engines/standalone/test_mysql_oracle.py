@@ -13,7 +13,7 @@ import standalone_kit
 from death_kit import GOOD, LAST_CALLS, die_everywhere
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 
-from hasteward.domain.errors import Refused, RunFailed
+from hasteward.domain.errors import Refused, RunFailed, Untried
 from hasteward.domain.events import Warned
 
 pytestmark = [
@@ -122,6 +122,7 @@ def test_no_backup_is_made_with_a_program_whose_dump_mysql_does_not_take(mysql: 
     steward.via = standalone_kit.HostRef(("env", f"HOME={mysql.folder}", "PATH=/usr/bin:/bin"))
     with pytest.raises(Refused, match=r"is MariaDB's, and table shop\.t .* generated column"):
         steward.backup()
+    assert steward.verify(programs=str(PROGRAMS)).differences == ()
     mysql.sql("ALTER TABLE shop.t DROP b; CREATE PROCEDURE shop.p() SELECT 1")
     before = mysql.content("shop")
     steward.backup()
@@ -210,3 +211,17 @@ def test_a_locked_table_is_named_with_the_session_that_holds_it(mysql: MySQL, st
             steward.backup()
     finally:
         mysql.sql("SET GLOBAL lock_wait_timeout = DEFAULT")
+
+
+def test_a_view_that_calls_into_a_library_of_the_source_is_no_difference(mysql: MySQL, steward: Any) -> None:
+    create = "CREATE FUNCTION service_release_locks RETURNS INT SONAME 'locking_service.so';\n"
+    mysql.sql(f"{create} CREATE DATABASE app; CREATE VIEW app.v AS SELECT service_release_locks('x') AS n")
+    try:
+        steward.backup()
+    finally:
+        mysql.sql("DROP FUNCTION service_release_locks")
+
+    with pytest.raises(Untried, match="service_release_locks") as caught:
+        steward.verify(programs=str(PROGRAMS))
+
+    assert "init_file=FILE" in caught.value.hint

@@ -88,6 +88,7 @@ class Ways:
             )
             steward.backup()
             self.said = list(steward.reporter.warnings())
+            self.verified = steward.verify()
             replace(steward, via=standalone_kit.HostRef(self.empty.prefix)).restore()
             self.into_empty, self.users_there = objects(self.empty), accounts(self.empty)
             for schema in {name.partition(".")[0] for name in self.before if name.startswith("across")}:
@@ -140,6 +141,10 @@ def test_live_schemas_are_replaced_by_the_same(ways: Ways, name: str) -> None:
 def test_accounts_roles_and_their_rights_are_the_same(ways: Ways) -> None:
     assert differences(ways.users, ways.users_there) == {}
     assert differences(ways.users, ways.users_after) == {}
+
+
+def test_the_backup_is_verified(ways: Ways) -> None:
+    assert (ways.verified.result, ways.verified.differences) == ("verified", ())
 
 
 def test_an_undo_brings_back_what_was_there(ways: Ways) -> None:

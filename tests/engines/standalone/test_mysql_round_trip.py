@@ -228,6 +228,8 @@ def test_wrong_names_are_said_with_the_right_ones(shop: Any, steward: Any) -> No
         steward.restore("shpo")
     with pytest.raises(InvalidInput, match=r"secret.* cannot be read: No such file"):
         steward.backup(secret_file="/nowhere/secret")
+    with pytest.raises(InvalidInput, match="cannot be read: it is larger than 1 MiB"):
+        steward.backup(secret_file="/dev/zero")
     with pytest.raises(RunFailed, match=r"ERROR 1045 .*Access denied") as caught:
         steward.backup(secret_file=None)
     assert caught.value.hint == "give the password with --secret-file FILE; --db-user NAME is its user"

@@ -24,7 +24,7 @@ WAITING = "hasteward_waiting"
 SWAPPED = "hasteward_swapped"
 #: comment of a placeholder table or sequence, which exists only during a restore
 PLACEHOLDER = "hasteward: stands in while a restore works"
-_SYSTEM = ("information_schema", "performance_schema", "mysql", "sys")
+SYSTEM = ("information_schema", "performance_schema", "mysql", "sys")
 _ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "PUBLIC")
 #: a pseudo-account of MariaDB that can have grants
 PUBLIC = "PUBLIC"
@@ -196,7 +196,7 @@ def _schemas(rows: Iterable[Row]) -> dict[str, Schema]:
     found: dict[str, dict[str, Any]] = {}
     for what, name, *row in rows:
         if what == "schema":
-            if str(name).lower() not in _SYSTEM and name != _LOST_AND_FOUND:
+            if str(name).lower() not in SYSTEM and name != _LOST_AND_FOUND:
                 found[str(name)] = {
                     "charset": row[0],
                     "collation": row[1],

@@ -15,6 +15,7 @@ from typing import Final
 
 from hasteward import Thing
 from hasteward_sql.inventory import LineInventory, Take, ignored
+from hasteward_sql.mysql.catalog import SYSTEM
 from hasteward_sql.mysql.compatibility import unwrapped
 from hasteward_sql.mysql.rows import NAME, TEXT, Columns, Rows
 from hasteward_sql.mysql.views import invalid_in, statements_in
@@ -36,7 +37,7 @@ _HISTORY = b"system_versioning_insert_history=1"
 #: a setting that a stored program keeps, or the program
 _PROGRAM = re.compile(
     rb"^/\*!\d+ SET (character_set_client|collation_connection|sql_mode|time_zone) += ([^@\n]*?) \*/"
-    rb"|^(CREATE\b.*?)\s*;;+\n(?=DELIMITER ;|/\*!\d+ SET )",
+    rb"|^(CREATE\b.*?);;\n(?=DELIMITER ;|/\*!\d+ SET )",
     re.MULTILINE | re.DOTALL,
 )
 _WORD = rb'(?:%b|"(?:[^"]|"")*"|[^\s`"(.]+)' % NAME
@@ -53,6 +54,7 @@ _LAST_RUN = re.compile(rb" (?:AT|ENDS) '(\d{4}-\d\d-\d\d)[^']*' ON COMPLETION (?
 _ZONES = timedelta(days=1)
 
 _GRANT = re.compile(rb"(GRANT|REVOKE|SET DEFAULT ROLE) ((?:%b|[^`])*?)( (?:ON|TO|FROM) .*)" % NAME)
+_ON_TABLE = re.compile(rb" ON (%b)\.(%b) " % (NAME, NAME))
 _GRANTED = re.compile(rb"((?:%b|[^`,(])+)(?:\(((?:%b|[^`)])*)\))?" % (NAME, NAME))
 
 
@@ -214,14 +216,22 @@ class DumpInventory(LineInventory):
             self._named(self._label("view", name)).sure = False
 
     def _grants(self, text: bytes) -> None:
-        """A server lists privileges, their columns and roles in any order."""
+        """A server lists privileges, their columns and roles in any order. It keeps those on a table that
+        was dropped, and does not grant them again.
+        """
         for line in text.split(b"\n"):
             found = _GRANT.fullmatch(line)
             if found is None:
                 self._thing.digest += hash(line)
                 continue
+            if (on := _ON_TABLE.match(found[3])) and not self._holds(_plain(on[1]), _plain(on[2])):
+                continue
             for right, columns in _GRANTED.findall(found[2]):
                 self._thing.digest += hash((found[1], right.strip(), *sorted(columns.split(b", ")), found[3]))
+
+    def _holds(self, schema: str, table: str) -> bool:
+        labels = (f"schema {schema}: {kind} {table}" for kind in ("table", "view", "sequence"))
+        return schema in SYSTEM or any(label in self._things for label in labels)
 
 
 def _programs_in(text: bytes) -> Iterator[tuple[frozenset[tuple[bytes, bytes]], bytes]]:
@@ -231,7 +241,7 @@ def _programs_in(text: bytes) -> Iterator[tuple[frozenset[tuple[bytes, bytes]], 
         if not sql:
             settings[name] = value
             continue
-        yield frozenset(settings.items()), sql
+        yield frozenset(settings.items()), sql.rstrip(b"; \t\r\n")
         settings = {}
 
 

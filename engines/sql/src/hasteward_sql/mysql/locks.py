@@ -103,6 +103,7 @@ def _locked_table(context: EngineContext, server: Server) -> tuple[str, str] | N
 def _sessions(rows: list[Row]) -> str:
     """Of a statement only the first word is shown: the rest may hold data or passwords."""
     return ", ".join(
-        f"session {number} of {user}@{host} ({'idle' if state == 'Sleep' else verb or state} for {time} s)"
+        f"session {number} of {user}@{host}"
+        f" ({'idle' if state == 'Sleep' else (verb or str(state)).upper()} for {time} s)"
         for number, user, host, state, time, verb in rows
     )

@@ -21,9 +21,12 @@ _BINARY = re.compile(
 _COMPUTED = re.compile(rb" GENERATED ALWAYS AS \((.*)\) (VIRTUAL|STORED)")
 _OF_ZONE = re.compile(rb"\b(?:convert_tz|from_unixtime|unix_timestamp)\(")
 _PERIOD = re.compile(rb" GENERATED ALWAYS AS ROW (?:START|END)")
-#: these two take rows after `without_escaped_quotes`
+#: these take rows after `_plain`
 _ROW = re.compile(rb"\((?:[^')]*'[^']*')*[^')]*\)")
 _VALUE = re.compile(rb"(?:[^',]*'[^']*')+|[^,]+")
+#: a server prints a negative zero, and reads it as zero
+_NEGATIVE_ZERO = rb"-(?=0(?:\.0*)?[,)])(?<=[(,]-)"
+_TEXT_OR_SIGN = re.compile(rb"('[^']*')|" + _NEGATIVE_ZERO)
 _ESCAPES = ((b"0", b"\0"), (b"n", b"\n"), (b"r", b"\r"), (b"Z", b"\x1a"), (b"q", b"'"))
 _OTHER_ESCAPE = re.compile(rb"\\(?!s)")
 
@@ -79,11 +82,11 @@ class Rows:
 
     def add_line(self, line: bytes) -> None:
         """Add rows that stand in one line."""
-        self._add(_ROW.findall(without_escaped_quotes(line)))
+        self._add(_ROW.findall(_plain(line)))
 
     def add_lines(self, lines: bytes) -> None:
         """Add rows that have a line each; the last has no comma."""
-        self._add(without_escaped_quotes(lines).split(b",\n"))
+        self._add(_plain(lines).split(b",\n"))
 
     def _add(self, rows: list[bytes]) -> None:
         self._thing.rows = (self._thing.rows or 0) + len(rows)
@@ -100,9 +103,10 @@ class Rows:
         return hash(tuple(values))
 
 
-def without_escaped_quotes(rows: bytes) -> bytes:
+def _plain(rows: bytes) -> bytes:
     r"""The rows with ``\s`` for a backslash and ``\q`` for a quote: quotes then only delimit texts."""
-    return rows.replace(b"\\\\", b"\\s").replace(b"\\'", b"\\q")
+    rows = rows.replace(b"\\\\", b"\\s").replace(b"\\'", b"\\q")
+    return _TEXT_OR_SIGN.sub(rb"\1", rows) if re.search(_NEGATIVE_ZERO, rows) else rows
 
 
 def _bytes_of(value: bytes) -> bytes | None:

@@ -88,6 +88,7 @@ _HINTS: Final = {
     r"ERROR 1298 ": "install tzdata and the server's program for time zones, or give --scratch-image IMAGE",
     r"ERROR (1286|1524|4161) ": _PLUGIN,
     r"ERROR (1071|1118|1709) ": "--scratch-setting innodb_page_size=SIZE   # that of the source",
+    r"ERROR 1584 ": "--scratch-setting init_file=FILE   # with CREATE FUNCTION ... SONAME in it",
     r"ERROR 3121 ": "--scratch-setting innodb_directories=DIR   # a DATA DIRECTORY that it may write to",
     r"errno: 140|ERROR 3185 ": (
         "--scratch-setting NAME=VALUE   # for encrypted or compressed tables: their plugin, and its keys"

@@ -18,6 +18,7 @@ from hasteward import (
     Place,
     PodRef,
     Refused,
+    read_small,
     text_of,
 )
 from hasteward_standalone.facts import Choice
@@ -89,7 +90,7 @@ def password(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str
     """The database password; "" for a local login without one."""
     if wanted.secret_file:
         try:
-            return text_of(Path(wanted.secret_file).expanduser().read_bytes()).rstrip("\r\n")
+            return text_of(read_small(Path(wanted.secret_file).expanduser())).rstrip("\r\n")
         except (OSError, NotText) as error:
             why = error.strerror if isinstance(error, OSError) else f"it is not text: {error}"
             raise InvalidInput(f"{wanted.secret_file} cannot be read: {why}", code="secret.file") from None
