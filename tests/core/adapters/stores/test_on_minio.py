@@ -68,6 +68,11 @@ class Store:
         for name, actions in {"minimal": MINIMAL, "reader": [*MINIMAL, "s3:GetObjectRetention"]}.items():
             allowed = {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
             policies[name] = json.dumps({"Version": "2012-10-17", "Statement": [allowed]})
+        blind = json.loads(policies["administrator"])
+        blind["Statement"] += [
+            {"Effect": "Deny", "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::*/data/*"]}
+        ]
+        policies["blind"] = json.dumps(blind)
         self.accounts = {name: minio.account(name, policy) for name, policy in policies.items()}
         self.templates = [self._template(name) for name in ("ours", "other")]
 
@@ -336,6 +341,17 @@ def test_a_prune_fails_if_there_are_locks_that_it_cannot_extend(
     assert summary is not None
     assert summary.error.split() == errors
     assert [one.read_text().strip() for one in tmp_path.glob("hook")] == errors
+
+
+def test_files_that_may_not_be_read_are_not_called_damaged(repository: Repository) -> None:
+    repository.use("blind")
+
+    done = repository.hasteward("check", "--read-data", "--output", "json")
+
+    assert (done.returncode, [one["code"] for one in json.loads(done.stdout)["errors"]]) == (
+        4,
+        ["check.denied"],
+    )
 
 
 def test_newer_files_that_restic_cannot_read_are_hidden_and_a_newer_backup_stays(
