@@ -90,6 +90,33 @@ def test_what_force_does_not_allow(stage: Stage, request_: dict[str, Any], why: 
         steps(stage, force=True, **request_)
 
 
+def test_a_damaged_member_that_stopped_last_is_not_waited_for_and_what_it_has_more_is_told(
+    stage: Stage,
+) -> None:
+    """It has safe_to_bootstrap, so the operator runs no Job, and starts the cluster from it."""
+    stage.world.kill(15, 16, 17)
+    log = "[ERROR] InnoDB: Inconsistent tablespace ID"
+    stage.world.stop("db-2", recovered=None, grastate=grastate(U, 17, 1), gvwstate="", restarts=2, log=log)
+    stage.world.latch = "False"
+    stage.world.recovery = {"bootstrap": {"pod": "db-2", "time": "2026-01-02T03:04:05Z"}}
+
+    assert found(stage.triage(), "galera-operator-stuck").remedy == REPAIR
+    assert choices(stage) == ["--promote 1 --force"]
+    reason = stage.triage(deep=True).authority_reason
+    assert reason.startswith("grastate.dat of db-2 says 67a44ea9:17, but no server starts on its files")
+    assert reason.endswith("of the others, db-1 is the most advanced, at 67a44ea9:16")
+
+    stage.world.servers[
+        "db-2"
+    ].log = "[ERROR] WSREP: failed to open gcomm backend: failed to reach primary view"
+    assert "galera-operator-stuck" not in ids(stage.triage())
+    stage.world.recovery = {"bootstrap": {"pod": "db-2", "time": "2026-01-02T03:01:05Z"}}
+    assert (
+        "db-2 has not started the cluster in 3 minutes"
+        in found(stage.triage(), "galera-operator-stuck").summary
+    )
+
+
 @pytest.mark.parametrize("status", [127, 137])
 def test_a_recovery_that_could_not_run_or_was_killed_stays_a_hard_stop(stage: Stage, status: int) -> None:
     job_fails(stage, 2)

@@ -304,7 +304,8 @@ class MemberEvidence:
     """One member. `files` and `recovered` are only read if its server does not run, or hangs at its start.
 
     `recovered` is Absent if a server was started on a copy of the files, and could not open them. `cause` is
-    the line of its log that says why it does not run. `view_only` is set if our role allows no query at all.
+    the line of its log that says why it does not run. `view_only` is set if our role allows no query at all,
+    `found_nobody` if its last server ended because there was no Primary component to join.
 
     `stale_bootstrap` is set if a leftover ``1-bootstrap.cnf`` makes every start bootstrap a cluster: the file
     was found, or the stopped server has refused to bootstrap. `disk_full` is set if its log ends with that
@@ -325,6 +326,7 @@ class MemberEvidence:
     transfer_failed: bool = False
     cause: str = ""
     view_only: bool = False
+    found_nobody: bool = False
 
     @property
     def job(self) -> RecoveryJob | None:

@@ -7,6 +7,7 @@ seqno. It never compares histories, and it waits for every member, whether its p
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -15,11 +16,13 @@ from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose
 from hasteward_galera.analyse.components import server_of, serves_by_probe
 from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
 from hasteward_galera.analyse.verdict import Verdict
-from hasteward_galera.evidence import ClusterFacts, Evidence
+from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
 
-#: a recovery takes some three minutes, and each of its steps fails after five
-_PATIENCE_SECONDS = 15 * 60
+#: Twice the time of a normal recovery. To take over a slow one does no harm: a suspension waits for its end.
+_PATIENCE_SECONDS = 6 * 60
+#: the member that it has chosen serves within a minute
+_START_SECONDS = 2 * 60
 #: its first step, reading grastate.dat through each agent, takes seconds
 _STATE_SECONDS = 2 * 60
 
@@ -99,10 +102,8 @@ def _stuck(evidence: Evidence) -> str:
     facts = evidence.cluster
     if not facts.recovery_enabled:
         return "its recovery is disabled (spec.galera.recovery)"
-    if failing := [member.name for member in evidence.members if member.job and member.job.fails]:
-        return f"it waits for the position of {listed(failing)}, which its Job fails to recover"
-    if message := failed_recovery(facts):
-        return f"its recovery has failed: {message}"
+    if why := _failure(evidence):
+        return why
     pending = [m.name for m in evidence.members if isinstance(m.pod, Known) and not m.pod.value.scheduled]
     if pending:
         return f"it waits for {listed(pending)}, whose pod cannot be scheduled"
@@ -110,6 +111,28 @@ def _stuck(evidence: Evidence) -> str:
     if seconds > _STATE_SECONDS and _reads_states(evidence):
         return f"it has not read grastate.dat of all members in {seconds // 60:.0f} minutes"
     return f"it has been recovering for {seconds // 60:.0f} minutes" if seconds > _PATIENCE_SECONDS else ""
+
+
+def _failure(evidence: Evidence) -> str:
+    """The step of the recovery that has failed. The operator says so only five minutes later."""
+    facts = evidence.cluster
+    if failing := [member.name for member in evidence.members if member.job and member.job.fails]:
+        return f"it waits for the position of {listed(failing)}, which its Job fails to recover"
+    first = evidence.member(facts.bootstrap_pod)
+    if first is not None and _does_not_start(first):
+        return f"it starts the cluster from {first.name}, whose server has ended: {first.cause}"
+    if message := failed_recovery(facts):
+        return f"its recovery has failed: {message}"
+    seconds = facts.bootstrap_seconds
+    if _START_SECONDS < seconds < math.inf:
+        return f"{facts.bootstrap_pod} has not started the cluster in {seconds // 60:.0f} minutes"
+    return ""
+
+
+def _does_not_start(member: MemberEvidence) -> bool:
+    """Until the operator has replaced its pod, a server also ends because it finds no Primary component."""
+    stays = isinstance(member.pod, Known) and not member.pod.value.terminating
+    return stays and server_of(member) is None and bool(member.cause) and not member.found_nobody
 
 
 def _reads_states(evidence: Evidence) -> bool:

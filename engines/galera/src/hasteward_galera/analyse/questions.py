@@ -61,7 +61,8 @@ def why_unknown(member: MemberEvidence, held: Reading[Holding]) -> str:
                 case Known():
                     return f"{member.name} was not shut down cleanly, and its position was not recovered"
         case Known(found) if isinstance(member.recovered, Absent):
-            return f"grastate.dat of {member.name} says {found.position}, but {member.recovered.proof}"
+            why = f"no server starts on its files ({member.recovered.proof})"
+            return f"grastate.dat of {member.name} says {found.position}, but {why}"
         case Known(found):
             return (
                 f"{member.name} is at {found.position}, but its last component could not be read, and a seqno"
@@ -76,7 +77,10 @@ def own(member: MemberEvidence, held: Reading[Holding], whom: str, uuid: str) ->
             text = f"{member.name} has another history ({found.position or found.uuid}) than {whom}"
             return OpenQuestion(Uncertainty.OTHER_HISTORY, text, member.name)
         case Known(found):
-            last = listed(found.view.names or found.view.nodes) if found.view is not None else "no member"
+            if found.view is None:
+                text = f"{member.name} is at {found.position}, and has no record of its last component"
+                return OpenQuestion(Uncertainty.OWN_BRANCH, f"{text} that links it to {whom}", member.name)
+            last = listed(found.view.names or found.view.nodes)
             text = (
                 f"{member.name} is at {found.position} and was last in a component with {last}, of which no"
                 " process moved on"

@@ -218,7 +218,7 @@ def _compare_data(held: Holding, reference: Reference) -> Standing:
         return Standing.CONTAINED  # a process in both components carried the data over
     if held.position is None:
         return Standing.UNKNOWN
-    if held.position.seqno > reference.seqno:
+    if held.position.seqno > reference.seqno and held.view_read:  # else only grastate.dat says so
         return Standing.OWN
     return Standing.CONTAINED if shared else _by_number(held, reference)
 

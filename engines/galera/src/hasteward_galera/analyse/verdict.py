@@ -60,11 +60,13 @@ def judge(evidence: Evidence) -> Verdict:
     agreed = illegible and all(question.kind is Uncertainty.UNREAD for question in verdict.questions)
     # those that serve under the zero UUID have gone on from any position that the others have
     agreed = agreed and not any(serves_without_history(member) for member in evidence.members)
-    return (
-        replace(verdict, illegible=illegible)
-        if agreed
-        else replace(verdict, illegible=illegible, leader="", newest=())
-    )
+    if not agreed:
+        return replace(verdict, illegible=illegible, leader="", newest=())
+    reason = verdict.reason
+    if verdict.leader:
+        at = _at(verdict.holdings[verdict.leader])
+        reason += f"; of the others, {verdict.leader} is the most advanced, at {at}"
+    return replace(verdict, illegible=illegible, reason=reason)
 
 
 def _illegible(evidence: Evidence, verdict: Verdict) -> tuple[str, ...]:

@@ -7,7 +7,13 @@ from dataclasses import replace
 from hasteward import ClusterRef, EngineContext, HastewardError, Known
 from hasteward_galera.analyse.space import is_almost_full, is_full
 from hasteward_galera.evidence import Evidence, MemberEvidence
-from hasteward_galera.facts.logs import decisive_line, disk_full, ended_in_transfer, refused_to_bootstrap
+from hasteward_galera.facts.logs import (
+    decisive_line,
+    disk_full,
+    ended_in_transfer,
+    found_nobody,
+    refused_to_bootstrap,
+)
 from hasteward_galera.resources import STORAGE_CLASSES, pod_of
 
 #: a server that crashes prints more than 100 lines after its error
@@ -28,6 +34,7 @@ def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidenc
         stale_bootstrap=down and refused_to_bootstrap(last),
         disk_full=disk_full(last) or disk_full(previous),
         transfer_failed=ended_in_transfer(last),
+        found_nobody=found_nobody(last if decisive_line(last) else previous),
         cause=decisive_line(last) or decisive_line(previous),
     )
 

@@ -39,6 +39,11 @@ def refused_to_bootstrap(log: str) -> bool:
     return "It may not be safe to bootstrap the cluster from this node" in log
 
 
+def found_nobody(log: str) -> bool:
+    """Whether a server gave up waiting for a Primary component."""
+    return "failed to reach primary view" in log
+
+
 def disk_full(log: str) -> bool:
     """Whether a log ends with the error of a full disk."""
     return any(_DISK_FULL.search(line) for line in log.splitlines()[-40:])

@@ -92,18 +92,23 @@ class ClusterClient:
 
         self._change(context, _forget_suspension, _STATUS)
         self._change(context, change)
-        why = wait_until_nothing(
-            context,
-            lambda: self._busy(context),
-            context.tuning.heal_seconds,
-            what="the operator is not idle yet",
-        )
-        if why:
+        if why := self._await_idle(context):
             raise RunFailed(
                 f"the operator has not confirmed that the MariaDB is suspended: {why}",
                 hint="kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator",
                 code="heal.not_suspended",
             )
+
+    def await_end_of_recovery(self, context: EngineContext) -> None:
+        """Wait for a recovery that goes on although somebody has suspended the MariaDB. An operator that is
+        down never confirms that, so the timeout is no error.
+        """
+        if self.is_latched(context):
+            self._await_idle(context)
+
+    def _await_idle(self, context: EngineContext) -> str:
+        seconds, what = context.tuning.heal_seconds, "the operator is not idle yet"
+        return wait_until_nothing(context, lambda: self._busy(context), seconds, what=what)
 
     def _busy(self, context: EngineContext) -> str:
         """What the operator still does; "" once it has seen `spec.suspend`.

@@ -59,7 +59,7 @@ class Rejoin(Step):
                 restarted = True
             why = not_joined(seen[0], act.member, others_of(record))
             if why and _has_no_room(seen[0], act.member):
-                way = f"hasteward triage {self.client.cluster.flags} shows the way to a larger one"
+                way = f"the way to a larger one: hasteward triage {self.client.cluster.flags}"
                 text = f"{act.member} cannot join: its volume is full; {way}"
                 context.reporter.emit(Warned("heal.not_synced", text))
                 return ""
