@@ -51,6 +51,7 @@ def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
         else:
             lab.chaos.heal()
             lab.operator_up()
+        patient.hasteward.patience = 900
         yield patient
 
 

@@ -94,8 +94,8 @@ def _designated(evidence: Evidence) -> MemberEvidence | None:
 def _recovering(evidence: Evidence, verdict: Verdict, assessments: tuple[Assessment, ...]) -> dict[str, str]:
     """Why members may recover without a repair.
 
-    A member with commits of its own is never among them: it would lose them. A member whose primary is
-    recovering waits for it.
+    A member that has or may have commits of its own is never among them: it would lose them. A member whose
+    primary is recovering waits for it.
     """
     cluster, leader = cluster_of(evidence), reference_of(evidence)
     reference = server_of(leader)
@@ -108,6 +108,8 @@ def _recovering(evidence: Evidence, verdict: Verdict, assessments: tuple[Assessm
         if cluster is not None and cluster.is_fenced(member.name):
             continue
         if verdict.standing[member.name] in {Standing.DIVERGED, Standing.AHEAD}:
+            continue
+        if member.name in verdict.illegible and member.writes:
             continue
         why = recovery_reason(member, cluster, reference)
         if not why and assessed.remediation is Remediation.WAIT:
