@@ -76,7 +76,11 @@ def check_version(manifest: Manifest, server: Release, whole: str) -> None:
 def check_commits(texts: Texts, found: Survey) -> None:
     """Refuse a server on which the first commit would wait for ever."""
     if found.waiting:
-        raise Refused(f"in {texts.whole}, {found.waiting}", hint=STANDBY_HINT, code="restore.sync_standby")
+        raise Refused(
+            f"{texts.whole} cannot finish a write now: {found.waiting}",
+            hint=STANDBY_HINT,
+            code="restore.sync_standby",
+        )
 
 
 def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozenset[str]) -> None:
