@@ -136,3 +136,11 @@ def test_an_object_that_cannot_be_used_is_found_with_the_reason(spec: dict[str, 
     (one,) = answer.value
     assert one.cluster.name == "shop"
     assert spec.get("target", spec["dbType"]) in one.problem or "spec.dbType" in one.problem
+
+
+@pytest.mark.parametrize(("hibernation", "paused"), [("on", True), ("off", False)])
+def test_a_hibernated_cluster_is_paused(hibernation: str, paused: bool) -> None:
+    listed = found(cnpg, declared(cnpg, "pg", {}, annotations={"cnpg.io/hibernation": hibernation}))
+
+    assert isinstance(listed, Known)
+    assert [one.paused for one in listed.value] == [paused]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
@@ -244,3 +245,13 @@ def test_status_names_what_is_overdue_and_a_policy_that_is_gone(cli: Any) -> Non
         " no run is recorded; is hasteward's operator running?"
     )
     assert second.startswith(f"not kept db/lost: the annotation {PREFIX}policy is gone")
+
+
+def test_an_obstacle_in_an_annotation_cannot_control_the_terminal(cli: Any) -> None:
+    policy(cli, "daily", backupSchedule="0 2 * * *", method="native")
+    row = {"kind": "native", "due": "2025-01-01T00:00:00Z", "error": "x", "obstacle": "full\x1b[2J"}
+    cli.toy.clusters = Known((found("db/box", policy="daily", promises=json.dumps([row])),), "the shelf")
+
+    done = cli("get", "status")
+
+    assert (done.code, "full" in done.out, "\x1b" in done.out) == (20, True, False)

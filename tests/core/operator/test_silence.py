@@ -390,6 +390,28 @@ def test_a_verify_waits_for_the_first_backup() -> None:
     assert (site.started(Kind.VERIFY), site.events()) == (["14:20"], [])
 
 
+def test_a_verify_also_waits_for_the_first_backup_in_a_new_repository() -> None:
+    spec: dict[str, Any] = {"backupSchedule": "10 * * * *", "verifySchedule": "10 13 * * *"}
+    site = FastOperator(**spec)
+    site.wait(20)
+    site.fate = lambda _kind, _job: Fate(55)
+
+    site.policy(**spec, repositories=["far"])
+    site.wait(60)
+
+    assert site.started(Kind.VERIFY) == ["13:16"]
+
+
+def test_a_task_that_waits_for_its_retry_does_not_count_as_a_stuck_queue() -> None:
+    site = FastOperator(pruneSchedule="1 12 * * *")
+    site.fate = lambda kind, _job: Fate(status=ExitCode.FAILED) if kind is Kind.PRUNE else Fate()
+
+    site.wait(9)
+
+    assert site.metric("queue_length")['kind="prune"'] == 1
+    assert site.metric("queue_age_seconds") == {}
+
+
 def test_a_backup_that_has_shrunk_is_named_and_not_repeated() -> None:
     site = FastOperator(backupSchedule="10 12 * * *")
     site.fate = lambda _kind, _job: Fate(status=ExitCode.PARTIAL, facts={"size": 1024, "shrunkFrom": 1 << 20})

@@ -45,7 +45,7 @@ def test_backups_are_made_and_the_outdated_status_is_reported(tmp_path: Path) ->
             lab.operator_up()
             site.clock.jump(midnight + timedelta(hours=1, minutes=20))
             until(lambda: not broken(), 120, broken)
-        assert [one.tags.zone for one in site.snapshots("near")] == ["Asia/Tokyo"] * 2
+        assert [one.tags.zone for one in site.snapshots("near")] == ["+0900[Asia/Tokyo]"] * 2
         (pruned,) = site.api.get(REPOSITORIES, "", "near")["status"]["promises"]
         assert pruned["succeeded"] < pruned["due"]
 

@@ -80,7 +80,10 @@ def awaits_first_backup(promise: Promise, found: FoundCluster, policy: ClusterPo
     backup = Promise(Kind.BACKUP, promise.repository)
     if promise.kind is not Kind.VERIFY or backup not in dict(promises(policy)):
         return False
-    return not (known.get(backup, Record()).succeeded or annotated_time(found, LAST[Kind.BACKUP]))
+    if known:
+        return known.get(backup, Record()).succeeded is None
+    # earlier releases wrote no records
+    return annotated_time(found, LAST[Kind.BACKUP]) is None
 
 
 def cluster_records(found: FoundCluster) -> dict[Promise, Record]:

@@ -26,6 +26,7 @@ from hasteward.operator.events import Events
 from hasteward.operator.metrics import Metrics
 from hasteward.operator.outbox import Failure, Outbox
 from hasteward.operator.outcomes import EventText, annotations_of, event_of
+from hasteward.operator.queue import Queue
 from hasteward.operator.requests import Requests
 from hasteward.operator.statuses import policy_status, write
 from hasteward.operator.tasks import Kind, Outcome, Subject, Task
@@ -288,10 +289,10 @@ class Announcer:
         elif task.kind is Kind.REPAIR:
             self._metrics.repair_ended(cluster, succeeded=succeeded, at=ended)
 
-    def update_queue(self, waiting: Collection[Task], running: Collection[Task]) -> None:
+    def update_queue(self, queue: Queue) -> None:
         """Publish the number of waiting and running tasks."""
-        waits, runs = Counter(one.kind for one in waiting), Counter(one.kind for one in running)
-        self._metrics.queue(waits, runs, since=min((one.due for one in waiting), default=None))
+        waits, runs = Counter(one.kind for one in queue.waiting), Counter(one.kind for one in queue.running)
+        self._metrics.queue(waits, runs, since=queue.oldest)
 
     # -- writing -----------------------------------------------------------------------------------------
 

@@ -106,7 +106,7 @@ class Controller:
             self._start(task, now)
         self._ledger.review(now)
         self._flush(now)
-        self._announcer.update_queue(self._queue.waiting, self._queue.running)
+        self._announcer.update_queue(self._queue)
 
     def _flush(self, now: datetime) -> None:
         for name in self._repositories.changed():

@@ -94,7 +94,7 @@ FAMILIES = (
     Family("task_total", "Tasks that have ended.", ("kind", "status"), _COUNTER),
     Family("tasks_running", "The number of running tasks.", ("kind",)),
     Family("queue_length", "The number of tasks that are due and have not started.", ("kind",)),
-    Family("queue_age_seconds", "How long the oldest task in the queue has been due.", type=_AGE),
+    Family("queue_age_seconds", "How long the oldest task that waits for others has been due.", type=_AGE),
     Family("step_age_seconds", "Time since the leader last judged the promises.", type=_AGE),
     Family("leader", "1 if this replica is the leader, else 0."),
     Family("watch_silence_seconds", "Time since the last response of the API server; up to 90 s is normal."),

@@ -76,6 +76,11 @@ class Queue:
         """The tasks that were not started yet."""
         return self._waiting.values()
 
+    @property
+    def oldest(self) -> datetime | None:
+        """Since when the first task has been due that waits for others, and not for the end of a delay."""
+        return min((line[0][0][0] for line in self._lines.values() if line), default=None)
+
     def __contains__(self, series: object) -> bool:
         """Whether a task of the series waits or runs."""
         return series in self._running or series in self._waiting
