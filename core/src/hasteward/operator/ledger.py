@@ -78,7 +78,8 @@ class Ledger:
         due = _next(self._promised(task.subject).get(task.promise, ()), task.due)
         self.mark(task.subject)
         if outcome.published and record.succeeded and ended <= record.succeeded <= now:
-            if outcome.succeeded and ended == record.succeeded and not record.error:
+            settled = not record.error and task.series not in self._queue
+            if outcome.succeeded and ended == record.succeeded and settled:
                 # it counted as owed while we waited to start what another leader had already run
                 records[task.promise] = replace(record, due=due and max(due, record.due or due))
             return False
