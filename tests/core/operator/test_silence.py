@@ -288,6 +288,20 @@ def test_how_long_a_backup_is_overdue_survives_a_restart_although_the_status_was
     assert list(site.metric("backup_overdue_seconds").values()) == [3 * 3600]
 
 
+def test_the_history_counts_although_the_clusters_could_not_be_listed_at_the_start() -> None:
+    site = FastOperator(backupSchedule="10 12 * * *")
+    site.errors["patch boxes"] = WEBHOOK
+    site.wait(30)
+    site.errors["list boxes"] = FORBIDDEN
+    site.restart()
+
+    site.errors.clear()
+    site.wait(10)
+
+    assert (site.started(Kind.BACKUP), site.events("BackupOverdue")) == (["12:10"], [])
+    assert site.status().broken == ()
+
+
 def test_a_promise_that_was_never_kept_is_judged_from_its_first_time_also_without_an_operator() -> None:
     site = FastOperator(backupSchedule="0 13 * * *")
     site.kill()

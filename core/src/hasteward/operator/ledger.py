@@ -49,6 +49,8 @@ class Ledger:
         self._marked: set[Subject] = set()
         self._timers: Timers[Subject] = Timers()
         self._begun: dict[Series, datetime] = {}
+        #: the outcomes of clusters that could not be listed yet
+        self._unapplied: dict[Subject, list[tuple[Task, Outcome]]] = {}
         #: verifies that wait for the first backup
         self._held: dict[Subject, Task] = {}
 
@@ -71,6 +73,8 @@ class Ledger:
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> bool:
         """Record an outcome. False if it is not about a promise, or a later one was recorded before."""
         begun = self._begun.pop(task.series, outcome.begun)
+        if task.cluster in self.unseen:
+            self._unapplied.setdefault(task.subject, []).append((task, outcome))
         if task.kind in {Kind.REPAIR, Kind.STATS} or (task.cluster and task.cluster not in self.managed):
             return False
         records = self._load(task.subject)
@@ -97,6 +101,8 @@ class Ledger:
         subjects, self._marked = self._marked | set(self._timers.expired(now)), set()
         for subject in sorted(subjects, key=str):
             if isinstance(subject, str) or subject in self.managed:
+                for task, outcome in self._unapplied.pop(subject, ()):
+                    self.ended(task, replace(outcome, published=True), now)
                 self._review(subject, now)
                 continue
             for known in (self._records, self._held):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
 
 from hasteward.app.resources.kinds import REPOSITORIES
@@ -116,10 +116,10 @@ class Repositories:
             self._changed.add(name)
             self._measure(name, self.status(name))
 
-    def changed(self) -> Iterator[str]:
-        """The repositories whose status must be written."""
-        while self._changed:
-            yield self._changed.pop()
+    def changed(self) -> list[str]:
+        """The repositories whose status has changed since the last call, and must be written."""
+        names, self._changed = sorted(self._changed), set()
+        return names
 
     def write(self, name: str) -> None:
         """Write the status. Raises the Api* errors."""
