@@ -218,7 +218,6 @@ _HOMES = {
         " SourceLost Untried"
     ),
     "kit.notes": "noted",
-    "kit.small_file": "read_small",
     "domain.saved": "NotText text_of",
     "domain.units": "size",
 }
