@@ -59,10 +59,13 @@ def majority_lost(bao: Bao) -> None:
     for name in lost:
         bao.lab.stop(name)
     bao.until(lambda report: not report.details["leader"])
+    bao.lab.operator_down()  # so that they cannot be unsealed before their claims are gone
+    for name in lost:
+        bao.lab.start(name)
     for name in lost:
         bao.lab.client.call("DELETE", f"/api/v1/namespaces/vault/persistentvolumeclaims/data-{name}")
         bao.lab.delete_pod(name)
-        bao.lab.start(name)
+    bao.lab.operator_up()
     bao.until(lambda report: report.authority is Authority.MAJORITY_LOST, seconds=120)
 
 

@@ -107,7 +107,9 @@ def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
                 found.append(
                     ("vault-other-cluster", "the members belong to different clusters", logs, question)
                 )
-            case Uncertainty.NO_LEADER | Uncertainty.NOT_INITIALIZED | Uncertainty.OTHER_STORAGE:
+            case Uncertainty.NO_LEADER:
+                found.append(("vault-no-leader", question.text, logs, question))
+            case Uncertainty.NOT_INITIALIZED | Uncertainty.OTHER_STORAGE:
                 first = evidence.members[0].name if evidence.members else "POD"
                 remedy = _kubectl(cluster, evidence, first, f"{_program(evidence)} status")
                 found.append((f"vault-{question.kind.replace('_', '-')}", question.text, remedy, question))
