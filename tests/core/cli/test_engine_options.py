@@ -213,7 +213,7 @@ def test_an_option_named_like_one_of_a_single_command_breaks_only_that_command(c
 def test_via_is_refused_for_engines_that_need_kubernetes(cli: Any, one: Optional) -> None:
     assert cli(*ONE, "--via", "").code == 0
     assert cli(*ONE, "--via", "ssh -p 22 'my host'").code == 0
-    assert [str(via) for via in one.via] == ["this host", "ssh -p 22 my host"]
+    assert [str(via) for via in one.via] == ["this host", "my host"]
     assert (cli.connected, one.via[1].prefix) == (0, ("ssh", "-p", "22", "my host"))
     cli.entries.append(Entry("two", Optional("two", ())))
     done = cli("triage", "-e", "two", "-n", "db", "-c", "box", "--via", "")
