@@ -146,7 +146,8 @@ def failure(
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
                 hint="run it again when the other restic has ended; if that is dead, a run removes its lock"
-                " once it is 30 minutes old",
+                " once it is 30 minutes old; restic's `unlock --remove-all` does so sooner, but also removes"
+                " the locks of running programs",
             )
         case code if code == _WRONG_PASSWORD:
             return WrongPassword(
