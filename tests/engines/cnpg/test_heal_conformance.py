@@ -130,7 +130,8 @@ def test_two_members_in_one_run_are_not_changed_in_silence_wherever_a_call_fails
         if not fault.struck:
             break
         world.next_run()
-        if "undo.pod_waits" in world.reporter.warnings():
+        # if the WAL could not be read, a restart is tried first, and is said not to have helped
+        if {"undo.pod_waits", "heal.not_streaming"} & set(world.reporter.warnings()):
             world.repair(engine, UNSAVED)
             assert world.triage(engine).healthy, fault.struck
         else:
@@ -141,7 +142,7 @@ def test_two_members_in_one_run_are_not_changed_in_silence_wherever_a_call_fails
 def test_a_pod_that_is_not_made_again_after_all_was_taken_back_is_named_with_the_command() -> None:
     """Only pg-2 was asked for, and the operator waits for pg-3."""
     truth, world = heal_kit.make("two")
-    world.on_call = FailNth(2, match="create pods")
+    world.on_call = FailNth(3, match="create pods")  # after the one that reads, and the dry run
 
     with pytest.raises(HastewardError):
         world.repair(TestCnpg().addressed(), replace(UNSAVED, instance=2))

@@ -45,7 +45,7 @@ from hasteward_cnpg.analyse.authority import Standing, Verdict, judge
 from hasteward_cnpg.analyse.promotion import not_promotable
 from hasteward_cnpg.analyse.remedy import is_lost, may_be_overwritten
 from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence, failed
+from hasteward_cnpg.evidence import Evidence, Illegible, failed
 from hasteward_cnpg.facts.lineage import compare
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import FreeSpace, MemberInputs, RepairInputs
@@ -384,3 +384,15 @@ def test_a_replica_can_take_over_from_a_primary_whose_files_give_no_position() -
 
     (treatment,) = planned(evidence, RepairRequest(promote=2, force=True)).treatments
     assert {act.member for act in treatment.acts if act.kind == CAPTURE} == set(NAMES)
+
+
+def test_nobody_is_rewound_to_a_member_that_has_lost_the_wal_after_the_fork() -> None:
+    """pg_rewind would succeed, and the server would then wait for that WAL for ever."""
+    events = (*BEGINNING, ("promote", "pg-3", "pg-3", 1), ("write", "pg-3", "pg-3", 1))
+    evidence = shown(played(events), (Sight(), Sight(), Sight()))
+    *others, third = evidence.members
+    gone = replace(third.comparisons[0], mine=Illegible("a segment is not there"))
+    evidence = replace(evidence, members=(*others, replace(third, comparisons=(gone,))))
+
+    (treatment,) = planned(evidence, RepairRequest(promote=3, force=True)).treatments
+    assert [act.args.get("clone") for act in treatment.acts if act.kind == Kind.REWIND] == ["yes", "yes"]

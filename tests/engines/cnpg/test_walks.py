@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from real_kit import returning
+from real_kit import SETTLES_WITHIN, returning
 
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.model import Scenario
@@ -52,6 +53,11 @@ def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
             lab.chaos.heal()
             lab.operator_up()
         patient.hasteward.patience = 900
+        # until then the advice is to wait
+        deadline = time.monotonic() + SETTLES_WITHIN
+        while "cnpg-member-returning" in patient.hasteward("triage", *patient.where).stdout:
+            assert time.monotonic() < deadline
+            time.sleep(5)
         yield patient
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from hasteward import Authority, Known
+from hasteward import Authority, Known, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Verdict, follows, reference_of
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence
 from hasteward_cnpg.facts.lineage import compare
@@ -37,10 +37,10 @@ def _not_captured(verdict: Verdict, member: str, captures: Collection[str]) -> s
 
 
 def rewindable(evidence: Evidence, member: MemberEvidence, promoted: MemberEvidence) -> bool:
-    """Whether the two are proven to have the same WAL up to where their histories part.
+    """Whether the two are proven to have the same WAL up to their fork, and to still have what follows.
 
     pg_rewind trusts the history files. Members that were promoted separately have equal ones, and it would
-    leave a mixture of both.
+    leave a mixture of both. It also succeeds if WAL after the fork is gone, but then the member never starts.
     """
     mine, theirs, reference = member.position, promoted.position, reference_of(evidence)
     if not isinstance(mine, Known) or not isinstance(theirs, Known) or reference is None:
@@ -53,4 +53,6 @@ def _agrees(member: MemberEvidence, other: MemberEvidence, until: Lsn) -> bool:
     if member.name == other.name or follows(member, other):
         return True
     found = member.against(other.name)
-    return found is not None and found.fork >= until and isinstance(found.alike, Known) and found.alike.value
+    if found is None or any(isinstance(tally, Unread) for tally in (found.mine, found.theirs)):
+        return False
+    return found.fork >= until and isinstance(found.alike, Known) and found.alike.value

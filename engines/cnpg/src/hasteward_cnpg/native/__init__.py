@@ -62,7 +62,7 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
         raise Refused(
             f"WAL archiving of cluster {cluster.namespace}/{cluster.name} fails ({facts.archive_error}), so a"
             " Backup would never start, and would block later ones",
-            hint=commands.triage(cluster),
+            hint=f"hasteward triage {cluster.flags}",
             code="native.archive_failing",
         )
     _check_not_blocked(context, cluster)

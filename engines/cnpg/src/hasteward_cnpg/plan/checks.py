@@ -68,10 +68,10 @@ class Checked:
         """Refused if somebody has fenced the member: it would not start after the repair."""
         if self._facts.is_fenced(member):
             endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)
-            saved = [commands.save(self._cluster, ordinal_of(name)) for name in endangered]
+            saved = "".join(f"{commands.save(self._cluster, ordinal_of(name))}\n" for name in endangered)
             raise self._refuse(
                 "fenced",
                 f"{member} is fenced (annotation {FENCED_INSTANCES}) and would not start after a repair;"
                 " remove the fence first",
-                "\n".join((*saved, commands.unfence(self._cluster, self._facts, member))),
+                f"{saved}to lift it: {commands.unfence(self._cluster, self._facts, member)}",
             )

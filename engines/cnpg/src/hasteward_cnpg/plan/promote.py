@@ -79,7 +79,7 @@ class _Promotion(Checked):
         damage = ", ".join(sorted(member.troubles & {Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT}))
         why = why_not(member.position) or damage
         if why:
-            text = f"{member.name} cannot be promoted, because its data does not recover: {why}"
+            text = f"no server can recover the data of {member.name}: {why}"
             raise self._refuse("no_recovery", text, commands.repair(self._cluster))
 
     @property
@@ -210,7 +210,7 @@ class _Promotion(Checked):
         new = self._target.member
         if rewindable(self._evidence, self._members[name], self._members[new]):
             return [_named(replace(rewind, args=args)), _named(adopt)]
-        text = f"delete the data of {name} and clone {new} (pg_basebackup): where they diverged is not proven"
+        text = f"delete the data of {name} and clone {new} (pg_basebackup): a rewind is not proven to work"
         return [
             _named(replace(rewind, text=text, args={**args, "clone": "yes"})),
             _named(replace(adopt, text=f"rename the clone to the data directory of {name}")),
