@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from hasteward.app.resources.kinds import REPOSITORIES
 from hasteward.domain import records
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
 
@@ -87,3 +88,14 @@ def test_restore_stops_at_an_empty_successor_and_both_commands_run_as_printed(
     done = [cli(*shlex.split(one)[1:], "--yes", "--output", "json").data["snapshot"] for one in commands]
     assert done == two
     assert f"the last of the one before is {two[0][:8]}" in cli("get", "backups", *STORE).out
+
+
+def test_damage_that_the_operator_reports_is_listed(cli: Any) -> None:
+    spec = {"restic": {"repository": "/no/such", "passwordSecretRef": {"name": "restic", "namespace": "db"}}}
+    for name, damage in (("hurt", "a pack is missing"), ("mended", "")):
+        status = {"ready": True, "damage": damage, "lastDamage": "2026-01-02T03:04:05Z"}
+        cli.kubernetes.add(REPOSITORIES, {"metadata": {"name": name}, "spec": spec, "status": status})
+
+    listed = cli("get", "repositories", "-A").out.splitlines()
+
+    assert [line.split()[2] for line in listed[1:3]] == ["damaged", "ready"]
