@@ -12,6 +12,7 @@ import pytest
 from hasteward.app.resources.kinds import REPOSITORIES
 from hasteward.domain import records
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.tags import SnapshotType
 
 STORE = ("--backups-path", "/nowhere/store")
 
@@ -27,7 +28,7 @@ def two(cli: Any, there: tuple[str, ...]) -> list[str]:
 
 def hurt(cli: Any, *ids: str) -> None:
     (tags,) = records.record_tags(records.DAMAGED, map(records.short, ids), ["3f"], ())
-    named = SnapshotTags("", "", "", records.TYPE, run="r", **tags)
+    named = SnapshotTags("", "", "", SnapshotType.DAMAGE, run="r", **tags)
     cli.repository.listed.append(Snapshot("d" * 64, cli.world.clock().now(), "damage.json", named, "t"))
 
 

@@ -10,10 +10,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from hasteward.domain import records, series, zone
+from hasteward.domain import records, zone
 from hasteward.domain.retention import Policy, decide, leftovers
 from hasteward.domain.rotation import EVERYTHING, NOTHING, Share, share_again
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, entries, manifest_path
+from hasteward.domain.tags import SnapshotType, selection_of, selection_tag
 
 FIRST = datetime(2025, 3, 1, tzinfo=UTC)
 CHECKED = FIRST + timedelta(days=10)
@@ -29,7 +30,9 @@ def backup(name: str, day: int | datetime, size: int = 1000, **more: Any) -> lis
 
 def record(run: str, verdict: str, hurt: Iterable[str] = (), settles: Iterable[str] = ()) -> list[Snapshot]:
     return [
-        Snapshot(f"{run}{place}", CHECKED, "d", SnapshotTags("", "", "", records.TYPE, run=run, **tags), "t")
+        Snapshot(
+            f"{run}{place}", CHECKED, "d", SnapshotTags("", "", "", SnapshotType.DAMAGE, run=run, **tags), "t"
+        )
         for place, tags in enumerate(records.record_tags(verdict, hurt, ["3f"], settles))
     ]
 
@@ -50,8 +53,8 @@ def successors(*groups: Sequence[Snapshot]) -> dict[str, str]:
 def test_a_selection_has_one_tag_whatever_its_order_and_its_characters() -> None:
     odd = ("/a,b", "/c&d e%20", "/\udcff")
 
-    assert series.from_tag(series.to_tag(reversed(odd))) == odd
-    assert "," not in series.to_tag(odd)
+    assert selection_of(selection_tag(reversed(odd))) == odd
+    assert "," not in selection_tag(odd)
 
 
 def test_each_selection_is_counted_alone_also_in_the_same_second() -> None:

@@ -11,13 +11,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from hasteward.domain.snapshot import Snapshot
+from hasteward.domain.tags import Snapshot, SnapshotType
 
-#: the `type` tag. Earlier versions take every ``check`` for one without findings, and prune it.
-TYPE = "check-damage"
 DAMAGED, SOUND = "damaged", "sound"
 #: characters of an id that a record has
 _ID = 12
@@ -59,7 +55,7 @@ def known_damage(snapshots: Iterable[Snapshot]) -> KnownDamage | None:
 
 def open_records(snapshots: Iterable[Snapshot]) -> list[Snapshot]:
     """The records of damage that no other has settled."""
-    records = [one for one in snapshots if one.tags.type == TYPE]
+    records = [one for one in snapshots if one.tags.type == SnapshotType.DAMAGE]
     settled = _words(one.tags.settles for one in records)
     return [one for one in records if one.tags.verdict == DAMAGED and one.tags.run not in settled]
 

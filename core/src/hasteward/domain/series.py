@@ -8,24 +8,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING
-from urllib.parse import quote, unquote
 
 from hasteward.domain.identity import Kinship, kinship
-from hasteward.domain.shrink import has_shrunk
+from hasteward.domain.tags import Snapshot
 
-if TYPE_CHECKING:
-    from hasteward.domain.snapshot import Snapshot
-
-
-def to_tag(selection: Iterable[str]) -> str:
-    """Encode a selection as the value of a tag, which must not contain a comma. Its order does not matter."""
-    return "&".join(quote(one, safe="/:", errors="surrogateescape") for one in sorted(set(selection)))
-
-
-def from_tag(value: str) -> tuple[str, ...]:
-    """Decode the result of `to_tag`."""
-    return tuple(unquote(one, errors="surrogateescape") for one in value.split("&") if one)
+#: a backup with less than this part of the size of another is much smaller
+SMALL = 0.5
 
 
 def series_of(snapshot: Snapshot) -> Hashable:
@@ -65,4 +53,4 @@ def _succession(clusters: Iterable[Sequence[Snapshot]]) -> Iterator[tuple[str, S
 def _lacks_data(backup: Snapshot, earlier: Snapshot) -> bool:
     if earlier.empty:
         return False
-    return backup.empty or (backup.size is not None and has_shrunk(backup.size, earlier.size))
+    return backup.empty or (backup.size is not None and backup.size < (earlier.size or 0) * SMALL)

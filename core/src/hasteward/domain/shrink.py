@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from statistics import median_low
-from typing import TYPE_CHECKING
 
 from hasteward.domain.identity import Kinship, kinship
+from hasteward.domain.series import SMALL
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 
-if TYPE_CHECKING:
-    from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
-
-#: how many earlier backups are compared, and below which part of their size a dump is suspicious
+#: how many earlier backups are compared
 COMPARED = 5
-_PART = 0.5
 
 
 def usual_size(
@@ -40,4 +37,4 @@ def usual_size(
 
 def has_shrunk(size: int, usual: int | None) -> bool:
     """Whether `size` is less than half the usual size."""
-    return usual is not None and size < usual * _PART
+    return usual is not None and size < usual * SMALL

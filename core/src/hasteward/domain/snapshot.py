@@ -7,124 +7,28 @@ The manifest is saved before the data snapshot, so data without a manifest does 
 from __future__ import annotations
 
 import contextlib
-import sys
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, fields, replace
-from datetime import datetime
-from enum import StrEnum
+from dataclasses import dataclass, replace
 
 from hasteward.domain import records, series
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.identity import from_tag
+from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
 from hasteward.domain.verdict import Verdict, VerdictResult, subject
+
+__all__ = [
+    "BESIDE", "HOST", "PROOF", "RECORDS", "Snapshot", "SnapshotEntry", "SnapshotFilter", "SnapshotTags",
+    "SnapshotType", "data_path", "entries", "manifest_path", "newest_proven",
+]  # fmt: skip
 
 PROOF = "commit-1"
 #: the host of every snapshot: restic groups by host, and Job pods have a new name each time
 HOST = "hasteward"
 
 
-class SnapshotType(StrEnum):
-    """The `type` tag."""
-
-    BACKUP = "backup"
-    DIVERGED = "diverged"
-    MANIFEST = "manifest"
-    VERDICT = "verdict"
-    #: a check of the repository without findings; belongs to no cluster
-    CHECK = "check"
-    #: damage that a check has found, or found to be gone (see `domain.records`); belongs to no cluster
-    DAMAGE = records.TYPE
-
-
 #: types of snapshots that are about the repository
 RECORDS = frozenset({SnapshotType.CHECK, SnapshotType.DAMAGE})
 #: types of snapshots that hold no data
 BESIDE = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, *RECORDS})
-#: the `data` tag of a backup of a server that held no user data
-NO_DATA = "none"
-
-
-@dataclass(frozen=True, slots=True)
-class SnapshotTags:
-    """The tags of a snapshot. They are set when it is created and never change.
-
-    `identity` holds the cluster's identifiers, encoded by `domain.identity.to_tag`. Verdicts have `subject`,
-    `verdict` and `seconds`: the snapshot it is about, the result, and how long the restore took. For
-    `selection` see `domain.series`, for `zone` `domain.zone`, and for `packs` and `settles` `domain.records`.
-    """
-
-    engine: str
-    cluster: str
-    namespace: str
-    type: str
-    job: str = ""
-    run: str = ""
-    format: str = ""
-    proof: str = ""
-    reason: str = ""
-    identity: str = ""
-    subject: str = ""
-    verdict: str = ""
-    seconds: str = ""
-    selection: str = ""
-    zone: str = ""
-    data: str = ""
-    packs: str = ""
-    settles: str = ""
-
-    def pairs(self) -> list[str]:
-        """``key=value`` strings in a fixed order, without empty values."""
-        return [f"{one.name}={value}" for one in fields(self) if (value := getattr(self, one.name))]
-
-    @classmethod
-    def parse(cls, tags: Iterable[str]) -> SnapshotTags:
-        """Parse tags; unknown ones, for example of users, are ignored."""
-        found = dict(tag.split("=", 1) for tag in tags if "=" in tag)
-        # interned to save memory: most values repeat across thousands of snapshots
-        values = {key: sys.intern(value) for key, value in found.items() if key in cls.__slots__}
-        return cls(**({"engine": "", "cluster": "", "namespace": "", "type": ""} | values))
-
-
-@dataclass(frozen=True, slots=True)
-class Snapshot:
-    """A snapshot as the repository lists it.
-
-    `path` has no leading slash; `size` is in bytes, None if restic did not record it. `time` is the time of
-    the backup, `made` the time when restic began to write the snapshot, None if not recorded.
-    """
-
-    id: str
-    time: datetime
-    path: str
-    tags: SnapshotTags
-    tree: str
-    size: int | None = None
-    made: datetime | None = None
-
-    @property
-    def short_id(self) -> str:
-        """The first eight characters, as restic prints them."""
-        return self.id[:8]
-
-    @property
-    def cluster(self) -> str:
-        """``namespace/name``."""
-        return f"{self.tags.namespace}/{self.tags.cluster}"
-
-    @property
-    def identifiers(self) -> dict[str, str]:
-        """The cluster's identifiers by kind; empty if they were not recorded."""
-        return from_tag(self.tags.identity)
-
-    @property
-    def selection(self) -> tuple[str, ...]:
-        """What it holds; empty if that is the whole cluster, or was not recorded."""
-        return series.from_tag(self.tags.selection)
-
-    @property
-    def empty(self) -> bool:
-        """Whether its server is known to have held no user data."""
-        return self.tags.data == NO_DATA
 
 
 @dataclass(frozen=True, slots=True)

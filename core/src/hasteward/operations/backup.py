@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward import __version__
-from hasteward.domain import series
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, SourceLost, Unproven
@@ -23,7 +22,6 @@ from hasteward.domain.reading import why_not
 from hasteward.domain.records import known_damage
 from hasteward.domain.shrink import has_shrunk, usual_size
 from hasteward.domain.snapshot import (
-    NO_DATA,
     PROOF,
     Snapshot,
     SnapshotFilter,
@@ -33,6 +31,7 @@ from hasteward.domain.snapshot import (
     entries,
     manifest_path,
 )
+from hasteward.domain.tags import NO_DATA, selection_of, selection_tag
 from hasteward.operations.catalog import encode
 from hasteward.operations.leased import leased_on_approval
 from hasteward.operations.owner import identifiers, identify
@@ -161,7 +160,7 @@ def save_dump(
         proof=PROOF,
         reason=options.reason,
         identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
-        selection=series.to_tag(layout.selection),
+        selection=selection_tag(layout.selection),
         data=NO_DATA if empty else "",
     )
     spec = engine.require(Capability.DUMP)
@@ -295,6 +294,6 @@ def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: Dump
         tool_version=__version__,
         catalog=proof.catalog,
         identity=from_tag(tags.identity),
-        selection=series.from_tag(tags.selection),
+        selection=selection_of(tags.selection),
         zone=tags.zone,
     )

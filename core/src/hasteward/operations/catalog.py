@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
-from hasteward.domain import series
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.manifest import SCHEMA, Manifest, covers
@@ -21,6 +20,7 @@ from hasteward.domain.snapshot import (
     manifest_path,
     newest_proven,
 )
+from hasteward.domain.tags import selection_tag
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
@@ -152,7 +152,7 @@ def with_selection(repository: Repository, entry: SnapshotEntry, selections: Sel
     if read is None or snapshot.tags.selection or not entry.proven:
         return entry
     try:
-        selection = series.to_tag(read(read_manifest(repository, entry)))
+        selection = selection_tag(read(read_manifest(repository, entry)))
     except (RunFailed, Unproven):
         return entry
     return replace(entry, snapshot=replace(snapshot, tags=replace(snapshot.tags, selection=selection)))
