@@ -73,6 +73,7 @@ ENDS = {
     "all-killed-one-behind": End("bootstrap", by_ist="db-2"),
     "corrupt-grastate": STARTED,
     "damaged-after-clean-stop": End("reseed", "galera-member-down", ("-i", "2", "--force")),
+    "damaged-stopped-last": End("promote", flags=("--promote", "1", "--force")),
     "desynced": End("wait", "galera-desynced", lift=_sql("db-1", "SET GLOBAL wsrep_desync = OFF")),
     "disk-full": End("reseed", "galera-disk"),
     "empty-volume-with-flag": STARTED,

@@ -36,7 +36,7 @@ LIFTED: dict[str, Change] = {
     "stale-bootstrap-file": lambda lab: lab.start("db-1"),
 }
 NAMES = sorted({one.name.removeprefix("galera-") for one in load.all_scenarios("galera")} - NO_COMMAND_HELPS)
-QUICK = "hangs-on-full-volume"
+QUICK = "damaged-after-clean-stop"
 
 
 @contextlib.contextmanager
@@ -100,6 +100,6 @@ def _cannot_grow(lab: Lab) -> None:
 def test_a_volume_that_is_too_small_gets_larger(
     changes: tuple[Change, ...], last: str, tmp_path: Path
 ) -> None:
-    (walk,) = every_choice(lambda: patient(QUICK, tmp_path, *changes))
+    (walk,) = every_choice(lambda: patient("hangs-on-full-volume", tmp_path, *changes))
 
     assert walk.commands[-1].startswith(last), walk.transcript

@@ -152,6 +152,7 @@ def test_a_recovery_job_that_fails_holds_its_claim_and_comes_again_even_if_it_is
         assert hand.condition(lab, "Ready", "reason") == "Failed"
         assert "\n" in hand.condition(lab, "Ready", "message")
 
+        lab.operator_up()
         lab.wait(lambda: [pod.rpartition("-")[0] for pod in lab.pods] == ["db-2-recovery"], 120)
         hand.suspend(lab)
         lab.client.call("DELETE", "/apis/batch/v1/namespaces/db/jobs/db-2-recovery")

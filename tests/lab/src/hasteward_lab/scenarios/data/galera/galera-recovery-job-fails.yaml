@@ -11,13 +11,15 @@ steps:
   - do: {action: corrupt, pod: db-2, path: ibdata1, how: ones}
   - operator: up
   - wait: {until: {reason: error performing recovery}, within: 85}
+  - operator: down
+  - scale: 0
 expect:
   authority: undeterminable
   newest: [db-0, db-1]
   members:
-    db-0: {server: down, verdict: stopped, marks: [before]}
-    db-1: {server: down, verdict: stopped, marks: [before]}
-    db-2: {server: down, verdict: unreadable, marks: unreadable}
+    db-0: {server: missing, verdict: stopped, marks: [before]}
+    db-1: {server: missing, verdict: stopped, marks: [before]}
+    db-2: {server: missing, verdict: unreadable, marks: unreadable}
   remedies: {db-0: bootstrap, db-1: restart, db-2: reseed}
   facts:
     - claim: the latch is set
