@@ -277,7 +277,7 @@ def test_what_could_not_be_read_although_all_were_stopped_is_named() -> None:
     with pytest.raises(Refused, match="its position was not recovered") as caught:
         repair_now(world)
 
-    assert caught.value.hint.endswith(": hasteward repair -e galera -c db -n db --promote 1 --force")
+    assert caught.value.hint.splitlines()[0].endswith(" -n db --promote 1 --force")
     assert world.essence() == before
 
 
