@@ -389,7 +389,7 @@ def test_a_replica_can_take_over_from_a_primary_whose_files_give_no_position() -
 def test_nobody_is_rewound_to_a_member_that_has_lost_the_wal_after_the_fork() -> None:
     """pg_rewind would succeed, and the server would then wait for that WAL for ever."""
     events = (*BEGINNING, ("promote", "pg-3", "pg-3", 1), ("write", "pg-3", "pg-3", 1))
-    evidence = shown(played(events), (Sight(), Sight(), Sight()))
+    evidence = shown(played((*events, ("write", "pg-1", "pg-1", 1))), (Sight(), Sight(), Sight()))
     *others, third = evidence.members
     gone = replace(third.comparisons[0], mine=Illegible("a segment is not there"))
     evidence = replace(evidence, members=(*others, replace(third, comparisons=(gone,))))

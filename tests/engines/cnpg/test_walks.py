@@ -13,7 +13,7 @@ from real_kit import SETTLES_WITHIN, returning
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.scenarios.patient import patient_of
-from hasteward_lab.walker import Patient, every_choice
+from hasteward_lab.walker import Patient, Walk, every_choice
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(2400)]
 
@@ -59,6 +59,17 @@ def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
             assert time.monotonic() < deadline
             time.sleep(5)
         yield patient
+
+
+def test_followers_are_cloned_if_the_promotion_itself_recycles_the_wal_at_the_fork(tmp_path: Path) -> None:
+    """The diverged member keeps its WAL only as long as it may not archive it."""
+    scenario = next(each for each in load.all_scenarios() if each.name == "diverged-fork-recycled")
+    steps = [step for step in scenario.steps if not (step.run and "archive_status" in step.run.script)]
+    with broken(scenario.model_copy(update={"steps": steps}), tmp_path) as patient:
+        walk = Walk(patient, choice=1)
+        walk.run()
+
+    assert "pg-3 no longer has the WAL from" in walk.transcript[-1]
 
 
 @pytest.mark.parametrize("scenario", load.all_scenarios(), ids=lambda each: each.name)

@@ -36,17 +36,18 @@ def _not_captured(verdict: Verdict, member: str, captures: Collection[str]) -> s
     return lost and f"{lost} may have commits that would be lost: {verdict.reason}"
 
 
-def rewindable(evidence: Evidence, member: MemberEvidence, promoted: MemberEvidence) -> bool:
-    """Whether the two are proven to have the same WAL up to their fork, and to still have what follows.
+def rewind_point(evidence: Evidence, member: MemberEvidence, promoted: MemberEvidence) -> Lsn | None:
+    """Their fork, if the two are proven to have the same WAL up to it, and to still have what follows.
 
     pg_rewind trusts the history files. Members that were promoted separately have equal ones, and it would
-    leave a mixture of both. It also succeeds if WAL after the fork is gone, but then the member never starts.
+    leave a mixture of both.
     """
     mine, theirs, reference = member.position, promoted.position, reference_of(evidence)
     if not isinstance(mine, Known) or not isinstance(theirs, Known) or reference is None:
-        return False
+        return None
     fork = compare(mine.value, theirs.value).fork
-    return _agrees(member, promoted, fork) or all(_agrees(one, reference, fork) for one in (member, promoted))
+    by_reference = all(_agrees(one, reference, fork) for one in (member, promoted))
+    return fork if by_reference or _agrees(member, promoted, fork) else None
 
 
 def _agrees(member: MemberEvidence, other: MemberEvidence, until: Lsn) -> bool:

@@ -7,6 +7,7 @@ import re
 from dataclasses import dataclass
 
 from hasteward import (
+    Absent,
     Act,
     ActState,
     Algorithm,
@@ -29,7 +30,8 @@ from hasteward_cnpg.analyse.authority import judge
 from hasteward_cnpg.analyse.remedy import may_be_overwritten
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import reread
-from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.collect.files import Place, read_checksum
+from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient, Donor
 from hasteward_cnpg.plan.acts import Kind
@@ -282,7 +284,7 @@ class Rewind(_VolumeStep):
         pod = self.volumes.isolate(context, record)
         source = self.volumes.source(context, pod, record)
         if "clone" not in act.args:
-            why = self._rewind(context, act, pod, *source)
+            why = self._rewind(context, act, pod, *source) or self._wal_gone(context, act, record)
             if not why:
                 return
             text = f"{act.member} cannot be rewound ({why}); cloning it"
@@ -292,6 +294,21 @@ class Rewind(_VolumeStep):
         context.check_lease()
         run_script(context, pod, shell.script(shell.EMPTY, *arguments(act)), what="deleting the data")
         _clone(context, self.volumes, act, record)
+
+    def _wal_gone(self, context: EngineContext, act: Act, record: Record) -> str:
+        """Says so if the primary no longer has the WAL at the step's `fork`; "" if it may have.
+
+        The checkpoints of a promotion can recycle it. pg_rewind does not notice, and the member would wait
+        for that WAL for ever.
+        """
+        if "fork" not in act.args:
+            return ""
+        donor, fork = self.volumes.client.donor(context, record), Lsn.parse(act.args["fork"])
+        if donor.server.position is None:
+            return ""
+        place, after = Place(pod_of(self.volumes.client.cluster, donor.name), ""), Lsn(fork.position + 1)
+        found = read_checksum(context, place, donor.server.position, after, donor.server.segment_bytes)
+        return f"{donor.name} no longer has the WAL from {fork} on" if isinstance(found, Absent) else ""
 
     def _rewind(
         self, context: EngineContext, act: Act, pod: PodRef, conninfo: str, algorithm: Algorithm

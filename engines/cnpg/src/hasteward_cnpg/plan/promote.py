@@ -27,7 +27,7 @@ from hasteward import (
     Treatment,
     why_not,
 )
-from hasteward_cnpg.analyse.promotion import rewindable
+from hasteward_cnpg.analyse.promotion import rewind_point
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClaimState, ContainerState, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.names import ordinal_of
@@ -208,8 +208,9 @@ class _Promotion(Checked):
         rewind, adopt = self._places[name].rewind()
         args = {**rewind.args, "histories": self._histories()}
         new = self._target.member
-        if rewindable(self._evidence, self._members[name], self._members[new]):
-            return [_named(replace(rewind, args=args)), _named(adopt)]
+        fork = rewind_point(self._evidence, self._members[name], self._members[new])
+        if fork is not None:
+            return [_named(replace(rewind, args={**args, "fork": str(fork)})), _named(adopt)]
         text = f"delete the data of {name} and clone {new} (pg_basebackup): a rewind is not proven to work"
         return [
             _named(replace(rewind, text=text, args={**args, "clone": "yes"})),

@@ -11,6 +11,9 @@ steps:
   - write: {pod: pg-3, mark: stray}
   - sql: {pod: pg-3, run: "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots"}
   - switch_wal: {pod: pg-3, times: 7}
+  # nothing is archived for a member that is not the named primary, so its WAL would stay
+  - run: {pod: pg-3, script: 'cd $PGDATA/pg_wal/archive_status; for f in *.ready; do mv $f ${f%.ready}.done; done'}
+  - switch_wal: {pod: pg-3}
   - run: {pod: pg-3, script: 'touch $PGDATA/standby.signal'}
   - do: {action: kill, pod: pg-3}
   - wait: {until: {answer: {pod: pg-3, query: SELECT pg_is_in_recovery(), equals: t}}, within: 60}
