@@ -79,7 +79,7 @@ class Decision:
 
 #: (damaged, unproven, found to differ, impossible date, of an empty successor, may share damage):
 #: the greater, the worse
-_Rank = tuple[bool, ...]
+_Rank = tuple[bool, bool, bool, bool, bool, bool]
 
 
 @dataclass(frozen=True, slots=True)
