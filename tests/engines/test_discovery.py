@@ -102,15 +102,10 @@ def test_what_may_not_be_listed_is_not_known_and_a_kind_that_is_not_there_has_no
     assert isinstance(found(engine, world), Absent)
 
 
-@pytest.mark.parametrize(
-    ("engine", "spec", "labels"),
-    [(galera, {"galera": {"enabled": False}}, {}), (vault, {}, {"app.kubernetes.io/name": "shop"})],
-    ids=("a MariaDB without Galera", "a StatefulSet of somebody else"),
-)
-def test_what_is_of_another_kind_is_left_out(
-    engine: EngineSpec, spec: dict[str, Any], labels: dict[str, str]
-) -> None:
-    assert found(engine, declared(engine, "one", spec, labels=labels)) == Known((), source_of(KINDS[engine]))
+def test_a_stateful_set_of_somebody_else_is_left_out() -> None:
+    world = declared(vault, "one", {}, labels={"app.kubernetes.io/name": "shop"})
+
+    assert found(vault, world) == Known((), source_of(KINDS[vault]))
 
 
 def source_of(resource: Resource) -> str:

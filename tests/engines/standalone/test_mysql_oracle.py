@@ -113,6 +113,7 @@ def test_everything_comes_back_on_mysql(mysql: MySQL, steward: Any) -> None:
     stored = steward.repository.files[result.snapshot].decode("utf-8", "surrogateescape")
     mysql.run("mysql", "--binary-mode", text=stored)
     assert mysql.content("shop") == before
+    assert steward.verify(programs=str(PROGRAMS)).differences == ()
 
 
 def test_no_backup_is_made_with_a_program_whose_dump_mysql_does_not_take(mysql: MySQL, steward: Any) -> None:
@@ -122,7 +123,6 @@ def test_no_backup_is_made_with_a_program_whose_dump_mysql_does_not_take(mysql: 
     steward.via = standalone_kit.HostRef(("env", f"HOME={mysql.folder}", "PATH=/usr/bin:/bin"))
     with pytest.raises(Refused, match=r"is MariaDB's, and table shop\.t .* generated column"):
         steward.backup()
-    assert steward.verify(programs=str(PROGRAMS)).differences == ()
     mysql.sql("ALTER TABLE shop.t DROP b; CREATE PROCEDURE shop.p() SELECT 1")
     before = mysql.content("shop")
     steward.backup()

@@ -44,6 +44,7 @@ _QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin",
 #: Arguments: the folder, the flavour, the release (such as ``10.11``), the options with which the data
 #: directory is created as one word, the server's options. Clients find the socket through the option file in
 #: HOME, which overrides those of the machine. Without symbolic links, MariaDB ignores a DATA DIRECTORY.
+#: MySQL does not start if the folder that its package has for secure_file_priv is missing.
 _START = r"""
 d=$1 f=$2 v=$3 o=$4; shift 4; set -f
 s=mysqld; if [ "$f" = MariaDB ] && command -v mariadbd >/dev/null; then s=mariadbd; fi
@@ -58,8 +59,9 @@ if [ "$f" = MariaDB ]; then
   "$i" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --basedir="${b:-/}" --skip-test-db \
     --auth-root-authentication-method=normal $o >"$d/log" 2>&1
 else
+  set -- --secure-file-priv=NULL "$@"
   "$s" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --skip-log-bin --innodb-flush-log-at-trx-commit=0 \
-    $o --initialize-insecure >"$d/log" 2>&1
+    --secure-file-priv=NULL $o --initialize-insecure >"$d/log" 2>&1
 fi || { grep -F '[ERROR]' "$d/log" | head -n 3 | grep . >&2 || tail -n 3 "$d/log" >&2; exit 1; }
 set -- --no-defaults "$@" --datadir="$d/data" --tmpdir="$d/tmp" --socket="$d/s" --pid-file="$d/pid"
 for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
