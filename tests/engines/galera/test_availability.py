@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import galera_heal
 import pytest
-from galera_kit import Server, Stage, found, gvwstate, ids, node
+from galera_kit import ZERO, Server, Stage, found, grastate, gvwstate, ids, node
 
 from hasteward import Remediation, TriageReport
 
@@ -217,6 +217,37 @@ def test_a_server_that_hangs_on_a_full_volume_is_down_and_its_files_are_read(
 
     assert (report.authority.value, remedies(report)) == ("provable", ["none", "none", wanted])
     assert found(report, "galera-member-down").summary == f"db-2 is down; its log says: {said}"
+
+
+@pytest.mark.parametrize("runs", [False, True])
+@pytest.mark.parametrize(
+    ("error", "others_free"),
+    [
+        (
+            "WSREP: Requested size 629145600 for gcache.page.000000 exceeds available storage space 5",
+            GIB // 2,
+        ),
+        ("mbstream: Error writing file (errno: 28)", GIB // 16),
+    ],
+)
+def test_a_transfer_that_ran_out_of_space_is_not_repeated_until_the_volume_is_larger(
+    stage: Stage, error: str, others_free: int, runs: bool
+) -> None:
+    """The transfer has wiped the volume, so it is not full, and a backtrace follows the error."""
+    log = f"State transfer required\n[ERROR] {error}\n[ERROR] mariadbd got signal 11\n" + "frame\n" * 80
+    state = {"runs": runs, "answers": False, "ready": False, "transfer": True, "grastate": grastate(ZERO)}
+    fill(stage, others_free=others_free, free=GIB // 2, log=log, **state)
+    stage.world.grows = True
+
+    for report in (stage.triage(), stage.triage(deep=True)):
+        first = next(one for one in report.diagnoses if one.member == "db-2")
+        assert first.remedy == patch("mariadb db", '{"storage":{"size":"2Gi"}}')
+        assert remedies(report) == ["none", "none", "wait"]
+
+    stage.world.stop("db-2", capacity=2 * GIB, free=3 * GIB // 2)
+    assert [one.id for one in stage.triage(deep=True).diagnoses if one.member == "db-2"] == [
+        "galera-aborted-transfer"
+    ]
 
 
 def test_a_volume_that_was_enlarged_is_not_called_full_for_its_old_log(stage: Stage) -> None:

@@ -306,6 +306,8 @@ class MemberEvidence:
     `recovered` is Absent if a server was started on a copy of the files, and could not open them. `cause` is
     the line of its log that says why it does not run. `view_only` is set if our role allows no query at all,
     `found_nobody` if its last server ended because there was no Primary component to join.
+    `refused_bytes` is the size of a file that it had no room for. `too_small` is set if it ran out of space,
+    and the data of the others would not fit on its volume either.
 
     `stale_bootstrap` is set if a leftover ``1-bootstrap.cnf`` makes every start bootstrap a cluster: the file
     was found, or the stopped server has refused to bootstrap. `disk_full` is set if its log ends with that
@@ -327,6 +329,8 @@ class MemberEvidence:
     cause: str = ""
     view_only: bool = False
     found_nobody: bool = False
+    refused_bytes: int = 0
+    too_small: bool = False
 
     @property
     def job(self) -> RecoveryJob | None:

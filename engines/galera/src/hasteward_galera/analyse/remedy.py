@@ -63,7 +63,7 @@ def _beside_component(member: MemberEvidence, evidence: Evidence, verdict: Verdi
         case Known(pod):
             inside = (one for one in evidence.members if verdict.standings[one.name] is Standing.IN)
             peers = [one for one in inside if one is not member]
-            if member.name in verdict.illegible:
+            if member.name in verdict.illegible and not member.too_small:
                 return Remedy(Remediation.RESEED, "its files give no position")
             runs = pod.alive and not hangs(member)
             return _alive(member, standing, peers) if runs else _down(member, pod, standing, peers)

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from hasteward import Known
-from hasteward_galera.analyse.components import cannot_accept_writes
-from hasteward_galera.evidence import MemberEvidence, Volume
+from hasteward_galera.analyse.components import cannot_accept_writes, server_of
+from hasteward_galera.evidence import Evidence, MemberEvidence, Volume
 
 #: a volume with a smaller share of free space is almost full
 _LEAST_FREE = 0.1
@@ -30,7 +30,7 @@ def is_full(member: MemberEvidence | None) -> bool:
     volume = member.volume.value
     exhausted = volume.free < min(volume.size * _FULL_SHARE, _FULL_BYTES)
     failed = member.disk_full and is_almost_full(volume) and volume.free < _ENOUGH_BYTES
-    return exhausted or failed or volume.no_inodes
+    return exhausted or failed or volume.no_inodes or member.too_small or volume.free < member.refused_bytes
 
 
 def hangs(member: MemberEvidence) -> bool:
@@ -42,7 +42,18 @@ def hangs(member: MemberEvidence) -> bool:
 def would_fit(member: MemberEvidence, donor: MemberEvidence | None) -> bool:
     """Whether the data of `donor` is known to fit on the member's volume, once that is emptied."""
     volume = member.volume
-    return isinstance(volume, Known) and fits(donor, volume.value.used + volume.value.free)
+    space = volume.value.used + volume.value.free if isinstance(volume, Known) else 0
+    return fits(donor, space - member.refused_bytes)
+
+
+def is_too_small(member: MemberEvidence, evidence: Evidence) -> bool:
+    """Whether it is down for lack of space, and a transfer would run out of it again. A failed one may have
+    left much of the volume free.
+    """
+    if not member.disk_full or server_of(member) is not None or not isinstance(member.volume, Known):
+        return False
+    donors = [one for one in evidence.members if server_of(one) and isinstance(one.volume, Known)]
+    return bool(donors) and not any(would_fit(member, one) for one in donors)
 
 
 def fits(donor: MemberEvidence | None, space: int) -> bool:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, HastewardError, Known
-from hasteward_galera.analyse.space import is_almost_full, is_full
+from hasteward_galera.analyse.space import is_almost_full, is_full, is_too_small
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.logs import (
     decisive_line,
     disk_full,
     ended_in_transfer,
     found_nobody,
+    refused_bytes,
     refused_to_bootstrap,
 )
 from hasteward_galera.resources import STORAGE_CLASSES, pod_of
@@ -33,6 +34,7 @@ def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidenc
         member,
         stale_bootstrap=down and refused_to_bootstrap(last),
         disk_full=disk_full(last) or disk_full(previous),
+        refused_bytes=max(refused_bytes(last), refused_bytes(previous)),
         transfer_failed=ended_in_transfer(last),
         found_nobody=found_nobody(last if decisive_line(last) else previous),
         cause=decisive_line(last) or decisive_line(previous),
@@ -41,7 +43,8 @@ def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidenc
 
 def with_space(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
     """Where space is short, add whether a write has failed, and whether the claim can grow."""
-    return replace(evidence, members=tuple(_with_space(context, cluster, one) for one in evidence.members))
+    members = (replace(one, too_small=is_too_small(one, evidence)) for one in evidence.members)
+    return replace(evidence, members=tuple(_with_space(context, cluster, one) for one in members))
 
 
 def _with_space(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:

@@ -31,6 +31,8 @@ def about_volume(
     remedy = more_space(cluster, evidence, analysis, member)
     if is_full(member):
         level, summary = Severity.CRITICAL, f"the volume of {name} is full"
+        if member.too_small and volume is not None and not is_almost_full(volume):
+            summary = f"the volume of {name} is too small for the data of the others"
         remedy = _emptied(cluster, evidence, analysis, member) or remedy
     return [Diagnosis(finding, level, summary, (words,), remedy, name)]
 

@@ -6,9 +6,10 @@ import re
 
 _DISK_FULL = re.compile(
     r"No space left on device|Disk is full|Disk full|OS errno 28|error(?: number|:)? 28\b|table '.*' is full"
-    r"|Disk quota exceeded",
+    r"|Disk quota exceeded|exceeds available storage space|Errcode: 28\b|errno:? 28\b",
     re.IGNORECASE,
 )
+_REQUEST = re.compile(r"Requested size (\d+) .* exceeds available storage space")
 _TRANSFER = re.compile(
     r"State transfer required|Requesting state transfer|Receiving IST|SST started on joiner"
 )
@@ -45,8 +46,14 @@ def found_nobody(log: str) -> bool:
 
 
 def disk_full(log: str) -> bool:
-    """Whether a log ends with the error of a full disk."""
-    return any(_DISK_FULL.search(line) for line in log.splitlines()[-40:])
+    """Whether a log ends with the error of a full disk, or has it anywhere in a transfer that has failed."""
+    lines = _since_synced(log).splitlines() if ended_in_transfer(log) else log.splitlines()[-40:]
+    return any(_DISK_FULL.search(line) for line in lines) or refused_bytes(log) > 0
+
+
+def refused_bytes(log: str) -> int:
+    """The size of a file of Galera's cache for which there was no room; 0 if there is none."""
+    return max(map(int, _REQUEST.findall(_since_synced(log))), default=0)
 
 
 def ended_in_transfer(log: str) -> bool:
