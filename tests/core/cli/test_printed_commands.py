@@ -166,6 +166,7 @@ def test_an_interrupted_repair_is_finished_without_the_repository(
     with pytest.raises(Killed):
         world.repair(world.engine, RepairRequest())
     world.next_run()
+    cli.clock = lambda: world.clock  # by which the dead run's Lease has expired
 
     def away(call: str) -> None:
         raise DependencyError(f"the repository does not answer to {call}")

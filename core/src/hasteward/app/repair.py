@@ -98,7 +98,8 @@ class RepairRequest:
         repository = run.repository(self.repository) if self.repository else None
         needed = [Capability.TRIAGE, Capability.PLAN, Capability.HEAL]
         needed += [Capability.DUMP] if repository else []
-        rights.require(run, self.cluster, engine, *needed, repository=repository)
+        # the repository is not asked yet: one that is away must not keep an interrupted repair from ending
+        rights.require(run, self.cluster, engine, *needed)
         request = asked.RepairRequest(
             instance=self.instance,
             force=self.force,
