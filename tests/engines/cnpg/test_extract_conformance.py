@@ -88,6 +88,8 @@ class ScratchServer:
         for sql, answer in ALONE.items():
             if sql.strip() in words:
                 return Result(json.dumps(answer).encode())
+        if b"pg_locks" in stdin:  # asked after a stall: nobody holds a lock
+            return Result(json.dumps({"standbys": None, "locks": []}).encode())
         asked = stdin.count(b";\n")
         assert asked in {0, 2, 5}  # 0: whoever asked is dead
         return Result(b"\0".join(json.dumps(answer).encode() for answer in ANSWERS[:asked]) + b"\0")

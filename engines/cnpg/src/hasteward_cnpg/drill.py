@@ -41,7 +41,7 @@ def drill(
         raise Refused(
             f"no scratch server can run: {error}", hint="--scratch-image IMAGE", code="scratch.no_image"
         ) from error
-    provisions = Provisions.of(pods[0]["spec"] if pods else {}, CONTAINER)
+    provisions = Provisions.of((pods[0].get("spec") or {}) if pods else {}, CONTAINER)
     options = replace(options, settings=(*extension_paths(body, provisions), *options.settings))
     helper = Helper(
         name="",

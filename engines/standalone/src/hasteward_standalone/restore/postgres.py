@@ -79,7 +79,7 @@ def _texts(cluster: ClusterRef, server: Server) -> Texts:
     match login.place:
         case PodRef() as pod:
             container = f" -c {pod.container}" if pod.container else ""
-            psql = f"kubectl exec -n {pod.namespace} {pod.name} -it{container} -- {psql}"
+            psql = f"kubectl exec -it -n {pod.namespace} {pod.name}{container} -- {psql}"
         case host:
             psql = " ".join([*host.prefix, psql])
     return Texts(
