@@ -43,7 +43,7 @@ rules:
     verbs: [list]
   - apiGroups: [postgresql.cnpg.io]
     resources: [backups]
-    verbs: [get, create]
+    verbs: [get, list, create]
   - apiGroups: [""]
     resources: [pods/exec]
     verbs: [get, create]

@@ -22,7 +22,7 @@ def test_kubectl_applies_them_on_the_server_and_shows_them(kubectl: Any) -> None
         for item, message in BAD:
             assert message in kubectl(*apply, stdin=item, code=1)
         header, *rows = kubectl("get", "bp").splitlines()
-        assert header.split() == ["NAME", "BACKUP", "TRIAGE", "MODE", "SUSPENDED", "CLUSTERS", "READY", "AGE"]
+        assert " ".join(header.split()) == "NAME BACKUP TRIAGE MODE SUSPENDED CLUSTERS READY KEPT AGE"
         assert [row.split()[0] for row in rows] == ["bare", "default", "every-field"]
         assert kubectl("get", "brepo,sdb", "-A", "-o", "name").splitlines() == [
             "backuprepository.clinic.hasteward.prplanit.com/local-backups",
