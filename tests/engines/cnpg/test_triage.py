@@ -298,7 +298,7 @@ def test_each_read_that_fails_makes_it_undeterminable(api: LocalKubernetes) -> N
     api.faults.append(lambda verb, what, _: reads.append((verb, what)))
     triage(api)
     # the primary's log tells of failing writes, and has no part in the verdict
-    reads = [one for one in reads if one[1] != "pods/pg-1"]
+    reads = [one for one in reads if one not in {("get", "pods/pg-1"), ("log", "pg-1")}]
     assert len({what for _, what in reads}) == 5
     for error in (ApiUnavailable("503"), StreamStalled("nothing moved"), ValueError("not JSON")):
         for failing in reads:
