@@ -98,9 +98,10 @@ class Walk:
     def run(self) -> None:
         """Raises DeadEnd."""
         todo: list[str] = []
-        while not (report := self._at_rest(self._recovers))["healthy"]:
+        # the first advice is followed even if it is only that of a warning
+        while not (report := self._at_rest(self._recovers))["healthy"] or not self.commands:
             todo = todo or self._ask_triage()
-            if not todo:  # it has become healthy meanwhile
+            if not todo:  # it is healthy
                 break
             command, *todo = todo
             if len(self.commands) == MOST_COMMANDS:
