@@ -54,7 +54,7 @@ def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
             lab.operator_up()
         patient.hasteward.patience = 900
         # until then the advice is to wait
-        deadline = time.monotonic() + SETTLES_WITHIN
+        deadline = time.monotonic() + 2 * SETTLES_WITHIN  # a switchover gets two minutes
         while "cnpg-member-returning" in patient.hasteward("triage", *patient.where).stdout:
             assert time.monotonic() < deadline
             time.sleep(5)
