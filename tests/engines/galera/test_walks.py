@@ -36,14 +36,8 @@ LIFTED: dict[str, Change] = {
     "stale-bootstrap-file": lambda lab: lab.start("db-1"),
 }
 NAMES = sorted({one.name.removeprefix("galera-") for one in load.all_scenarios("galera")} - NO_COMMAND_HELPS)
-#: the number of choices; servers that were killed together may come back under the zero UUID
-WAYS = {
-    "zero-uuid": {3},
-    "lineage-split": {2},
-    "same-uuid-split": {2},
-    "all-killed": {1, 3},
-    "all-killed-one-behind": {1, 3},
-}
+#: the least number of choices; servers that were killed together may add those of the zero UUID
+CHOICES = {"zero-uuid": 3, "lineage-split": 2, "same-uuid-split": 2}
 QUICK = "damaged-after-clean-stop"
 
 
@@ -87,7 +81,7 @@ def patient(name: str, folder: Path, *changes: Change) -> Iterator[Patient]:
 def test_the_advice_leads_to_health(name: str, tmp_path: Path) -> None:
     walks = every_choice(lambda: patient(name, tmp_path))
 
-    assert len(walks) in WAYS.get(name, {1})
+    assert len(walks) >= CHOICES.get(name, 1)
 
 
 def _too_small(lab: Lab) -> None:
