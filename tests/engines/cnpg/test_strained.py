@@ -70,7 +70,9 @@ def test_a_full_volume_is_named_with_the_command_that_enlarges_it(field: str, ch
     finding = said_first(triage(full))
 
     assert (finding.id, finding.summary) == ("cnpg-disk-full", "a volume of pg-1 is full: writes fail")
-    assert finding.remedy == f"kubectl patch clusters.postgresql.cnpg.io pg -n db {change}"
+    own, declared = finding.remedy.splitlines()
+    assert own.startswith("kubectl patch pvc pg-1")
+    assert declared == f"kubectl patch clusters.postgresql.cnpg.io pg -n db {change}"
 
 
 def test_the_volume_of_a_stopped_server_is_enlarged_by_its_claim_because_the_operator_does_not() -> None:

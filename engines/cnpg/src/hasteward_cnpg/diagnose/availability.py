@@ -45,8 +45,7 @@ def _full(
     # the log does not say which volume is full
     fields = member.full or (() if facts is not None and len(facts.sizes) > 1 else ("storage",))
     seen = tuple(f"less than one WAL segment fits on the volume of spec.{field}" for field in member.full)
-    grow = commands.enlarge if isinstance(member.server, Known) else commands.enlarge_stopped
-    larger = [grow(cluster, facts, field, member.name) for field in fields]
+    larger = [commands.enlarge_stopped(cluster, facts, field, member.name) for field in fields]
     assessed = analysis.assessment(member.name)
     if assessed is not None and assessed.remediation is Remediation.RELIEF:
         seen = (*seen, assessed.reason)

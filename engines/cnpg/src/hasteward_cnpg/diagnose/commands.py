@@ -145,8 +145,8 @@ def enlarge(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member:
 
 
 def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str, member: str) -> str:
-    """The same if a server has stopped for lack of space: until it starts, the operator resizes no volume, so
-    its claim is changed too.
+    """The same for a volume that is full: the operator then resizes none, even while the server still runs,
+    so the member's claim is changed too.
     """
     size, declared = _twice(facts, field), enlarge(cluster, facts, field, member)
     if not size:
