@@ -10,7 +10,7 @@ import cnpg_kit as kit
 import pytest
 from cnpg_kit import LocalKubernetes, Server, Stored
 
-CONTENT = Path(__file__).with_name("content.sql")
+CONTENT = Path(__file__).parents[1] / "sql" / "postgresql" / "content.sql"
 
 
 @pytest.fixture(scope="session")

@@ -21,7 +21,7 @@ from hasteward.ports.host import HostRef
 from hasteward.testing.faults import Killed
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
-CONTENT = Path(__file__).with_name("content.sql")
+CONTENT = Path(__file__).parents[1] / "sql" / "mysql" / "content.sql"
 DOCKER = Path(__file__).parents[3] / ".tools" / "docker"
 BOTH = ("shop", "we-ird `x")
 NAME = f"hasteward-test-{os.getpid()}"

@@ -14,7 +14,7 @@ import standalone_kit
 from inventory import differences, objects
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 from suite import script
-from test_mysql_ordinary import by_the_raw_tool, new_servers, stop
+from test_ordinary_schemas import by_the_raw_tool, new_servers, stop
 
 pytestmark = pytest.mark.servers
 PACKAGE = "mariadb-test-data"

@@ -1,21 +1,20 @@
-"""The pure readers: memory, disk, objects, roles, plans."""
+"""The pure readers: memory, disk, objects, WAL positions."""
 
 from __future__ import annotations
 
 from typing import Any
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from hasteward.domain.capability import Capability, Supported
-from hasteward_cnpg.evidence import ContainerState
+from hasteward_cnpg.evidence import ContainerState, Lsn
 from hasteward_cnpg.facts.capacity import MIB, human, parse_df, parse_memory, producer_limit
 from hasteward_cnpg.facts.names import claim_of_tablespace, next_member
 from hasteward_cnpg.facts.objects import helper_facts, parse_cluster, parse_fences, parse_pod, parse_volumes
 from hasteward_cnpg.facts.server import parse_server
 from hasteward_cnpg.plugin import plugin
-from hasteward_sql.postgresql.facts.grants import grant_sql, grants_in_order
-from hasteward_sql.postgresql.restore.sql import create_database
-from hasteward_sql.postgresql.restore.target import Item
 
 
 def test_the_engine_says_what_it_can() -> None:
@@ -157,54 +156,17 @@ def test_an_answer_of_another_shape_is_an_error(document: object) -> None:
         parse_server(document)
 
 
-def grant(role: str, member: str, grantor: str, *, admin: bool = False) -> dict[str, object]:
-    return {"role": role, "member": member, "grantor": grantor, "admin": admin, "inherit": None, "set": None}
+positions = st.integers(min_value=0, max_value=2**64 - 1)
 
 
-def test_grants_come_after_the_right_to_grant() -> None:
-    late, middle, first = (
-        grant("r", "c", "b"),
-        grant("r", "b", "a", admin=True),
-        grant("r", "a", "su", admin=True),
-    )
-
-    assert grants_in_order([late, middle, first], "su") == [first, middle, late]
-    assert grants_in_order([grant("r", "x", "who")], "su") == [grant("r", "x", "who")]
+@given(positions, positions)
+def test_positions_sort_and_subtract_like_their_numbers(a: int, b: int) -> None:
+    assert Lsn.parse(str(Lsn(a))) == Lsn(a)
+    assert (Lsn(a) < Lsn(b)) == (a < b)
+    assert Lsn(a) - Lsn(b) == a - b
 
 
-def test_grants_are_spelled_as_their_version_knows_them() -> None:
-    old = grant("r", "m", "su", admin=True)
-
-    assert grant_sql(old) == 'GRANT "r" TO "m" WITH ADMIN OPTION GRANTED BY "su";'
-    assert grant_sql(old | {"inherit": False, "set": True}) == (
-        'GRANT "r" TO "m" WITH ADMIN TRUE, INHERIT FALSE, SET TRUE GRANTED BY "su";'
-    )
-
-
-@pytest.mark.parametrize(
-    ("provider", "locale", "major", "words"),
-    [
-        ("libc", None, 14, None),
-        ("libc", None, 15, "LOCALE_PROVIDER libc"),
-        ("icu", "de", 16, "LOCALE_PROVIDER icu ICU_LOCALE 'de'"),
-        ("builtin", "C.UTF-8", 17, "LOCALE_PROVIDER builtin BUILTIN_LOCALE 'C.UTF-8'"),
-    ],
-)
-def test_a_database_is_created_with_the_locale_it_had(
-    provider: str, locale: str | None, major: int, words: str | None
-) -> None:
-    entry = {
-        "encoding": "UTF8",
-        "collate": "C",
-        "ctype": "C",
-        "owner": 'o"wner',
-        "tablespace": "pg_default",
-        "provider": provider,
-        "icu_locale": locale,
-        "icu_rules": None,
-    }
-    sql = create_database(Item("app", "new", "old", None, entry, None), "run", major)  # type: ignore[arg-type]
-
-    assert (words in sql) if words else ("LOCALE_PROVIDER" not in sql)
-    assert 'OWNER "o""wner"' in sql
-    assert "CONNECTION LIMIT 0" in sql
+@pytest.mark.parametrize("text", ["", "0", "/", "0/", "g/0", "123456789/0", "0/0/0", "-1/0", " 0/0", "0/0\n"])
+def test_what_is_no_position_is_an_error(text: str) -> None:
+    with pytest.raises(ValueError, match="not a WAL position"):
+        Lsn.parse(text)

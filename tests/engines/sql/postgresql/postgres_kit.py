@@ -20,7 +20,7 @@ from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 
 #: what holds everything that PostgreSQL can; the cnpg engine's tests have it too
-CONTENT = Path(__file__).parents[1] / "cnpg" / "content.sql"
+CONTENT = Path(__file__).with_name("content.sql")
 DATABASES = ("My App", "a=b", "app", 'naïve ☃ \\ "q"  x', "o'brien")
 #: the superuser by the socket as he likes, everybody else with a password from 127.0.0.1: as Debian has it
 BY_SOCKET_ALONE = "local all postgres trust\nlocal all all reject\nhost all all 127.0.0.1/32 scram-sha-256\n"

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from hasteward.domain.manifest import Section
-from hasteward_cnpg.facts.capacity import MIB
+from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.restore import describe_swap
 from hasteward_sql.postgresql.restore.plan import (
     Live,
@@ -16,6 +16,7 @@ from hasteward_sql.postgresql.restore.plan import (
     activity_notes,
     restore_plan,
 )
+from hasteward_sql.postgresql.restore.sql import create_database
 from hasteward_sql.postgresql.restore.survey import describe_activity
 from hasteward_sql.postgresql.restore.target import Item, LiveDatabase
 
@@ -95,3 +96,32 @@ def test_only_what_was_swapped_is_called_so() -> None:
     assert describe_swap([old, free, replace(free, name="b")]) == (
         "swapped in one transaction: app; created: free, b"
     )
+
+
+@pytest.mark.parametrize(
+    ("provider", "locale", "major", "words"),
+    [
+        ("libc", None, 14, None),
+        ("libc", None, 15, "LOCALE_PROVIDER libc"),
+        ("icu", "de", 16, "LOCALE_PROVIDER icu ICU_LOCALE 'de'"),
+        ("builtin", "C.UTF-8", 17, "LOCALE_PROVIDER builtin BUILTIN_LOCALE 'C.UTF-8'"),
+    ],
+)
+def test_a_database_is_created_with_the_locale_it_had(
+    provider: str, locale: str | None, major: int, words: str | None
+) -> None:
+    entry = {
+        "encoding": "UTF8",
+        "collate": "C",
+        "ctype": "C",
+        "owner": 'o"wner',
+        "tablespace": "pg_default",
+        "provider": provider,
+        "icu_locale": locale,
+        "icu_rules": None,
+    }
+    sql = create_database(Item("app", "new", "old", None, entry, None), "run", major)  # type: ignore[arg-type]
+
+    assert (words in sql) if words else ("LOCALE_PROVIDER" not in sql)
+    assert 'OWNER "o""wner"' in sql
+    assert "CONNECTION LIMIT 0" in sql

@@ -12,7 +12,7 @@ import pytest
 import standalone_kit
 from postgres_kit import Postgres
 
-_ROOT = Path(__file__).parents[3]
+_ROOT = Path(__file__).parents[4]
 DATABASE = "regression"
 #: as pg_regress sets them
 _SETTINGS = (

@@ -1,4 +1,4 @@
-"""Real servers for the folder, with content that is hard to carry."""
+"""One real MariaDB and one real PostgreSQL for the tests of `sql` and `standalone`."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ import postgres_kit
 import pytest
 import standalone_kit
 
-CONTENT = Path(__file__).with_name("content.sql")
+CONTENT = Path(__file__).parent / "sql" / "mysql" / "content.sql"
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="session")
 def mariadb() -> Iterator[Any]:
     """A server whose root has a password that is hard to quote."""
     # in memory: a server that makes and drops schemas waits for the disk most of the time
@@ -55,7 +55,7 @@ def steward(mariadb: Any, tmp_path: Path) -> Any:
     )
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="session")
 def postgres() -> Iterator[Any]:
     """This machine's PostgreSQL, whose superuser has a password that is hard to quote."""
     programs = postgres_kit.debian()

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward_sql.postgresql.facts.grants import grant_or_fallback
+from hasteward_sql.postgresql.facts.grants import grant_or_fallback, grant_sql, grants_in_order
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
+from hasteward_sql.postgresql.restore import split_memberships
 
 HEAD = """-- Owners and rights
 SET client_encoding = 'UTF8';
@@ -56,3 +57,41 @@ def test_a_role_granted_by_who_needed_no_right_to_is_granted_by_the_superuser_si
     assert grant_or_fallback(old, 16) == 'GRANT "r" TO "m";'
     assert 'GRANTED BY "g"; EXCEPTION WHEN' in grant_or_fallback(old, 15)
     assert 'GRANTED BY "g"; EXCEPTION WHEN' in grant_or_fallback(new, 17)
+
+
+def grant(role: str, member: str, grantor: str, *, admin: bool = False) -> dict[str, object]:
+    return {"role": role, "member": member, "grantor": grantor, "admin": admin, "inherit": None, "set": None}
+
+
+def test_grants_come_after_the_right_to_grant() -> None:
+    late, middle, first = (
+        grant("r", "c", "b"),
+        grant("r", "b", "a", admin=True),
+        grant("r", "a", "su", admin=True),
+    )
+
+    assert grants_in_order([late, middle, first], "su") == [first, middle, late]
+    assert grants_in_order([grant("r", "x", "who")], "su") == [grant("r", "x", "who")]
+
+
+def test_grants_are_spelled_as_their_version_knows_them() -> None:
+    old = grant("r", "m", "su", admin=True)
+
+    assert grant_sql(old) == 'GRANT "r" TO "m" WITH ADMIN OPTION GRANTED BY "su";'
+    assert grant_sql(old | {"inherit": False, "set": True}) == (
+        'GRANT "r" TO "m" WITH ADMIN TRUE, INHERIT FALSE, SET TRUE GRANTED BY "su";'
+    )
+
+
+ROWS = [
+    {"role": "readers", "member": "old"},
+    {"role": "readers", "member": "new"},
+    {"role": "new", "member": "old"},
+]
+
+
+def test_only_memberships_of_created_roles_are_granted() -> None:
+    grants, left = split_memberships(ROWS, ["new"])
+
+    assert grants == ROWS[1:]
+    assert left == ROWS[:1]

@@ -14,7 +14,7 @@ import pytest
 import standalone_kit
 from local_servers import of_users
 
-TOOLS = Path(__file__).parents[3] / ".tools" / "mysql"
+TOOLS = Path(__file__).parents[4] / ".tools" / "mysql"
 PROGRAMS = Path(os.environ.get("HASTEWARD_MYSQL") or TOOLS / "bin")
 needs_mysql = pytest.mark.skipif(
     not (PROGRAMS / "mysqld").exists(), reason="no MySQL: tools/fetch-mysql .tools/mysql"

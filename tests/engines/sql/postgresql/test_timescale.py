@@ -46,7 +46,7 @@ SELECT count(*) FROM pg_stat_activity WHERE datname = 'meter' AND backend_type ~
 def server() -> Iterator[Postgres]:
     with tempfile.TemporaryDirectory(prefix="hst-", dir="/tmp") as folder:
         Path(folder).chmod(0o755)  # the servers have users of their own
-        argv = [Path(__file__).parents[3] / "tools" / "fetch-timescaledb", folder]
+        argv = [Path(__file__).parents[4] / "tools" / "fetch-timescaledb", folder]
         done = subprocess.run(argv, capture_output=True, text=True, check=False, timeout=900)
         if done.returncode:
             pytest.skip(f"TimescaleDB cannot be had: {done.stderr[-200:]}")
