@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_sql.formatting import counted, human
@@ -20,6 +21,7 @@ __all__ = [
     "MIB",
     "Volume",
     "counted",
+    "declared",
     "human",
     "parse_df",
     "parse_memory",
@@ -32,6 +34,19 @@ __all__ = [
 _BLOCKS = re.compile(r"\s(\d+)\s+-?\d+\s+\d+%\s")
 
 
+def _field(volumes: Sequence[Volume], place: int) -> str:
+    """The field of the Cluster's spec that declares a volume. They are those of data, WAL and tablespaces."""
+    data, volume = volumes[0], volumes[place]
+    if (volume.device, volume.mount) == (data.device, data.mount):
+        return "storage"
+    return "walStorage" if place == 1 else f"tablespaces {volume.mount.rpartition('/')[2]}"
+
+
+def declared(volumes: Sequence[Volume]) -> dict[str, int]:
+    """Free bytes by the field of the Cluster's spec that declares the volume."""
+    return {_field(volumes, place): volume.free for place, volume in enumerate(volumes)}
+
+
 def parse_volume_facts(text: str) -> tuple[VolumeFacts, ...]:
     """Parse ``df -Pk`` of data, WAL and tablespaces, followed by ``@@`` and the fault of each.
 
@@ -41,9 +56,7 @@ def parse_volume_facts(text: str) -> tuple[VolumeFacts, ...]:
     volumes = parse_df(table)
     found: dict[str, VolumeFacts] = {}
     for place, (volume, line) in enumerate(zip(volumes, table.splitlines()[1:], strict=True)):
-        field = "walStorage" if place == 1 else f"tablespaces {volume.mount.rpartition('/')[2]}"
-        if (volume.device, volume.mount) == (volumes[0].device, volumes[0].mount):
-            field = "storage"
+        field = _field(volumes, place)
         used = _BLOCKS.search(line)
         size = volume.free + (int(used[1]) * 1024 if used else 0)
         fault = faults[place].strip() if place < len(faults) else ""

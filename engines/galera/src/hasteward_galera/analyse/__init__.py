@@ -5,7 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from hasteward import Assessment, Authority, Health, Remediation
-from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose, confirm, confirm_chosen, positions
+from hasteward_galera.analyse.bootstrap import (
+    Choice,
+    NoChoice,
+    choose,
+    confirm,
+    confirm_chosen,
+    objection,
+    positions,
+)
 from hasteward_galera.analyse.components import (
     Component,
     cannot_accept_writes,
@@ -54,6 +62,7 @@ __all__ = [
     "is_almost_full",
     "is_full",
     "loops_in_transfer",
+    "objection",
     "positions",
     "server_of",
     "serves_by_probe",

@@ -138,6 +138,12 @@ def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | No
     return start
 
 
+def objection(evidence: Evidence, verdict: Verdict, target: Target) -> str:
+    """The reason why `confirm` refuses; "" if it does not."""
+    start = confirm(evidence, verdict, target)
+    return start.reason if isinstance(start, NoChoice) else ""
+
+
 def confirm_chosen(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:
     """The start from a member that a person chose while servers accepted writes, now that all are stopped.
 

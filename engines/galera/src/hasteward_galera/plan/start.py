@@ -127,7 +127,7 @@ def _preconditions(analysis: Analysis, target: Target) -> dict[str, str]:
     return {"others": target.member, "history": at.uuid if at is not None else ""}
 
 
-def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run: str) -> RepairPlan:
+def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run: str = "") -> RepairPlan:
     """Stop servers that wait for a Primary component, or are started again and again: until then, their files
     cannot be read.
 
