@@ -1,7 +1,9 @@
-"""What a program sees of a public name, as a line of text: `names.txt` holds those of 0.1.0.
+"""What a program sees of a public name, as a line of text. Each release records its own, in its checkout.
 
-That commit made it, in its own checkout: ``python public_names.py MODULE... | sort``. Of parameters, `=` says
-that one may be left out, and `!` that it is given by name. After `:` stand the members of an enumeration.
+``python public_names.py MODULE... | sort -u`` made `names.txt` (0.1.0). ``python public_names.py --offered
+MODULE... MODULE:NAME... | sort -u`` made `c8f2157f/names.txt`: every module, what its ``__all__`` offers, and
+the names that the manual showed. Of parameters, `=` marks an optional one and `!` a keyword-only one. After
+`:` stand the members of an enumeration.
 """
 
 from __future__ import annotations
@@ -61,6 +63,16 @@ def lines(module: ModuleType) -> Iterator[str]:
     yield from (f"{module.__name__}.{name}" for name in {*getattr(module, "__all__", ())} - own)
 
 
+def offered(target: str) -> Iterator[str]:
+    """The lines of ``MODULE:NAME``, or of a module and its ``__all__``."""
+    path, _, name = target.partition(":")
+    module = importlib.import_module(path)
+    yield path
+    for each in [name] if name else getattr(module, "__all__", ()):
+        yield from described(f"{path}.{each}", getattr(module, each))
+
+
 if __name__ == "__main__":
-    for each in sys.argv[1:]:
-        print(*lines(importlib.import_module(each)), sep="\n")
+    only_offered = sys.argv[1] == "--offered"
+    for argument in sys.argv[1 + only_offered :]:
+        print(*offered(argument) if only_offered else lines(importlib.import_module(argument)), sep="\n")

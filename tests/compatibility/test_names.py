@@ -1,4 +1,4 @@
-"""Every public name of 0.1.0 is there and is called as it was; `names.txt` holds them (`public_names`)."""
+"""Every public name of a release is there and is called as it was. `public_names` records them."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
 from public_names import described
 
-NAMES = Path(__file__).with_name("names.txt").read_text().splitlines()
+RECORDS = {"c10b297": "names.txt", "c8f2157f": "c8f2157f/names.txt"}
 #: they began early what is asked of a store later, which it does by itself now. No hook is handed a store
 GONE = re.compile(r"hasteward\.\w+\.repository\.(Fake)?Repository\.(opening|listing|reading_small)\(.*")
 LINE = re.compile(r"(?P<path>[\w.]+)(?:\((?P<taken>.*)\)|: (?P<members>.*))?")
@@ -25,13 +26,17 @@ def now(path: str) -> str:
         except ModuleNotFoundError:
             module, _, last = module.rpartition(".")
             words.insert(0, last)
+    if not words and "." in path:
+        # as in `from package import name`, a function hides the module of the same name
+        package, _, name = path.rpartition(".")
+        found = getattr(importlib.import_module(package), name, found)
     for word in words:
         found = getattr(found, word)
     return next(described(path, found))
 
 
 def broken(before: str, today: str) -> Iterator[str]:
-    """What a program of 0.1.0 would stumble over."""
+    """What a program of the release would stumble over."""
     old, new = LINE.fullmatch(before), LINE.fullmatch(today)
     assert old
     assert new
@@ -54,14 +59,16 @@ def broken(before: str, today: str) -> Iterator[str]:
     )
 
 
-def test_every_name_is_there_and_called_as_it_was() -> None:
+@pytest.mark.parametrize("release", RECORDS)
+def test_every_name_is_there_and_called_as_it_was(release: str) -> None:
+    names = (Path(__file__).parent / RECORDS[release]).read_text().splitlines()
     wrong = []
-    for before in (line for line in NAMES if not GONE.fullmatch(line)):
+    for before in (line for line in names if not GONE.fullmatch(line)):
         path = before.partition("(")[0].partition(":")[0]
         try:
             wrong += [f"{path}: {why}" for why in broken(before, now(path))]
         except (AttributeError, ImportError) as error:
             wrong.append(f"{path}: {error}")
 
-    assert wrong == []
-    assert len(NAMES) > 500
+    assert not wrong, "\n".join(wrong)
+    assert len(names) > 500
