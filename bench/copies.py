@@ -3,7 +3,7 @@
 Each copies the same backup into a fresh repository of its own, in turn, and first one way then the other.
 What counts is the ratio of the medians, because the absolute times are those of this machine.
 
-usage: copies.py [--megabytes N] [--rounds N] [--write]      --write keeps docs/reference/performance-copy.md
+usage: copies.py [--megabytes N] [--rounds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
@@ -13,11 +13,9 @@ import subprocess
 import tempfile
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 
 from measure import RATIO, hasteward, machine, page_of, pipe, run
 
-PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance-copy.md"
 #: what a backup of ours is called; base64 compresses to three quarters
 TAGS = "--tag engine=bench --tag namespace=db --tag cluster=pg --tag type=backup --tag job=1 --tag run=1"
 FILL = (
@@ -26,7 +24,7 @@ FILL = (
 
 
 def measured(megabytes: int, rounds: int) -> Iterator[str]:
-    """Every line of the page."""
+    """The lines of its part of the page."""
     with tempfile.TemporaryDirectory(prefix="hasteward-bench-") as scratch:
         source = f"{scratch}/source"
         environment = {
@@ -54,12 +52,8 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
             run(["rm", "-rf", *targets])
         slow, quick = statistics.median(ours), statistics.median(raw)
         version = subprocess.run(["restic", "version"], capture_output=True, text=True, check=True).stdout
-        yield "# Performance of copy"
-        yield ""
-        yield "<!-- Made by `make bench`; do not edit. -->"
-        yield ""
         yield f"Measured {datetime.now(UTC).date()} on {machine()}; restic {version.split()[1]}."
-        yield f"Medians of {rounds} copies in turn: a backup of {megabytes} MB, from directory to directory."
+        yield f"{rounds} copies of a backup of {megabytes} MB, from directory to directory."
         yield ""
         for line in (
             f"|  | raw | hasteward | {RATIO} |",
@@ -71,4 +65,4 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    page_of("hasteward copy against restic copy", PAGE, measured, megabytes=2500, rounds=5)
+    page_of("hasteward copy against restic copy", __file__, measured, megabytes=2500, rounds=5)

@@ -1,6 +1,6 @@
 """Galera against its own client programs over the same API server of one lab, in turn: `make bench`.
 
-usage: galera.py [--megabytes N] [--rounds N] [--write]       --write keeps performance-galera.md
+usage: galera.py [--megabytes N] [--rounds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
@@ -22,7 +22,6 @@ from run import Bench, Row, ourselves, row, store, table
 from hasteward_lab.lab import Lab
 from hasteward_lab.mariadb import hand
 
-PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance-galera.md"
 SCHEMA = "CREATE DATABASE app; CREATE TABLE app.big (i BIGINT PRIMARY KEY, a CHAR(32), b VARCHAR(400))"
 #: a row of some 420 bytes that compresses to a half; in parts, because a transaction is one write-set
 FILL = """USE app; INSERT INTO big SELECT seq, MD5(seq), CONCAT(MD5(-seq), REPEAT(MD5(seq MOD 997), 10))
@@ -108,7 +107,7 @@ def versions(bench: Bench) -> str:
 
 
 def measured(megabytes: int, rounds: int) -> Iterator[str]:
-    """Every line of the page."""
+    """The lines of its part of the page."""
     load, volume = os.getloadavg()[0], f"{max(1024, megabytes * 6)}Mi"
     with (
         hand.well(volume_size=volume) as lab,
@@ -122,16 +121,11 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         }
         bench = GaleraBench(lab, Path(scratch), rounds, environment)
         fill(lab, megabytes)
-        yield "# Performance with Galera"
-        yield ""
-        yield "<!-- Made by `make bench`; do not edit. -->"
-        yield ""
         yield f"Measured {datetime.now(UTC).date()} on {machine()}; {versions(bench)}."
-        yield f"Medians of {rounds} runs in turn; three members share the cores; one API server for both."
-        yield f"Load of the machine before it began: {load:.1f}."
+        yield f"{rounds} runs; load of the machine before them: {load:.1f}."
         yield from table(("", "raw", "hasteward", RATIO), chain(backups(bench), restores(bench)))
         yield from table(("hasteward itself", "", "goal, at most"), ourselves(bench))
 
 
 if __name__ == "__main__":
-    page_of("Galera against its own client programs", PAGE, measured, megabytes=1000, rounds=3)
+    page_of("Galera against its own client programs", __file__, measured, megabytes=1000, rounds=3)

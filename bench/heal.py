@@ -5,7 +5,7 @@ timed from the moment it is announced to the moment it is done, and counts as on
 (pg_rewind, pg_basebackup, IST, SST), waiting (for the operator, the kubelet, the server: a repair by hand
 would wait as long), and the rest, which is ours: starting up, triage, gates, journal, and the acts between.
 
-usage: heal.py [--megabytes N] [--rounds N] [--write]      --write keeps docs/reference/time-to-healthy.md
+usage: heal.py [--megabytes N] [--rounds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
@@ -20,7 +20,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any
 
 import galera
@@ -33,7 +32,6 @@ from hasteward_lab.mariadb import hand
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.run import reach, start
 
-PAGE = Path(__file__).parents[1] / "docs" / "reference" / "time-to-healthy.md"
 #: the goal for our own share: so many seconds, and this part of the data movement
 SECONDS, PART = 3.0, 0.05
 #: at most so much at a time, for some scenarios allow a slot little log
@@ -188,7 +186,7 @@ def row(way: str, splits: list[Split]) -> tuple[str, ...]:
 
 
 def page(megabytes: int, rounds: int) -> Iterator[str]:
-    """Every line of the page."""
+    """The lines of its part of the page."""
     splits: dict[str, list[Split]] = defaultdict(list)
     for _ in range(rounds):
         for way in WAYS:
@@ -197,18 +195,11 @@ def page(megabytes: int, rounds: int) -> Iterator[str]:
         both, mariadb = of_galera(megabytes)
         for name, split in both.items():
             splits[name].append(split)
-    yield "# Time to healthy"
-    yield ""
-    yield "<!-- Made by `make bench`; do not edit. -->"
-    yield ""
     yield f"Measured {datetime.now(UTC).date()} on {machine()}; {programs}, MariaDB {mariadb}."
-    yield f"One member of three in the lab, with {megabytes} MB of rows; runs of each way: {rounds}."
-    yield "Waits are for the operator, the kubelet and the server; they are shorter in the lab."
-    yield "Galera moves its data itself: that time is from the creation of the pod until it is Synced."
-    yield "Ours includes 7 s in which triage watches a standby that stands still for no logged reason."
+    yield f"{megabytes} MB of rows; runs of each way: {rounds}."
     heads = ("repair by", "until healthy", "ours", "goal, at most", "data movement", "waits")
     yield from table(heads, (row(name, found) for name, found in splits.items()))
 
 
 if __name__ == "__main__":
-    page_of("how long a repair takes, and what for", PAGE, page, megabytes=2000, rounds=1)
+    page_of("how long a repair takes, and what for", __file__, page, megabytes=2000, rounds=1)

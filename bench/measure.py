@@ -15,8 +15,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-#: the head of the column that compares
-RATIO = "raw / hasteward; above 1, hasteward is faster"
+PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance.md"
+#: the head of the column with the raw time divided by ours
+RATIO = "speed (higher is better)"
 #: the command line with a note, at its end, of what its process took; restic's share is not in it
 NOTED = """
 import json, os, resource, sys
@@ -116,18 +117,26 @@ def versions(lab: Any) -> str:
     return f"Python {python}, restic {restic}, PostgreSQL {postgres}"
 
 
+def keep(script: str, lines: Iterable[str]) -> None:
+    """Replace the part of the page that lies between the marks of `script`."""
+    begin, end = f"<!-- bench/{Path(script).name} -->\n", "<!-- end -->\n"
+    head, rest = PAGE.read_text(encoding="utf-8").split(begin)
+    _, tail = rest.split(end, 1)
+    PAGE.write_text(head + begin + "\n".join(lines) + "\n" + end + tail, encoding="utf-8")
+    print(f"wrote {PAGE}", file=sys.stderr)
+
+
 def page_of(
-    what: str, page: Path, measured: Callable[[int, int], Iterable[str]], *, megabytes: int, rounds: int
+    what: str, script: str, measured: Callable[[int, int], Iterable[str]], *, megabytes: int, rounds: int
 ) -> None:
-    """Measure as the command line asks, and with ``--write`` keep the lines as `page`."""
+    """Measure as the command line asks, and with ``--write`` keep the lines as the script's part."""
     parser = argparse.ArgumentParser(description=what)
     parser.add_argument(
         "--megabytes", type=int, default=megabytes, help=f"size of the database (default: {megabytes})"
     )
     parser.add_argument("--rounds", type=int, default=rounds, help=f"runs of each way (default: {rounds})")
-    parser.add_argument("--write", action="store_true", help=f"keep the tables as {page.name}")
+    parser.add_argument("--write", action="store_true", help=f"update the tables in {PAGE.name}")
     chosen = parser.parse_args()
     lines = list(measured(chosen.megabytes, chosen.rounds))
     if chosen.write:
-        page.write_text("\n".join(lines) + "\n", encoding="utf-8")
-        print(f"wrote {page}", file=sys.stderr)
+        keep(script, lines)

@@ -3,7 +3,7 @@
 Both ways go through the same API server of one lab, in turn, each into a repository of its own; what counts
 is the ratio of the medians, because the absolute times are those of this machine.
 
-usage: run.py [--megabytes N] [--rounds N] [--write]       --write keeps docs/reference/performance.md
+usage: run.py [--megabytes N] [--rounds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
@@ -21,7 +21,6 @@ from measure import RATIO, Taken, against, hasteward, machine, median_of, page_o
 
 from hasteward_lab.lab import Lab
 
-PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance.md"
 VERBS = ("", "init", "backup", "get", "restore", "export", "triage", "engines", "doctor", "config", "version")
 #: a row of some 420 bytes that compresses to a half, as business data does
 FILL = """CREATE TABLE big AS SELECT i, md5(i::text) a, md5((-i)::text) || repeat(md5((i % 997)::text), 10) b
@@ -180,7 +179,7 @@ def table(heads: Row, rows: Iterator[Row]) -> Iterator[str]:
 
 
 def measured(megabytes: int, rounds: int) -> Iterator[str]:
-    """Every line of the page."""
+    """The lines of its part of the page."""
     volume = f"{max(1024, megabytes * 6)}Mi"
     with Lab.up(volume_size=volume) as lab, tempfile.TemporaryDirectory(prefix="hasteward-bench-") as scratch:
         lab.psql(lab.primary, FILL.format(rows=megabytes * 1_000_000 // ROW_BYTES), "app")
@@ -193,23 +192,8 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         }
         bench = Bench(lab, Path(scratch), rounds, environment)
         when = datetime.now(UTC).date()
-        yield "# Performance"
-        yield ""
-        yield "<!-- Made by `make bench`; do not edit. -->"
-        yield ""
-        yield f"Measured {when} on {machine()}; {versions(lab)}; hasteward against the tools it stands on."
-        yield (
-            f"Medians of {rounds} runs in turn with {megabytes} MB of rows; three members in the lab, one"
-            " API server for both."
-        )
-        yield (
-            "What a run takes whatever its size (to start, to open the store, to ask and to check) is in the"
-            " times: of a small database it is most of them."
-        )
-        yield (
-            "The images of the lab have perl, as every Debian has. Without it a copy of each byte is made in"
-            " the pod, and on two cores a backup takes an eighth longer."
-        )
+        yield f"Measured {when} on {machine()}; {versions(lab)}."
+        yield f"{rounds} runs with {megabytes} MB of rows."
         yield from table(("", "raw", "hasteward", RATIO), chain(backups(bench), restores(bench)))
         settled(lab)
         yield from table(("hasteward itself", "", "goal, at most"), ourselves(bench))
@@ -217,4 +201,4 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    page_of("hasteward against the raw tools", PAGE, measured, megabytes=2500, rounds=5)
+    page_of("hasteward against the raw tools", __file__, measured, megabytes=2500, rounds=5)

@@ -1,34 +1,20 @@
 """What `hasteward serve` takes for 100, 1,000 and 10,000 databases whose runs end at once: `make bench`.
 
-usage: serve.py [--seconds N] [--write]       --write keeps docs/reference/performance-operator.md
+usage: serve.py [--seconds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
 
 import argparse
-import json
-import math
 import os
-import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from datetime import UTC, datetime
-from pathlib import Path
 
-from measure import machine
+from measure import keep, machine
 
 from hasteward_lab.crowd.cost import Cost, cost
 
-PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance-operator.md"
 CROWDS = (100, 1_000, 10_000)
-HEAD = """# Performance of the operator
-
-<!-- Made by `make bench`; do not edit. -->
-
-Measured {date} on {machine}, for {minutes:g} minutes each.
-Each database is backed up every hour (`H * * * *`) and triaged every 15 minutes (`H/15 * * * *`).
-Ten share a policy. The API server is the lab's, a triage is one request, and Jobs end at once.
-So this is what the operator itself takes in an hour, while Prometheus asks it twice a minute.
-"""
 COLUMNS = (
     "databases",
     "ready after",
@@ -59,17 +45,6 @@ def row(found: Cost) -> str:
     return f"| {' | '.join(cells)} |"
 
 
-def chart(title: str, values: Sequence[float]) -> Iterator[str]:
-    """Bars over the number of databases, for whatever shows Mermaid."""
-    yield ""
-    yield "```mermaid"
-    yield "xychart-beta"
-    yield f"  x-axis databases {json.dumps([f'{count:,}' for count in CROWDS])}"
-    yield f'  y-axis "{title}" 0 --> {math.ceil(max(values))}'
-    yield f"  bar {[round(value) for value in values]}"
-    yield "```"
-
-
 def names(found: Cost) -> Iterator[str]:
     """Which requests they are."""
     yield ""
@@ -86,7 +61,7 @@ def main() -> None:
     """Print the page as it comes."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=int, default=240, help="how long each is watched (default: 240)")
-    parser.add_argument("--write", action="store_true", help=f"keep the page as {PAGE.name}")
+    parser.add_argument("--write", action="store_true", help="update the tables in performance.md")
     chosen = parser.parse_args()
     lines: list[str] = []
 
@@ -94,22 +69,17 @@ def main() -> None:
         lines.append(line)
         print(line, flush=True)
 
-    tell(HEAD.format(date=datetime.now(UTC).date(), machine=machine(), minutes=chosen.seconds / 60))
+    tell(f"Measured {datetime.now(UTC).date()} on {machine()}, for {chosen.seconds / 60:g} minutes each.\n")
     tell(f"| {' | '.join(COLUMNS)} |")
     tell("| --- " * len(COLUMNS) + "|")
     costs = []
     for clusters in CROWDS:
         costs.append(cost(clusters, chosen.seconds))
         tell(row(costs[-1]))
-    for line in (
-        *chart("memory, MiB", [one.mib for one in costs]),
-        *chart("processor time in an hour, s", [one.processor for one in costs]),
-        *names(costs[-1]),
-    ):
+    for line in names(costs[-1]):
         tell(line)
     if chosen.write:
-        PAGE.write_text("\n".join(lines) + "\n", encoding="utf-8")
-        print(f"wrote {PAGE}", file=sys.stderr)
+        keep(__file__, lines)
 
 
 if __name__ == "__main__":

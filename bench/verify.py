@@ -3,7 +3,7 @@
 By hand, `restic dump` is piped into psql in an empty server with the settings of a scratch server, which is
 then dumped into nothing. A drill also starts that server, reads both dumps, and compares them.
 
-usage: verify.py [--megabytes N] [--rounds N] [--write]    --write keeps docs/reference/performance-verify.md
+usage: verify.py [--megabytes N] [--rounds N] [--write]    --write updates docs/reference/performance.md
 """
 
 from __future__ import annotations
@@ -15,13 +15,11 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from pathlib import Path
 
 from measure import RATIO, hasteward, machine, page_of, pipe, run
 
 from hasteward_lab.programs import postgres_bin
 
-PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance-verify.md"
 WHERE = ("-e", "standalone", "-n", "bench", "-c", "pg", "--db-type", "postgres")
 FILL = """
 CREATE TABLE t (id int PRIMARY KEY, body text, at timestamptz);
@@ -52,7 +50,7 @@ def server(programs: str) -> Iterator[str]:
 
 
 def measured(megabytes: int, rounds: int) -> Iterator[str]:
-    """Every line of the page."""
+    """The lines of its part of the page."""
     programs = postgres_bin(None)
     with tempfile.TemporaryDirectory(prefix="hasteward-bench-") as scratch:
         environment = {
@@ -79,12 +77,8 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
             assert done.data["verdict"] == "verified"
             ours.append(done.wall)
         slow, quick = statistics.median(ours), statistics.median(raw)
-        yield "# Performance of verify"
-        yield ""
-        yield "<!-- Made by `make bench`; do not edit. -->"
-        yield ""
         yield f"Measured {datetime.now(UTC).date()} on {machine()}."
-        yield f"Medians of {rounds} drills in turn of a PostgreSQL with {megabytes} MB of rows, on one host."
+        yield f"{rounds} runs with {megabytes} MB of rows in PostgreSQL, on one host."
         yield ""
         took = f"{quick:.2f} s | {slow:.2f} s | {quick / slow:.2f}"
         for line in (
@@ -97,4 +91,6 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    page_of("hasteward verify against a restore and a dump by hand", PAGE, measured, megabytes=2500, rounds=3)
+    page_of(
+        "hasteward verify against a restore and a dump by hand", __file__, measured, megabytes=2500, rounds=3
+    )

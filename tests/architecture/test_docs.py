@@ -1,35 +1,29 @@
-"""What the pages name must exist: tests, files, links."""
+"""Every link of the manual leads to a file, and to a heading in it if it names one."""
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
 
-NAMED_TEST = re.compile(r"(?<!TEST: )`(tests/[\w/]+\.py)::(test_\w+)`")
-LINK = re.compile(r"\[[^\]]+\]\((?!https?:|#)([^)#\s]+)(?:#[^)]*)?\)")
+LINK = re.compile(r"\[[^\]]+\]\((?!https?:)([^)#\s]*)(?:#([^)]*))?\)")
+HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 
 
 def pages(root: Path) -> list[Path]:
     return sorted([*root.glob("*.md"), *(root / "docs").rglob("*.md")])
 
 
-def test_every_test_that_a_page_names_exists(root: Path) -> None:
-    offenders = [
-        f"{page.relative_to(root)}: {file}::{name}"
-        for page in pages(root)
-        for file, name in NAMED_TEST.findall(page.read_text(encoding="utf-8"))
-        if not (root / file).exists() or f"def {name}(" not in (root / file).read_text(encoding="utf-8")
-    ]
-
-    assert offenders == []
+def anchors(page: Path) -> set[str]:
+    headings = HEADING.findall(page.read_text(encoding="utf-8"))
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
 
 
-def test_every_link_to_a_file_leads_somewhere(root: Path) -> None:
-    offenders = [
-        f"{page.relative_to(root)}: {target}"
-        for page in pages(root)
-        for target in LINK.findall(page.read_text(encoding="utf-8"))
-        if not (page.parent / target).exists()
-    ]
+def test_every_link_leads_somewhere(root: Path) -> None:
+    offenders = []
+    for page in pages(root):
+        for file, anchor in LINK.findall(page.read_text(encoding="utf-8")):
+            target = page.parent / file if file else page
+            if not target.exists() or (anchor and anchor not in anchors(target)):
+                offenders.append(f"{page.relative_to(root)}: {file}#{anchor}")
 
     assert offenders == []

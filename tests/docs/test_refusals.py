@@ -1,7 +1,6 @@
 """Every refusal of the core and of the engines names its evidence, its rule and the next command.
 
-The table is `docs/reference/refusals.md`, made from the code: a refusal that is added is a row of it, or
-`test_the_reference_is_current` fails.
+The refusals are found in the code by the generator of `docs/reference/refusals.md`.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from answers import json_answers, jsonl_events, schema_file
+from answers import json_answers, schema_file
 from conformance import conformance
 from contract import hooks
 from metrics import metrics
@@ -23,19 +23,8 @@ from hasteward.cli.render import schema
 
 ROOT = Path(__file__).resolve().parents[3]
 REFERENCE = ROOT / "docs" / "reference"
-#: one written by hand, whose list of scenarios is checked by the lab's own tests, and those by `make bench`
-OTHERS = {
-    REFERENCE / name
-    for name in (
-        "lab.md",
-        "performance.md",
-        "performance-copy.md",
-        "performance-galera.md",
-        "performance-operator.md",
-        "performance-verify.md",
-        "time-to-healthy.md",
-    )
-}
+#: written by hand, and the tables of performance.md by `make bench`
+OTHERS = {REFERENCE / name for name in ("lab.md", "performance.md", "supported.md")}
 MADE = "<!-- Made by tools/docs from the code; do not edit. -->\n"
 
 
@@ -67,7 +56,6 @@ def files() -> Iterator[tuple[str, str]]:
         "exit-codes.md": exit_codes,
         "refusals.md": refusals,
         "json.md": json_answers,
-        "events.md": jsonl_events,
         "hooks.md": hooks,
         "metrics.md": metrics,
         "conformance.md": conformance,

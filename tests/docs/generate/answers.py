@@ -1,4 +1,4 @@
-"""json.md and events.md, from the shapes and the events that scripts read."""
+"""json.md, from the shapes and the events that scripts read."""
 
 from __future__ import annotations
 
@@ -11,12 +11,11 @@ from datetime import UTC, datetime
 
 from pieces import code, prose, table
 
-from hasteward.app import cluster_policy, lines, results
+from hasteward.app import lines, results
 from hasteward.app.document import Shape, camel
 from hasteward.cli.render.console import Console, Mode
 from hasteward.cli.render.journal import Journal
 from hasteward.cli.render.schema import DATA
-from hasteward.cli.verb import VERBS
 from hasteward.domain import events
 from hasteward.domain.plan import Plan, Reversal, Step
 
@@ -30,13 +29,11 @@ def json_answers() -> Iterator[str]:
     """The envelope and what each command puts into it."""
     yield "# JSON answers"
     yield "`--output json` prints one document on standard output: the envelope with the command's data."
-    yield "`--output jsonl` prints [events](events.md) as they happen and ends with the same envelope on one"
-    yield 'line, with `"type": "result"` in front. Text for people then goes to standard error only.'
+    yield "Text for people then goes to standard error only."
     yield ""
     yield prose(results.__doc__).partition("\n\n")[2]
     yield "The keys of `details` are the engine's own, in camelCase too."
-    yield ""
-    yield f"The version of this form is `{results.SCHEMA_VERSION}`."
+    yield f"The schema version is `{results.SCHEMA_VERSION}`."
     yield ""
     yield "## The envelope"
     yield ""
@@ -45,40 +42,20 @@ def json_answers() -> Iterator[str]:
     yield from shape_table(results.Envelope)
     for said in (results.ErrorData, results.WarningData):
         yield from shape_section(said)
-    yield "The categories of errors are in [exit codes](exit-codes.md#error-codes)."
-    yield ""
-    yield "### Report"
-    yield ""
-    yield prose(results.Report.__doc__)
-    yield "`--report FILE` writes it when the run has ended, however it ended; so do"
-    yield "[hooks and notices](../how-to/be-told-when-a-run-fails.md) get it."
-    yield "JSON Schema: [`schema/report.json`](schema/report.json)."
+    yield "The codes and categories of errors are in [exit codes](exit-codes.md#error-codes)."
     yield ""
     yield "## The data of each command"
     yield ""
-    yield "JSON Schema 2020-12 of the whole document, per command:"
+    yield "A JSON Schema (2020-12) for each command lists and describes the fields of its `data`:"
     yield ""
-    for command, shape in DATA.items():
-        yield f"* `{command}`: {shape.__name__}, [`{schema_file(command)}`]({schema_file(command)})"
-    rest = [name for name in VERBS if name not in DATA]
+    yield ",\n".join(f"[`{command}`]({schema_file(command)})" for command in DATA) + "."
     yield ""
-    yield f"`{'`, `'.join(rest)}` has no data of a fixed shape."
+    yield from jsonl_events()
+    yield "## Report"
     yield ""
-    for part in parts():
-        yield from shape_section(part)
-
-
-def parts() -> list[type]:
-    """Every shape that is not of the envelope: those that all answers share, then command by command."""
-    skip = {results.Report, results.Envelope, results.ErrorData, results.WarningData, Shape}
-    shared = (results.__name__, cluster_policy.__name__)
-    modules = dict.fromkeys([*shared, *(shape.__module__ for shape in DATA.values())])
-    return [
-        one
-        for module in modules
-        for one in vars(sys.modules[module]).values()
-        if isinstance(one, type) and issubclass(one, Shape) and one not in skip and one.__module__ == module
-    ]
+    yield prose(results.Report.__doc__)
+    yield "`--report FILE` writes it when the run has ended, however it ended, and"
+    yield "[hooks and notices](../how-to/be-told-when-a-run-fails.md) get it ([schema](schema/report.json))."
 
 
 def shape_section(shape: type) -> Iterator[str]:
@@ -127,21 +104,17 @@ EXAMPLES: dict[str, events.Event] = {
 
 def jsonl_events() -> Iterator[str]:
     """Every event with a line of it."""
-    yield "# Events"
-    yield "`--output jsonl` prints one JSON document per line on standard output while the run works."
-    yield 'The last line is the [envelope](json.md) with `"type": "result"`;'
-    yield "without it the run did not end in order."
+    yield "## Events"
+    yield ""
+    yield "`--output jsonl` prints one event per line as it happens ([schema](schema/events.json))."
+    yield 'The last line is the envelope with `"type": "result"`; without it the run did not end in order.'
     yield "Skip a `type` that you do not know."
     yield ""
-    yield "Every event has `type`, `ts` (RFC 3339, UTC), `command` and `run`."
-    yield ""
-    yield "JSON Schema 2020-12 of a line: [`schema/events.json`](schema/events.json)."
     yield "`--log-format json` writes the same lines to standard error, each with a `level` (`debug`, `info`,"
-    yield "`warning`, `error`) in front; what is no event has `level`, `ts`, `command`, `run` and `message`."
-    yield "A [run report](json.md#report) has them in `events`."
+    yield "`warning`, `error`); other messages have `level`, `ts`, `command`, `run` and `message`."
     yield ""
     for (kind, event), line in zip(EXAMPLES.items(), typing.get_args(lines.Line), strict=True):
-        yield f"## {kind}"
+        yield f"### {kind}"
         yield ""
         yield prose(line.__doc__)
         if kind == "progress":

@@ -38,21 +38,21 @@ TIERS = {
 def conformance() -> Iterator[str]:
     """What an engine must keep."""
     yield "# Conformance"
-    yield "What every engine must keep, as tests to subclass. An engine that keeps the first part is listed,"
-    yield "one that keeps the second as well is called supported."
-    yield "What it does not offer is skipped, with its own reason."
+    yield "The tests that an engine must pass, as classes to subclass. An engine that passes those on fakes"
+    yield "is listed; one that also passes those on real servers is called supported."
+    yield "Tests of what it does not support are skipped, with its own reason."
     yield "[Write an engine](../how-to/write-an-engine.md) shows the first,"
     yield "[Prove an engine on real servers](../how-to/prove-an-engine-on-real-servers.md) the second."
+    yield ""
+    yield "They check the obligations of the [hooks](hooks.md). On fakes, every call fails once in every way,"
+    yield "every stream is broken at several positions, and the process is killed before every call."
+    yield "On real servers, streams are cut and runs are killed while clients write."
+    yield "The docstring of a test says what it demands, and pytest prints it when the test fails."
     yield ""
     for title, classes in TIERS.items():
         yield f"## {title}"
         yield ""
-        for each in classes:
-            yield f"### {each.__name__}"
-            yield ""
-            yield prose(each.__doc__)
-            yield ""
-            yield from table(("test", "what it shows"), _rows(each))
+        yield from table(("class", "tests"), [(f"`{each.__name__}`", _first(each)) for each in classes])
     yield "## The part that you write: `Site`"
     yield ""
     yield prose(lab.Site.__doc__)
@@ -60,14 +60,6 @@ def conformance() -> Iterator[str]:
     members = {name: found for name, found in vars(lab.Site).items() if _is_shown(name, found)}
     rows = [(f"`{name}`", _first(found)) for name, found in members.items()]
     yield from table(("member", "what it is for"), rows)
-
-
-def _rows(each: type) -> Iterator[tuple[str, str]]:
-    for name, test in vars(each).items():
-        if name.startswith("test_"):
-            marks = {mark.name for mark in getattr(test, "pytestmark", ())}
-            words = name.removeprefix("test_").replace("_", " ") + (" (long)" if "long" in marks else "")
-            yield words, " ".join(inspect.cleandoc(test.__doc__ or "").split())
 
 
 def _is_shown(name: str, found: object) -> bool:

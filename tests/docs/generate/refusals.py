@@ -175,22 +175,15 @@ def rows() -> list[Row]:
 def refusals() -> Iterator[str]:
     """The page."""
     yield "# Refusals"
-    yield "Messages with which hasteward refuses a run (exit status 21). Nothing was changed, or every"
-    yield "change was undone."
+    yield "The codes with which hasteward refuses a run (exit status 21). Nothing was changed, or every"
+    yield "change was undone. Each refusal prints what to do, after `next:` or `hint:`."
     yield ""
-    yield "With `--output json` the columns are the error's `code`, `message` and `hint`; for people the hint"
-    yield "stands below the message: commands after `next:`, words after `hint:`. The code names the rule,"
-    yield "the message the evidence."
-    yield f"`{FILLED}` is filled in, and where it depends, the ways to say it stand beside each other."
-    yield "The words may change, the codes do not."
-    every = rows()
-    for where in dict.fromkeys(row.where for row in every):
-        yield ""
-        yield f"## {where}"
-        yield ""
-        seen = dict.fromkeys((row.code, row.message, row.hint) for row in every if row.where == where)
-        cells = [(f"`{code}`", _cell(message), _cell(hint)) for code, message, hint in seen]
-        yield from table(("code", "it says", "next"), cells)
+    yield "The codes are stable, the words are not. Of several messages, one is an example;"
+    yield f"`{FILLED}` stands for the evidence."
+    yield ""
+    # of several, the last one wins, and the longest says the most
+    messages = {row.code: row.message for row in sorted(rows(), key=lambda row: len(row.message))}
+    yield from table(("code", "message"), [(f"`{code}`", _cell(messages[code])) for code in sorted(messages)])
 
 
 def _cell(text: str) -> str:

@@ -12,7 +12,6 @@ from pieces import code, prose, table
 
 from hasteward.app import report
 from hasteward.cli.corrections import BadUsage
-from hasteward.cli.verb import VERBS, load_verb
 from hasteward.domain import errors
 
 CORE = Path(__file__).resolve().parents[3] / "core" / "src"
@@ -25,11 +24,9 @@ def exit_codes() -> Iterator[str]:
     yield ""
     said = re.findall(r"#: (.+)\n\s+(\w+) = \d+", inspect.getsource(errors.ExitCode))
     meanings = {name: meaning for meaning, name in said} | {"OK": "done"}
-    rows = [(str(one.value), one.name, meanings[one.name], takers(one)) for one in errors.ExitCode]
-    yield from table(("status", "name", "meaning", "said by"), rows)
-    yield "0, 1, 2 and 130 can come from every command, and so can 3: a setting that cannot be used ends it."
-    yield "[Commands](commands.md) says what a status means for one of them."
-    yield "21 is refused, with nothing touched: the error's `code` in `--output json` tells why."
+    rows = [(str(one.value), one.name, meanings[one.name]) for one in errors.ExitCode]
+    yield from table(("status", "name", "meaning"), rows)
+    yield "[Commands](commands.md) says what a status means for each command."
     yield ""
     yield "## Error codes"
     yield ""
@@ -51,15 +48,11 @@ def exit_codes() -> Iterator[str]:
     yield "More particular codes of the core, by exit status:"
     yield ""
     for status, names in sorted(particular_codes().items()):
-        yield f"* {status}: {', '.join(map(code, sorted(names)))}"
+        if status != errors.ExitCode.REFUSED:
+            yield f"* {status}: {', '.join(map(code, sorted(names)))}"
     yield ""
     yield "`internal` is a mistake in hasteward itself: run the command again with `--verbose` and report it."
-    yield "Engines add codes of their own."
-
-
-def takers(wanted: errors.ExitCode) -> str:
-    """The commands that name the status in their own words."""
-    return ", ".join(code(name) for name in VERBS if wanted in load_verb(name).exit_codes)
+    yield "Engines add codes of their own. [Refusals](refusals.md) has all of status 21."
 
 
 def kinds() -> Iterator[type[errors.HastewardError]]:

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from hasteward_lab import cli
 from hasteward_lab.scenarios import load
-from hasteward_lab.scenarios.table import current, page
 from hasteward_lab.state import LabError
 
 ALL = load.all_scenarios(None)
@@ -35,12 +32,6 @@ def test_every_verdict_occurs() -> None:
         "diverged",
         "undeterminable",
     }
-
-
-def test_the_page_lists_what_is_there() -> None:
-    """`python -m hasteward_lab.scenarios.table docs/reference/lab.md` writes the list anew."""
-    text = (Path(__file__).parents[3] / "docs/reference/lab.md").read_text(encoding="utf-8")
-    assert current(text) == page(ALL)
 
 
 def test_a_good_file_is_read() -> None:
