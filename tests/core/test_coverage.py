@@ -16,7 +16,7 @@ TESTS = (
     *(f"tests/core/{room}" for room in ROOMS),
     "tests/core/config",
     "tests/core/cli/test_engine_options.py",
-    "tests/core/cli/test_undo.py",
+    "tests/core/builtin/undo/test_command.py",
     "tests/engines/standalone/test_identity.py",
     "tests/engines/cnpg/test_capture_member.py",
     "tests/engines/cnpg/test_promotion.py",
@@ -31,7 +31,7 @@ def test_every_branch_of_these_rooms_is_taken(tmp_path: Path) -> None:
     done = subprocess.run(
         [
             *(sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "-m", "not long", *TESTS),
-            *("--deselect", "tests/core/operations/test_fault_sweep.py"),
+            *("--deselect", "tests/core/pipelines/test_fault_sweep.py"),
             *("--cov-branch", "--cov-report=term-missing:skip-covered", "--cov-fail-under=100", *measured),
         ],
         cwd=ROOT,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.cli.jobs import Jobs
+from hasteward.builtin.jobs.tables import Jobs
 from hasteward.cli.session import Session
 from hasteward.cli.settings import BY_NAME
 from hasteward.cli.verb import load_verb, settings_of

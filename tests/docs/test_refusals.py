@@ -15,7 +15,7 @@ import pytest
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.run import failed
 from hasteward.domain.errors import Refused
-from hasteward.repair.decision import Rule
+from hasteward.pipelines.repair.decision import Rule
 
 ROOT = Path(__file__).parents[2]
 LIST = """

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.app.resources.kinds import POLICIES, REPOSITORIES
 from hasteward.app.rights import SCRATCH, missing_rights, rights
+from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
 from hasteward.domain.capability import Capability, Right
 from hasteward.ports.kubernetes import Resource
 from hasteward.testing.kubernetes import FakeKubernetes, Result

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.operator.job_body import JobSettings, job_body
-from hasteward.operator.tasks import Kind
+from hasteward.builtin.operator.job_body import JobSettings, job_body
+from hasteward.builtin.operator.tasks import Kind
 from hasteward_lab.lab import Lab
 
 pytestmark = pytest.mark.servers

@@ -15,11 +15,11 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.kit.helperpod import Helper, Mount, helper_pod
+from hasteward.pipelines.repair.escrow import Escrow
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PODS
-from hasteward.repair.escrow import Escrow
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import cluster_body

@@ -20,29 +20,29 @@ import pytest
 
 from hasteward.app.document import stamp
 from hasteward.app.execution import Execution
-from hasteward.app.request import Confirmation
-from hasteward.app.resources.kinds import POLICIES, REPOSITORIES
-from hasteward.app.status import StatusData, StatusRequest
 from hasteward.app.summary import Summary, text_of
 from hasteward.app.world import World
+from hasteward.builtin.operator.announcer import Announcer
+from hasteward.builtin.operator.cache import ObjectKey
+from hasteward.builtin.operator.changes import Changes
+from hasteward.builtin.operator.clusters import Clusters
+from hasteward.builtin.operator.controller import Controller
+from hasteward.builtin.operator.events import Events
+from hasteward.builtin.operator.job_body import JobSettings
+from hasteward.builtin.operator.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.repositories import Repositories
+from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.tasks import Kind
+from hasteward.builtin.operator.triage_pool import TriagePool
+from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.status.request import StatusData, StatusRequest
 from hasteward.domain.errors import ExitCode, HastewardError
-from hasteward.domain.policy import PREFIX
-from hasteward.operator.announcer import Announcer
-from hasteward.operator.cache import ObjectKey
-from hasteward.operator.changes import Changes
-from hasteward.operator.clusters import Clusters
-from hasteward.operator.controller import Controller
-from hasteward.operator.events import Events
-from hasteward.operator.job_body import JobSettings
-from hasteward.operator.jobs import JOBS, JobRunner
-from hasteward.operator.metrics import Metrics
-from hasteward.operator.repositories import Repositories
-from hasteward.operator.requests import Requests
-from hasteward.operator.tasks import Kind
-from hasteward.operator.triage_pool import TriagePool
-from hasteward.operator.triage_schedule import TriageSchedule
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Resource
+from hasteward.ports.request import Confirmation
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.reporter import RecordingReporter

@@ -24,18 +24,18 @@ from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
 from hasteward.adapters.system import SystemClock
 from hasteward.app.execution import Execution, Finished
-from hasteward.app.init import InitRequest
-from hasteward.app.request import Access, Confirmation
-from hasteward.app.resources.kinds import POLICIES, REPOSITORIES
-from hasteward.app.resources.repository import repository_request
 from hasteward.app.run import Request, run
 from hasteward.app.world import World
+from hasteward.builtin.init.request import InitRequest
+from hasteward.builtin.operator.job_body import JobSettings
+from hasteward.builtin.operator.serve import ServeRequest
+from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.policies.repository import repository_request
+from hasteward.builtin.policies.rules import PREFIX
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.policy import PREFIX
 from hasteward.domain.snapshot import Snapshot
-from hasteward.operator.job_body import JobSettings
-from hasteward.operator.serve import ServeRequest
 from hasteward.ports.kubernetes import CONFIG_MAPS, SECRETS, ApiConflict, Kubernetes, Resource
+from hasteward.ports.request import Access, Confirmation
 from hasteward_lab.lab import Lab
 
 DEPLOY = Path(__file__).parents[2] / "deploy"

@@ -10,7 +10,10 @@ Each name is documented in its own module (see `_HOMES`). Engines import from no
 from __future__ import annotations
 
 import importlib
+import sys
 from typing import TYPE_CHECKING, Any
+
+from hasteward.deprecated import Finder
 
 if TYPE_CHECKING:
     from hasteward.domain.capability import Capability as Capability
@@ -155,6 +158,8 @@ if TYPE_CHECKING:
     from hasteward.streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
 
 __version__ = "0.1.0"
+
+sys.meta_path.append(Finder())
 
 #: the module below this one that each name is from
 _HOMES = {

@@ -69,7 +69,7 @@ PROBE = """
 import sys
 from hasteward.cli.main import main
 code = main(sys.argv[1:])
-heavy = {"pydantic", "rich", "kubernetes", "websocket", "yaml", "hasteward.operations", "hasteward.app.run"}
+heavy = {"pydantic", "rich", "kubernetes", "websocket", "yaml", "hasteward.pipelines", "hasteward.app.run"}
 verbs = {name for name in sys.modules if name.startswith("hasteward.cli.commands.")}
 print("LOADED", code, sorted(heavy & set(sys.modules)), file=sys.stderr)
 print("VERBS", *sorted(verbs), file=sys.stderr)

@@ -12,7 +12,7 @@ import pytest
 
 from hasteward.app.results import ClusterData, Envelope
 from hasteward.app.summary import LIMIT, Summary, parse, summary_of, text_of
-from hasteward.app.verify import VerifyData
+from hasteward.builtin.verify.request import VerifyData
 from hasteward.domain.errors import (
     DependencyError,
     ExitCode,

@@ -10,9 +10,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from hasteward.builtin.check.rotation import EVERYTHING, NOTHING, Share, share_again
+from hasteward.builtin.prune.rules import decide, leftovers
 from hasteward.domain import records, zone
-from hasteward.domain.retention import Policy, decide, leftovers
-from hasteward.domain.rotation import EVERYTHING, NOTHING, Share, share_again
+from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, entries, manifest_path
 from hasteward.domain.tags import SnapshotType, selection_of, selection_tag
 

@@ -16,9 +16,9 @@ from hasteward.domain.repair import MANIFEST, RepairPlan, RepairRequest
 from hasteward.hookspecs import hookimpl
 from hasteward.kit.admission import Provisions, try_creating
 from hasteward.kit.helperpod import Helper, Mount, helper_pod, manifest, start_helper
+from hasteward.pipelines.repair.stopped import triage
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, Resource
-from hasteward.repair.stopped import triage
 from hasteward.testing import Approval, ToyEngine, ToyWorld
 from hasteward_lab.api import quota
 from hasteward_lab.api.errors import ApiError

@@ -14,8 +14,8 @@ from typing import Any
 import yaml
 from pydantic import BaseModel
 
-from hasteward.app.resources.kinds import GROUP, POLICIES, REPOSITORIES, VERSION
-from hasteward.app.resources.models import (
+from hasteward.builtin.policies.kinds import GROUP, POLICIES, REPOSITORIES, VERSION
+from hasteward.builtin.policies.models import (
     BackupPolicySpec,
     BackupPolicyStatus,
     BackupRepositorySpec,

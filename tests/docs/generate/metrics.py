@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import groupby
 
-from hasteward.operator.metrics import FAMILIES, PREFIX, STATUSES, Family, MetricType
+from hasteward.builtin.operator.metrics import FAMILIES, PREFIX, STATUSES, Family, MetricType
 
 #: by the first word of their names
 ABOUT = {

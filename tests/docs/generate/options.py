@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from pieces import anchor, code, table
 
-from hasteward.cli.jobs import CLUSTER_SETTINGS, COMMANDS, REPOSITORY_SETTINGS, job_settings
+from hasteward.builtin.jobs.tables import CLUSTER_SETTINGS, COMMANDS, REPOSITORY_SETTINGS, job_settings
 from hasteward.cli.parser import VerbCommand
 from hasteward.cli.settings import SETTINGS
 from hasteward.cli.verb import BASIC, VERBS, Kind, Setting, load_verb, settings_of

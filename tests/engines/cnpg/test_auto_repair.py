@@ -8,8 +8,8 @@ from datetime import UTC, datetime, timedelta
 import heal_kit
 import pytest
 
-from hasteward.app.triage import data_of
-from hasteward.operator.auto_repair import History, Observation, decide_repair
+from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
+from hasteward.builtin.triage.request import data_of
 from hasteward.ports.context import Depth
 from hasteward_cnpg.plugin import plugin
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.operations.catalog import backups
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.repair.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.repair.escrow import Escrow
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
 from hasteward.testing.conformance.base import Attempt, everything
 from hasteward.testing.faults import Killed

@@ -8,9 +8,9 @@ from heal_kit import DIVERGED, make
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.snapshot import SnapshotType
-from hasteward.operations.backup import BackupOptions, BackupResult
+from hasteward.pipelines.backup import BackupOptions, BackupResult
+from hasteward.pipelines.repair.member import save_member
 from hasteward.plugins import Engine
-from hasteward.repair.member import save_member
 from hasteward_cnpg.plugin import plugin
 
 HOOKS = frozenset({"triage", "dump", "capture"})

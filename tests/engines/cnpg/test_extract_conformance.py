@@ -10,8 +10,8 @@ from typing import Any
 
 import heal_kit
 
+from hasteward.pipelines.repair.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.repair.escrow import Escrow
 from hasteward.testing import FakeRepository, Program, Result, World
 from hasteward.testing.conformance import ExtractConformance
 from hasteward_cnpg.capture import save_pgdata

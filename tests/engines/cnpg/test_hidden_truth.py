@@ -38,8 +38,8 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Known
 from hasteward.domain.repair import CAPTURE, RepairPlan, RepairRequest, Target, Treatment
 from hasteward.domain.report import Authority, Remediation
-from hasteward.repair.decision import Refusal
-from hasteward.repair.gates import decide
+from hasteward.pipelines.repair.decision import Refusal
+from hasteward.pipelines.repair.gates import decide
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.authority import Standing, Verdict, judge
 from hasteward_cnpg.analyse.promotion import not_promotable

@@ -11,7 +11,7 @@ import pytest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
-from hasteward.operations.native import NativeResult, native_backup
+from hasteward.pipelines.native import NativeResult, native_backup
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable, Json
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
 from hasteward.testing.conformance import HEALTHY, NativeConformance

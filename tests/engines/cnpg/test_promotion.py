@@ -19,8 +19,8 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.repair import RepairRequest
+from hasteward.pipelines.repair.unfinished import with_unfinished_repair
 from hasteward.plugins import Engine
-from hasteward.repair.unfinished import with_unfinished_repair
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.faults import FailNth, Killed, KillNth

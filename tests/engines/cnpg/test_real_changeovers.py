@@ -24,9 +24,9 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import TriageReport
+from hasteward.pipelines.repair.decision import Decision, Refusal
+from hasteward.pipelines.repair.gates import decide
 from hasteward.ports.context import Depth, EngineContext, Run, Tuning
-from hasteward.repair.decision import Decision, Refusal
-from hasteward.repair.gates import decide
 from hasteward.testing import Approval, RecordingReporter
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.plugin import plugin

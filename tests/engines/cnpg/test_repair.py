@@ -14,6 +14,7 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import RepairRequest
+from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import (
     CONFIG_MAPS,
@@ -23,7 +24,6 @@ from hasteward.ports.kubernetes import (
     ApiUnavailable,
     Json,
 )
-from hasteward.repair.run import RepairResult
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, HIBERNATION, RECONCILIATION
 

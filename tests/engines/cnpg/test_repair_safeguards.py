@@ -16,12 +16,12 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Absent, Known, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority, Remediation
+from hasteward.pipelines.repair.decision import Refusal, Rule
+from hasteward.pipelines.repair.gates import decide
+from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward.repair.decision import Refusal, Rule
-from hasteward.repair.gates import decide
-from hasteward.repair.run import RepairResult
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.remedy import is_lost

@@ -13,10 +13,10 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Remediation
+from hasteward.pipelines.repair.run import repair, undo
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
-from hasteward.repair.run import repair, undo
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES

@@ -18,11 +18,11 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority, TriageReport
+from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.stopped import triage
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
-from hasteward.repair.run import repair, undo
-from hasteward.repair.stopped import triage
 from hasteward.testing.faults import FailNth, Killed, KillNth
 from hasteward_cnpg.analyse.members import readable_when_stopped
 from hasteward_cnpg.diagnose import report

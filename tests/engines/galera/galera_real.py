@@ -16,8 +16,8 @@ from typing import Any
 from galera_kit import CLUSTER, ENGINE, Stage, World, three
 from local_servers import free_port, of_users
 
-from hasteward.operations.backup import BackupOptions, BackupResult, backup
-from hasteward.operations.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing.clock import VirtualClock

@@ -9,8 +9,8 @@ import pytest
 from galera_heal import stalls
 from galera_kit import Stage, World
 
-from hasteward.app.triage import data_of
-from hasteward.operator.auto_repair import History, Observation, decide_repair
+from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
+from hasteward.builtin.triage.request import data_of
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 

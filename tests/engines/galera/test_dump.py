@@ -10,7 +10,7 @@ from galera_kit import CLUSTER, ENGINE, ZERO, Server, Stage, World
 from galera_sql import Database
 
 from hasteward import InvalidInput, Known, PodRef, Refused, RunFailed, SourceLost, testing
-from hasteward.operations.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
 from hasteward.testing import Result
 from hasteward.testing.reporter import RecordingReporter
 from hasteward_galera.plugin import plugin

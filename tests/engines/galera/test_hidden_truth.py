@@ -20,8 +20,8 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Unread
 from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
-from hasteward.repair.decision import Decision
-from hasteward.repair.gates import decide
+from hasteward.pipelines.repair.decision import Decision
+from hasteward.pipelines.repair.gates import decide
 from hasteward_galera.analyse import Analysis, Choice, Standing, analyse, choose, positions
 from hasteward_galera.diagnose import report
 from hasteward_galera.evidence import Evidence

@@ -10,8 +10,8 @@ from galera_kit import CLUSTER, ENGINE, Stage, ids
 from hasteward import Health, TriageReport
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
+from hasteward.pipelines.repair.run import repair
 from hasteward.ports.kubernetes import ApiForbidden
-from hasteward.repair.run import repair
 from hasteward.testing.repository import FakeRepository
 from hasteward_galera.plugin import plugin
 

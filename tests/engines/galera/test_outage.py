@@ -12,7 +12,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.repair.run import RepairResult, repair
+from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.testing.repository import FakeRepository
 
 REPAIR = "hasteward repair -e galera -c db -n db"

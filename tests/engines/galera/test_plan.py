@@ -8,7 +8,7 @@ from galera_kit import CLUSTER, ENGINE, OTHER, Stage, gvwstate, node
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RepairRequest
-from hasteward.repair.run import RepairResult, repair
+from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.testing.repository import FakeRepository
 
 

@@ -21,12 +21,12 @@ from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import Refused, Unproven
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.kit.answers import split_answers
-from hasteward.operations.backup import BackupOptions, backup
-from hasteward.operations.catalog import backups, manifest_of
+from hasteward.pipelines.backup import BackupOptions, backup
+from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.repair.undo import undo
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import LEASES, PodRef
-from hasteward.repair.undo import undo
 from hasteward.testing.faults import Killed, KillNth
 from hasteward_galera.evidence import Position
 from hasteward_galera.facts.galera import parse_files, parse_recovered

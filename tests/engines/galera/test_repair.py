@@ -13,9 +13,9 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Remediation
+from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import ApiConflict
-from hasteward.repair.run import RepairResult
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.streams import Loss, StreamFault
 from hasteward_galera.heal.client import ClusterClient, manifest_of

@@ -12,8 +12,8 @@ from galera_kit import CLUSTER, ENGINE, Stage, World, granted
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import RepairRequest
+from hasteward.pipelines.repair.run import repair
 from hasteward.ports.context import Depth
-from hasteward.repair.run import repair
 from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts.shell import status_argv
 from hasteward_galera.plugin import plugin

@@ -15,10 +15,10 @@ from galera_start import Dead
 from hasteward import testing
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.repair import RepairRequest
-from hasteward.operations.catalog import manifest_of
+from hasteward.pipelines.catalog import manifest_of
+from hasteward.pipelines.repair import run as operation
+from hasteward.pipelines.repair.run import RepairResult
 from hasteward.ports.context import Depth
-from hasteward.repair import run as operation
-from hasteward.repair.run import RepairResult
 from hasteward.testing.conformance.base import kills
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS

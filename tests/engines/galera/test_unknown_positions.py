@@ -10,7 +10,7 @@ from galera_kit import CLUSTER, ENGINE, OTHER, ZERO, Stage, U, found, grastate, 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RepairRequest
-from hasteward.repair.run import repair
+from hasteward.pipelines.repair.run import repair
 from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts.logs import decisive_line
 

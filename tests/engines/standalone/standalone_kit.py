@@ -18,15 +18,15 @@ from local_servers import of_users
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
-from hasteward.operations.backup import BackupOptions, BackupResult, backup
-from hasteward.operations.restore import RestoreRequest, RestoreResult, restore
-from hasteward.operations.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.repair.run import UndoResult
+from hasteward.pipelines.repair.undo import undo
+from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import Host, HostRef
-from hasteward.repair.run import UndoResult
-from hasteward.repair.undo import undo
 from hasteward.testing import load_engine
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.reporter import Approval, RecordingReporter

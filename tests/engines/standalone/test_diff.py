@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from hasteward.app.diff import ChangeData, DiffData, DiffRequest
 from hasteward.app.front import PasswordText, RepositoryRequest, World, run
+from hasteward.builtin.diff.request import ChangeData, DiffData, DiffRequest
 
 pytestmark = pytest.mark.servers
 

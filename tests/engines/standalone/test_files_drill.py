@@ -17,7 +17,7 @@ import standalone_kit
 
 from hasteward.domain.inventory import differences
 from hasteward.domain.verdict import VerdictResult
-from hasteward.operations.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward_standalone.drill.inventory import TarInventory
 
 

@@ -11,10 +11,11 @@ from typing import Any
 import pytest
 import standalone_kit
 
+from hasteward.builtin.prune.rules import decide
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.retention import Policy, decide
+from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import entries
-from hasteward.operations.catalog import with_selection
+from hasteward.pipelines.catalog import with_selection
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ import standalone_kit
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.identity import Identity
-from hasteward.operations.owner import identify
+from hasteward.pipelines.owner import identify
 
 pytestmark = pytest.mark.servers
 

@@ -10,9 +10,9 @@ import yaml
 
 from hasteward import PODS, Known, PodRef
 from hasteward.app.execution import Execution
-from hasteward.app.request import Access, Confirmation
 from hasteward.app.world import World
 from hasteward.domain.errors import InvalidInput
+from hasteward.ports.request import Access, Confirmation
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.clusters import DATABASES, discover

@@ -19,8 +19,8 @@ from hasteward.domain.plan import Reversal
 from hasteward.domain.reading import Absent, Known, Unread
 from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
-from hasteward.repair.decision import Decision
-from hasteward.repair.gates import decide
+from hasteward.pipelines.repair.decision import Decision
+from hasteward.pipelines.repair.gates import decide
 from hasteward_vault.analyse import analyse, leads
 from hasteward_vault.diagnose import report
 from hasteward_vault.evidence import (

@@ -12,10 +12,10 @@ from vault_kit import CLUSTER, ENGINE, Server, Stage, World, run
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, Refused
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.operations.catalog import find
-from hasteward.operations.extract import choose, wanted_snapshot
+from hasteward.pipelines.catalog import find
+from hasteward.pipelines.extract import choose, wanted_snapshot
+from hasteward.pipelines.repair.run import undo
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PERSISTENT_VOLUME_CLAIMS, PODS
-from hasteward.repair.run import undo
 from hasteward.testing.repository import FakeRepository
 from hasteward_vault.plugin import plugin
 

@@ -8,8 +8,8 @@ from vault_kit import CLUSTER, ENGINE, TOKEN, Stage, World
 
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import Warned
-from hasteward.operations.backup import BackupOptions, backup
-from hasteward.operations.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.backup import BackupOptions, backup
+from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
 from hasteward.ports.context import RestoreOptions
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository

@@ -17,10 +17,10 @@ from vault_files import log, store
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.repair import RepairRequest
+from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, PodRef, Resource
-from hasteward.repair.run import RepairResult, repair
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter

@@ -14,10 +14,10 @@ from hasteward.adapters.system import SystemClock
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import TriageReport
 from hasteward.domain.snapshot import SnapshotType
-from hasteward.operations.backup import BackupOptions, BackupResult, backup
-from hasteward.operations.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.repair.run import RepairResult, repair
+from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
-from hasteward.repair.run import RepairResult, repair
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
 from hasteward_lab.lab import Lab

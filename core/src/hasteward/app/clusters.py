@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from hasteward.app.report import known
-from hasteward.app.request import Access, ClusterRequest
 from hasteward.domain.capability import Capability
 from hasteward.domain.reading import Known, Reading, Unread
+from hasteward.ports.request import Access, ClusterRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution

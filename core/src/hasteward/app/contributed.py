@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from hasteward.app.document import Shape
-from hasteward.app.request import ClusterRequest, RepositoryRequest
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -55,7 +55,7 @@ def perform(
     function, cluster = function_of(spec), request.cluster
     run.engine(request)
 
-    from hasteward.operations.leased import leased_on_approval
+    from hasteward.pipelines.leased import leased_on_approval
     from hasteward.ports.command import CommandContext, CommandOutcome
 
     with contextlib.ExitStack() as stack:

@@ -17,16 +17,6 @@ from hasteward.adapters.system import zone_tag
 from hasteward.app import output_file
 from hasteward.app.recorder import Recorder
 from hasteward.app.report import envelope, errors_of, known, report
-from hasteward.app.request import (
-    Access,
-    ClusterRequest,
-    Confirmation,
-    Password,
-    PasswordCommand,
-    PasswordFile,
-    PasswordSecret,
-    RepositoryRequest,
-)
 from hasteward.app.results import Envelope
 from hasteward.app.world import Lazy, Secret, World
 from hasteward.domain.capability import Capability
@@ -44,12 +34,22 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.domain.saved import others_may_read
 from hasteward.hookspecs import PLUGIN_GROUP
-from hasteward.operations.observing import Observers
+from hasteward.pipelines.observing import Observers
 from hasteward.plugins import Engine, Observer, Plugins, load
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.host import Host
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward.ports.repository import Repository
+from hasteward.ports.request import (
+    Access,
+    ClusterRequest,
+    Confirmation,
+    Password,
+    PasswordCommand,
+    PasswordFile,
+    PasswordSecret,
+    RepositoryRequest,
+)
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.process import Launcher

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
-from hasteward.app.backup import BackupRequest, NativeBackupRequest
-from hasteward.app.backups import BackupsRequest
-from hasteward.app.check import CheckRequest
-from hasteward.app.copy import CopyRequest
-from hasteward.app.doctor import DoctorRequest
-from hasteward.app.export import ExportRequest
-from hasteward.app.init import InitRequest
-from hasteward.app.jobs import Job, JobsRequest
-from hasteward.app.keys import KeyAddRequest, KeyListRequest, KeyRemoveRequest, KeyRotateRequest
-from hasteward.app.prune import PruneRequest
-from hasteward.app.recover import RecoverRequest
-from hasteward.app.repair import RepairRequest
-from hasteward.app.request import (
+from hasteward.app.run import Finished, run
+from hasteward.app.world import World
+from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
+from hasteward.builtin.backups.request import BackupsRequest
+from hasteward.builtin.check.request import CheckRequest
+from hasteward.builtin.copy.request import CopyRequest
+from hasteward.builtin.doctor.request import DoctorRequest
+from hasteward.builtin.export.request import ExportRequest
+from hasteward.builtin.init.request import InitRequest
+from hasteward.builtin.jobs.request import Job, JobsRequest
+from hasteward.builtin.keys.request import KeyAddRequest, KeyListRequest, KeyRemoveRequest, KeyRotateRequest
+from hasteward.builtin.prune.request import PruneRequest
+from hasteward.builtin.repair.request import RepairRequest
+from hasteward.builtin.restore.request import RestoreRequest
+from hasteward.builtin.s3.request import RecoverRequest
+from hasteward.builtin.status.request import StatusRequest
+from hasteward.builtin.triage.request import TriageRequest
+from hasteward.builtin.undo.request import UndoRequest
+from hasteward.domain.retention_policy import Policy
+from hasteward.ports.request import (
     Access,
     ClusterRequest,
     Confirmation,
@@ -24,13 +31,6 @@ from hasteward.app.request import (
     PasswordText,
     RepositoryRequest,
 )
-from hasteward.app.restore import RestoreRequest
-from hasteward.app.run import Finished, run
-from hasteward.app.status import StatusRequest
-from hasteward.app.triage import TriageRequest
-from hasteward.app.undo import UndoRequest
-from hasteward.app.world import World
-from hasteward.domain.retention import Policy
 
 __all__ = [
     "Access",

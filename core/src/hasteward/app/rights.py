@@ -16,11 +16,11 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, NETWORK_POLICIES, PO
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.app.request import ClusterRequest
     from hasteward.domain.capability import EngineInfo
     from hasteward.plugins import Engine
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.repository import Repository
+    from hasteward.ports.request import ClusterRequest
 
 #: where the required rights are documented
 GRANT = "grant them (see the Role in run-without-cluster-admin)"

@@ -7,11 +7,11 @@ from typing import Any, Protocol
 
 from hasteward.app.execution import Execution, Finished
 from hasteward.app.recorder import Recorder
-from hasteward.app.request import ClusterRequest, Confirmation
 from hasteward.app.world import World
 from hasteward.domain.errors import ExitCode
 from hasteward.plugins import Observer
 from hasteward.ports.context import Reporter
+from hasteward.ports.request import ClusterRequest, Confirmation
 
 __all__ = ["Finished", "Request", "run"]
 

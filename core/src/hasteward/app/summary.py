@@ -15,15 +15,15 @@ from hasteward.app.document import stamp
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.app.backup import BackupData
-    from hasteward.app.check import RepositoryCheckData
-    from hasteward.app.copy import CopyData
-    from hasteward.app.prune import PruneData
-    from hasteward.app.repair import RepairData
-    from hasteward.app.restore import RestoreData
     from hasteward.app.results import Envelope
-    from hasteward.app.stats import StatsData
-    from hasteward.app.verify import VerifyData
+    from hasteward.builtin.backup.request import BackupData
+    from hasteward.builtin.check.request import RepositoryCheckData
+    from hasteward.builtin.copy.request import CopyData
+    from hasteward.builtin.prune.request import PruneData
+    from hasteward.builtin.repair.request import RepairData
+    from hasteward.builtin.restore.request import RestoreData
+    from hasteward.builtin.stats.request import StatsData
+    from hasteward.builtin.verify.request import VerifyData
 
 Facts = Mapping[str, Any]
 

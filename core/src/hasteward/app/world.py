@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import SystemClock
-from hasteward.app.request import Access, RepositoryRequest
 from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.snapshot import Snapshot
 from hasteward.plugins import EntryPoint, Plugins, installed_entry_points, load
@@ -20,6 +19,7 @@ from hasteward.ports.context import Clock
 from hasteward.ports.host import Host
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward.ports.repository import Repository, RepositoryInfo
+from hasteward.ports.request import Access, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.known import KnownRepositories
@@ -105,7 +105,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
     from hasteward.adapters.restic.password import Password
     from hasteward.adapters.restic.program import find_program
     from hasteward.adapters.restic.repository import ResticRepository
-    from hasteward.app.lost import way_back
+    from hasteward.builtin.s3.lost import way_back
 
     if request.claim and not is_mounted_here(request.location):
         raise InvalidInput(

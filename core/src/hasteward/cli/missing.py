@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.app.resources.kinds import name_in
+from hasteward.builtin.policies.kinds import name_in
 from hasteward.config import password
 from hasteward.domain.errors import InvalidInput
 

@@ -8,8 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from hasteward.app.request import Password, PasswordFile, PasswordSecret
-from hasteward.app.resources.kinds import name_in
+from hasteward.builtin.policies.kinds import name_in
 from hasteward.cli.requests import Requests
 from hasteward.cli.shared import ACCESS, REPOSITORY
 from hasteward.config import password as ways
@@ -17,11 +16,12 @@ from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.tables import tables
 from hasteward.config.values import expand_home
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.ports.request import Password, PasswordFile, PasswordSecret
 
 if TYPE_CHECKING:
-    from hasteward.app.request import RepositoryRequest
     from hasteward.cli.session import Session
     from hasteward.config.file import ConfigFile
+    from hasteward.ports.request import RepositoryRequest
 
 #: the settings that such a table can have
 REPOSITORY_SETTINGS = {one.name: one for one in REPOSITORY if not one.secret}

@@ -11,17 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
-from hasteward.app.request import (
-    Access,
-    ClusterRequest,
-    Password,
-    PasswordCommand,
-    PasswordFile,
-    PasswordSecret,
-    PasswordText,
-    RepositoryRequest,
-)
-from hasteward.app.resources.kinds import name_in
+from hasteward.builtin.policies.kinds import name_in
 from hasteward.cli.flags import flags
 from hasteward.cli.render.console import Console
 from hasteward.cli.render.journal import Journal
@@ -35,6 +25,16 @@ from hasteward.domain.prefix import place_name
 from hasteward.domain.saved import others_may_read
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
+from hasteward.ports.request import (
+    Access,
+    ClusterRequest,
+    Password,
+    PasswordCommand,
+    PasswordFile,
+    PasswordSecret,
+    PasswordText,
+    RepositoryRequest,
+)
 
 if TYPE_CHECKING:
     from hasteward.domain.capability import EngineInfo
@@ -194,7 +194,7 @@ class Requests:
 
     def _declared(self, name: str, access: Access) -> RepositoryRequest:
         """The request for a BackupRepository. Flags and tables override its password and credentials."""
-        from hasteward.app.resources.repository import repository_request
+        from hasteward.builtin.policies.repository import repository_request
 
         found = repository_request(self.execution.kubernetes(access), name, access)
         given = {one.setting.name for one in self.settings.all() if one.origin.is_particular and one.value}

@@ -8,12 +8,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.app.execution import Execution
-from hasteward.app.request import (
-    Access,
-    ClusterRequest,
-    Confirmation,
-    RepositoryRequest,
-)
 from hasteward.app.world import Secret, World
 from hasteward.cli.answer import Answer
 from hasteward.cli.render.console import Console, Log, Mode, Paint
@@ -21,6 +15,12 @@ from hasteward.cli.render.journal import Journal
 from hasteward.cli.requests import Requests
 from hasteward.cli.shared import SHARED
 from hasteward.config.resolve import Origin, Settings
+from hasteward.ports.request import (
+    Access,
+    ClusterRequest,
+    Confirmation,
+    RepositoryRequest,
+)
 
 if TYPE_CHECKING:
     from hasteward.app.run import Request
@@ -144,7 +144,7 @@ class Session(Requests):
         urls = {name: text for name in ("ping_url", "notice_url") if (text := chosen.text(name))}
         if "HASTEWARD_HOOK" in os.environ or not (commands or urls):
             return
-        from hasteward.app import observers
+        from hasteward.builtin.notices import observers
 
         verbs = chosen.items("hook_verbs")
         if commands:

@@ -15,18 +15,18 @@ from hasteward.domain.report import TriageReport
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 from hasteward.kit.helperpod import is_helper
 from hasteward.kit.journal import journal_name
-from hasteward.operations.backup import BackupOptions, BackupResult, backup
-from hasteward.operations.catalog import backups
-from hasteward.operations.restore import RestoreRequest, RestoreResult, restore
-from hasteward.operations.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.repair.run import RepairResult, UndoResult, repair
+from hasteward.pipelines.repair.stopped import triage
+from hasteward.pipelines.repair.undo import undo
+from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import NoHost
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS, Json
-from hasteward.repair.run import RepairResult, UndoResult, repair
-from hasteward.repair.stopped import triage
-from hasteward.repair.undo import undo
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.host import FakeHost
 from hasteward.testing.kubernetes import FakeKubernetes

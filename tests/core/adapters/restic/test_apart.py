@@ -19,8 +19,8 @@ from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher
 from hasteward.adapters.restic.program import Program
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.app.copy import CopyRequest
 from hasteward.app.front import InitRequest, PasswordText, RepositoryRequest, run
+from hasteward.builtin.copy.request import CopyRequest
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 from hasteward.domain.snapshot import SnapshotTags
 

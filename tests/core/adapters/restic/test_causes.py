@@ -16,13 +16,13 @@ from pathlib import Path
 import pytest
 from fault_sweep.rest_server import Backend
 
-from hasteward.adapters.restic import strays
 from hasteward.adapters.restic.failures import Outcome
 from hasteward.adapters.restic.password import from_file
-from hasteward.adapters.restic.prune import prune
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import InitRequest, PasswordText, RepositoryRequest, run
-from hasteward.app.keys import KeyListRequest
+from hasteward.builtin.keys.request import KeyListRequest
+from hasteward.builtin.prune.restic import prune
+from hasteward.builtin.s3 import strays
 from hasteward.domain.errors import InvalidInput
 
 PASSWORD = "correct horse battery"

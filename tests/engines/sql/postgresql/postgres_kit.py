@@ -15,7 +15,7 @@ import pytest
 import standalone_kit
 from local_servers import free_port
 
-from hasteward.operations.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 

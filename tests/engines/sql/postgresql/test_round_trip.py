@@ -17,7 +17,7 @@ from standalone_kit import Watched
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Progress
 from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.operations.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups, manifest_of
 
 pytestmark = pytest.mark.servers
 

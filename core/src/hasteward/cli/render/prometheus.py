@@ -10,10 +10,10 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from hasteward.app.backups import BackupsData, SnapshotData
-    from hasteward.app.check import RepositoryCheckData
-    from hasteward.app.jobs import JobsData
-    from hasteward.app.stats import StatsData
+    from hasteward.builtin.backups.request import BackupsData, SnapshotData
+    from hasteward.builtin.check.request import RepositoryCheckData
+    from hasteward.builtin.jobs.request import JobsData
+    from hasteward.builtin.stats.request import StatsData
 
 Samples = Iterable[tuple[Mapping[str, str], float]]
 _ESCAPED = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})

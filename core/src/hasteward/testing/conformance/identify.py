@@ -7,7 +7,7 @@ import itertools
 import pytest
 
 from hasteward.domain.identity import Identity
-from hasteward.operations.owner import identify
+from hasteward.pipelines.owner import identify
 from hasteward.plugins import Engine
 from hasteward.testing.conformance.base import Conformance, failed_calls, lost_streams
 from hasteward.testing.world import World

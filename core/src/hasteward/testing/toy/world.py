@@ -9,9 +9,9 @@ from typing import Any, Self
 from hasteward.domain.cluster import ClusterRef
 from hasteward.hookspecs import EngineSpec
 from hasteward.kit.sections import SectionWriter
+from hasteward.pipelines.repair.escrow import Escrow
 from hasteward.ports.context import DumpProof, DumpSink
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef, Resource
-from hasteward.repair.escrow import Escrow
 from hasteward.streams.proof import Algorithm
 from hasteward.testing.entry import load_engine
 from hasteward.testing.host import FakeHost

@@ -21,13 +21,13 @@ from typing import Any, cast
 import yaml
 from aiohttp import web
 
-from hasteward.app.promises import ANNOTATION, annotation_of
-from hasteward.app.resources.objects import policy_spec
 from hasteward.app.summary import Summary, text_of
+from hasteward.builtin.operator.statuses import policy_status
+from hasteward.builtin.policies.objects import policy_spec
+from hasteward.builtin.policies.promise import Kind, Record, promises
+from hasteward.builtin.policies.promises import ANNOTATION, annotation_of
+from hasteward.builtin.policies.rules import PREFIX, PolicySpec, cluster_policy
 from hasteward.domain.errors import ExitCode
-from hasteward.domain.policy import PREFIX, PolicySpec, cluster_policy
-from hasteward.domain.promise import Kind, Record, promises
-from hasteward.operator.statuses import policy_status
 from hasteward_lab.api import app
 from hasteward_lab.api.auth import bootstrap
 from hasteward_lab.api.auth.identity import User

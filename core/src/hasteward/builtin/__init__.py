@@ -1,0 +1,1 @@
+"""The features of hasteward, one folder each."""

@@ -1,0 +1,49 @@
+"""``hasteward config show``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.cli.verb import Answer, Verb
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.cli.session import Session
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.about.text import ConfigData, SettingData, config
+
+    rows = tuple(
+        SettingData(
+            name=one.setting.name,
+            flag=one.setting.flag,
+            env=one.setting.env,
+            value=one.shown,
+            origin=one.origin.value,
+            place=one.place,
+        )
+        for one in session.settings.all()
+    )
+    file = session.settings.file.path
+    return Answer(ConfigData(str(file) if file else "", rows, _password(session)), config)
+
+
+def _password(session: Session) -> str:
+    from hasteward.config.password import chosen
+    from hasteward.domain.errors import InvalidInput
+
+    try:
+        found = chosen(session.settings)
+    except InvalidInput as error:
+        return f"none ({error.message})"
+    return f"{found.setting.name} ({found.place})"
+
+
+VERB = Verb(
+    _run,
+    "Accepts every flag of every command, to show the value that it would set. Secrets are not shown.",
+    exit_codes={ExitCode.INVALID: "a value or the file is invalid"},
+    data="hasteward.builtin.about.text:ConfigData",
+    every_setting=True,
+)

@@ -1,0 +1,72 @@
+"""``hasteward backup``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.cli.session import Session
+    from hasteward.config.resolve import Settings
+
+METHOD = Setting(
+    "method",
+    Kind.CHOICE,
+    "`dump`: save a dump to the repository; `native`: let the database's operator make a backup in its own"
+    " storage.",
+    short="-m",
+    env=("HASTEWARD_BACKUP_METHOD",),
+    default="dump",
+    choices=("dump", "native"),
+)
+
+
+def require_dump(settings: Settings) -> None:
+    """Refuse ``--method native``: only the database's operator can restore its backups."""
+    if settings.text("method") != "dump":
+        raise InvalidInput(
+            f"--method {settings.text('method')}: only the database's operator can restore its backups, into"
+            " a new cluster",
+            hint="omit --method to restore a snapshot of the repository",
+            code="method.unavailable",
+        )
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
+    from hasteward.builtin.backup.text import backup
+
+    cluster, instance = session.cluster(), session.settings.integer("instance")
+    if session.settings.text("method") == "dump":
+        return session.perform(BackupRequest(cluster, session.repository(), instance), backup)
+    if instance is not None:
+        raise InvalidInput(
+            "--method native and -i exclude each other: the cluster's configuration chooses the member",
+            hint="omit -i",
+            code="setting.conflict",
+        )
+    return session.perform(NativeBackupRequest(cluster), backup)
+
+
+VERB = Verb(
+    _run,
+    "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
+    " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
+    " --method native the database's operator makes and stores the backup, and no repository is needed.",
+    settings=(METHOD, *CLUSTER, *REPOSITORY),
+    exit_codes={
+        **WORK_CODES,
+        ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups",
+        ExitCode.REPOSITORY_LOCKED: "the repository is locked",
+        ExitCode.UNPROVEN: "not proven, nothing saved",
+    },
+    notes={
+        "instance": "Back up only this member, as a snapshot of type `diverged`: a dump, or its files if its"
+        " server is not running.",
+        "heal_timeout": "With --method native: seconds to wait until the operator starts the backup.",
+        "force": "Accepted; a backup has nothing to override.",
+    },
+    data="hasteward.builtin.backup.request:BackupData",
+)

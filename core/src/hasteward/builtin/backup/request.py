@@ -1,0 +1,142 @@
+"""Back up a cluster to a repository, or through the database's operator."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app import rights
+from hasteward.app.document import Shape
+from hasteward.app.report import error_data
+from hasteward.app.results import ClusterData, ErrorData, PlanData
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.snapshot import SnapshotType
+from hasteward.domain.units import size
+from hasteward.pipelines.backup import BackupOptions
+from hasteward.pipelines.native import native_backup
+from hasteward.pipelines.repair.member import save_member
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class NativeData(Shape):
+    """A backup made by the database's operator. `name` is its object, `details` are those of the operator."""
+
+    name: str
+    method: str
+    started: str
+    stopped: str
+    details: dict[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class BackupData(Shape):
+    """The new snapshot. `added` is how much the repository has grown. In a dry run, the ids are empty.
+
+    `shrunk_from` is the usual size if this backup is much smaller (exit status 5), else null. `native` is
+    null unless ``--method native`` was given; then there is no snapshot, and its fields are empty.
+    """
+
+    cluster: ClusterData
+    snapshot: str
+    manifest: str
+    path: str
+    type: str
+    member: str
+    size: int
+    added: int
+    sections: int
+    seconds: float
+    dry_run: bool
+    shrunk_from: int | None
+    native: NativeData | None
+    plan: PlanData | None
+
+    @property
+    def status(self) -> ExitCode:
+        """PARTIAL if the backup is much smaller than usual."""
+        return ExitCode.OK if self.shrunk_from is None else ExitCode.PARTIAL
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """That it is much smaller than usual."""
+        if self.shrunk_from is None:
+            return ()
+        error = RunFailed(
+            f"snapshot {self.snapshot[:8]} is saved, but has only {size(self.size)};"
+            f" {size(self.shrunk_from)} are usual for {self.path}",
+            hint="if this is not expected, check the database before older backups are removed",
+            code="backup.shrunk",
+        )
+        return (error_data(error),)
+
+
+@dataclass(frozen=True, slots=True)
+class BackupRequest:
+    """Back up the cluster, or only member number `instance`, as a snapshot of type ``diverged``."""
+
+    command: ClassVar[str] = "backup"
+    cluster: ClusterRequest
+    repository: RepositoryRequest
+    instance: int | None = None
+
+    def perform(self, run: Execution) -> BackupData:
+        """Take the backup. The snapshot is saved only after all its sections were proven."""
+        engine, cluster = run.engine(self.cluster, Capability.DUMP), self.cluster.cluster
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        rights.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
+        kind = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
+        options = BackupOptions(type=kind, instance=self.instance)
+        result = save_member(engine, run.context(self.cluster), cluster, repository, options)
+        return BackupData(
+            cluster=ClusterData.of(cluster),
+            snapshot=result.snapshot,
+            manifest=result.manifest,
+            path=result.path,
+            type=kind.value,
+            member=result.member,
+            size=result.size,
+            added=result.added,
+            sections=result.sections,
+            seconds=result.seconds,
+            dry_run=result.dry_run,
+            shrunk_from=result.shrunk_from,
+            native=None,
+            plan=run.recorder.plan,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class NativeBackupRequest:
+    """Let the database's operator make a backup in its own storage."""
+
+    command: ClassVar[str] = "backup"
+    cluster: ClusterRequest
+
+    def perform(self, run: Execution) -> BackupData:
+        """Start the backup, and wait for its end."""
+        engine, cluster = run.engine(self.cluster, Capability.NATIVE), self.cluster.cluster
+        rights.require(run, self.cluster, engine, Capability.NATIVE)
+        result = native_backup(engine, run.context(self.cluster), cluster)
+        made = result.outcome
+        return BackupData(
+            cluster=ClusterData.of(cluster),
+            snapshot="",
+            manifest="",
+            path="",
+            type="",
+            member=made.member,
+            size=0,
+            added=0,
+            sections=0,
+            seconds=result.seconds,
+            dry_run=made.planned_only,
+            shrunk_from=None,
+            native=NativeData(made.name, made.method, made.started, made.stopped, dict(made.details)),
+            plan=run.recorder.plan,
+        )

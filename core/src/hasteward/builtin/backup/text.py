@@ -1,0 +1,54 @@
+"""The text output of `backup`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.human import dry_run, facts, flags
+from hasteward.cli.render.units import seconds
+from hasteward.domain.units import counted, size
+
+if TYPE_CHECKING:
+    from hasteward.builtin.backup.request import BackupData, NativeData
+
+
+def backup(data: BackupData, paint: Paint) -> Iterable[str]:
+    """The snapshot, and the command that restores it."""
+    if data.dry_run:
+        yield from dry_run(data.plan, paint)
+        return
+    if data.native is not None:
+        yield from _native(data, data.native, paint)
+        return
+    yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
+    yield from facts(
+        [
+            ("path", data.path),
+            ("member", data.member),
+            ("size", f"{size(data.size)}: {counted(data.sections, 'section')}, each proven"),
+            *([] if data.shrunk_from is None else [("usual size", paint.warn(size(data.shrunk_from)))]),
+            ("added", f"{size(data.added)} new in the repository"),
+            ("took", seconds(data.seconds)),
+        ]
+    )
+    name = data.path.rpartition("/")[2]
+    verb = "restore" if data.type == "backup" else f"export -o {name}"
+    instance = "" if data.type == "backup" else f" -i {name.partition('-')[0]}"
+    yield f"Get it back: hasteward {verb} {flags(data.cluster)} --snapshot {data.snapshot[:8]}{instance}"
+
+
+def _native(data: BackupData, made: NativeData, paint: Paint) -> Iterable[str]:
+    """The backup that the operator has made, with the details that it reports."""
+    yield f"{paint.good('Backup ' + made.name)} is completed (reported by the operator, not verified)"
+    yield from facts(
+        [
+            ("method", made.method),
+            ("member", data.member),
+            ("from", made.started),
+            ("to", made.stopped),
+            *made.details.items(),
+            ("took", seconds(data.seconds)),
+        ]
+    )

@@ -1,0 +1,112 @@
+"""List the snapshots of a repository."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Shape
+from hasteward.domain.records import known_damage
+from hasteward.domain.snapshot import SnapshotFilter, entries
+from hasteward.ports.request import RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotData(Shape):
+    """A snapshot. It is `proven` if its manifest confirms its content. `size` is null if it was not recorded.
+
+    `identity` are the identifiers of the cluster by kind, empty if they were not recorded. `verdict` is the
+    result of the last drill (``verified``, ``sealed``, ``differs``) and `verdictTime` its time, null if there
+    was none. `forecastSeconds` estimates the duration of a restore from earlier drills.
+
+    `damaged` means that a check has found that it cannot be restored. `selection` is what it holds, empty if
+    that is the whole cluster or was not recorded. If it is of an empty or much smaller successor of another
+    cluster, `predecessor` is the id of the last backup of that one.
+    """
+
+    id: str
+    time: datetime
+    type: str
+    engine: str
+    namespace: str
+    cluster: str
+    path: str
+    size: int | None
+    proven: bool
+    job: str
+    run: str
+    reason: str
+    identity: dict[str, str]
+    verdict: str | None
+    verdict_time: datetime | None
+    forecast_seconds: float | None
+    damaged: bool = False
+    selection: tuple[str, ...] = ()
+    predecessor: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class BackupsData(Shape):
+    """All snapshots that match, newest first. `damageFound` is the time when a check found damage in the
+    repository that is still there, else null.
+    """
+
+    repository: str
+    location: str
+    backups: tuple[SnapshotData, ...]
+    damage_found: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class BackupsRequest:
+    """List the snapshots of a repository. An empty filter matches all."""
+
+    command: ClassVar[str] = "get backups"
+    repository: RepositoryRequest
+    engine: str = ""
+    namespace: str = ""
+    cluster: str = ""
+    type: str = ""
+
+    def perform(self, run: Execution) -> BackupsData:
+        """List them, including those of other tools."""
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        wanted = SnapshotFilter(self._engine(run), self.namespace, self.cluster, self.type)
+        info, snapshots = repository.open(), repository.snapshots()
+        damage = known_damage(snapshots)
+        rows = tuple(
+            SnapshotData(
+                id=entry.snapshot.id,
+                time=entry.snapshot.time,
+                type=entry.snapshot.tags.type,
+                engine=entry.snapshot.tags.engine,
+                namespace=entry.snapshot.tags.namespace,
+                cluster=entry.snapshot.tags.cluster,
+                path=entry.snapshot.path,
+                size=entry.snapshot.size,
+                proven=entry.proven,
+                job=entry.snapshot.tags.job,
+                run=entry.snapshot.tags.run,
+                reason=entry.snapshot.tags.reason,
+                identity=entry.snapshot.identifiers,
+                verdict=entry.verdict.result if entry.verdict else None,
+                verdict_time=entry.verdict.time if entry.verdict else None,
+                forecast_seconds=None if entry.forecast is None else round(entry.forecast, 1),
+                damaged=entry.damaged,
+                selection=entry.snapshot.selection,
+                predecessor=entry.predecessor.id if entry.predecessor else "",
+            )
+            for entry in entries(snapshots)
+            if wanted.matches(entry.snapshot)
+        )
+        return BackupsData(info.id, info.location, rows, damage.found if damage else None)
+
+    def _engine(self, run: Execution) -> str:
+        """The engine in lower case, unless an installed engine has exactly this name."""
+        name = self.engine
+        return name if name == name.lower() or name in run.plugins.engines else name.lower()

@@ -1,0 +1,66 @@
+"""The text output of `get backups`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.units import moment, table
+from hasteward.domain.units import size
+from hasteward.domain.verdict import VerdictResult
+
+if TYPE_CHECKING:
+    from hasteward.builtin.backups.request import BackupsData, SnapshotData
+
+
+def backups(data: BackupsData, paint: Paint) -> Iterable[str]:
+    """One line per snapshot, newest first."""
+    if not data.backups:
+        yield "No snapshot matches."
+    else:
+        yield from _table(data, paint)
+    for last, successor in {one.predecessor: one.id for one in data.backups if one.predecessor}.items():
+        new = f"from {successor[:8]} on, the backups are of a new cluster that is empty or much smaller"
+        yield f"{paint.warn('note')}: {new}; the last of the one before is {last[:8]}"
+    if data.damage_found:
+        since = "backups that are newer than the last check may be hurt too"
+        yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {since}"
+        yield "  next: hasteward check"
+
+
+def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
+    selected = any(one.selection for one in data.backups)
+    rows = [
+        (
+            one.id[:8],
+            moment(one.time),
+            # a member can have a dump and captured files; the file name says which member and which of them
+            one.type if one.type == "backup" else f"{one.type} {one.path.rpartition('/')[2]}",
+            one.namespace,
+            one.cluster,
+            one.engine,
+            size(one.size),
+            _proof(one, paint),
+            _verified(one, paint),
+            *((", ".join(one.selection),) if selected else ()),
+        )
+        for one in data.backups
+    ]
+    header = ("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "ENGINE", "SIZE", "PROOF", "VERIFIED")
+    yield from table((*header, "SELECTION") if selected else header, rows, right=("SIZE",))
+
+
+def _proof(one: SnapshotData, paint: Paint) -> str:
+    if one.damaged:
+        return paint.bad("damaged")
+    return paint.good("proven") if one.proven else paint.warn("unproven")
+
+
+def _verified(one: SnapshotData, paint: Paint) -> str:
+    """The date of the last drill if the snapshot has passed it, else the verdict. Damage outdates both."""
+    if one.verdict is None or one.verdict_time is None or one.damaged:
+        return paint.dim("-")
+    if one.verdict == VerdictResult.VERIFIED:
+        return paint.good(f"{one.verdict_time:%Y-%m-%d}")
+    return paint.warn("sealed") if one.verdict == VerdictResult.SEALED else paint.bad("differs")

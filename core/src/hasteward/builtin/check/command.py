@@ -1,0 +1,53 @@
+"""``hasteward check``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.cli.session import Session
+
+WITHIN = Setting(
+    "read_data_within",
+    Kind.INTEGER,
+    "Days in which daily checks read all data once; 0 reads no data.",
+    env=("HASTEWARD_READ_DATA_WITHIN",),
+    default=30,
+    metavar="DAYS",
+)
+READ_DATA = Setting(
+    "read_data",
+    Kind.BOOLEAN,
+    "Read all data now, not only the part that is due.",
+    default=False,
+    in_file=False,
+)
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.check.request import CheckRequest
+    from hasteward.builtin.check.text import check
+
+    days = session.settings.integer("read_data_within")
+    request = CheckRequest(session.repository(), days or 0, everything=session.settings.flag("read_data"))
+    return session.perform(request, check)
+
+
+VERB = Verb(
+    _run,
+    "Takes no lock. The data is divided into one part per day. A check reads the parts of all days since the"
+    " last check without findings. That check is recorded in the repository, so it may have run on another"
+    " machine. Damage is recorded too: every later check reads those files again, and until they are sound,"
+    " `latest` and prune do not count on the backups that need them.",
+    settings=(WITHIN, READ_DATA, *REPOSITORY),
+    exit_codes={
+        **STORE_CODES,
+        ExitCode.UNPROVEN: "damage was found",
+        ExitCode.DEPENDENCY: "restic is missing, or a file cannot be reached or may not be read",
+    },
+    data="hasteward.builtin.check.request:RepositoryCheckData",
+    metrics="hasteward.cli.render.prometheus:check",
+)

@@ -1,0 +1,260 @@
+"""Check a repository with restic, and interpret its findings."""
+
+from __future__ import annotations
+
+import functools
+import operator
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field, replace
+
+from hasteward.adapters.restic.failures import UNREACHABLE
+from hasteward.adapters.restic.location import local_path, redact_location
+from hasteward.adapters.restic.process import Launcher, Query, ResticStalled
+from hasteward.builtin.check.undelivered import messages, undelivered
+from hasteward.domain.errors import (
+    DependencyError,
+    HastewardError,
+    PermissionDenied,
+    RepositoryMissing,
+    WrongPassword,
+)
+
+_ID = "[0-9a-f]{64}"
+#: lines that are not findings: advice and retries
+_ASIDE = re.compile(r"The repository |restic repair |Damaged pack files|Load\(|Fatal: repository contains")
+_PACK = re.compile(rf"pack ({_ID})(:| contains)(?: unexpected file size: got (\d+))?")
+_BLOB = re.compile(rf"\bblob ({_ID}): ")
+_TREE = re.compile(r"error for tree ([0-9a-f]{8})")
+_SNAPSHOT = re.compile(r"failed to load snapshot ([0-9a-f]{8})")
+#: the beginning of the name of a file in data/ that restic has complained about
+_DATA_FILE = re.compile(r"(?:\bpack |<data/)([0-9a-f]{2})[0-9a-f]{8}")
+#: what backends answer if a file may not be read: for lack of rights, or because it is in cold storage
+_WITHHELD = re.compile(
+    r"permission denied|operation not permitted|Access ?Denied|Unauthorized|Forbidden|\(40[13]\)"
+    r"|AuthorizationFailure|AuthorizationPermissionMismatch|token (?:has|is) expired"
+    r"|Access Key Id you provided|request signature we calculated"
+    r"|InvalidObjectState|not valid for the (?:current state|object's)",
+    re.IGNORECASE,
+)
+_NO_INDEX = "error loading index"
+#: check at most this many lock files; there are rarely more
+_LOCKS = 8
+_DAMAGED_KEY = re.compile(r"LoadKey\(\) failed: .*<key/([0-9a-f]+)>")
+
+
+@dataclass(frozen=True, slots=True)
+class Findings:
+    """Restic's findings. `messages` are its own texts, the other fields say what is damaged.
+
+    `snapshots` and `trees` are the first eight characters of ids. `packs` maps each damaged or missing pack
+    to the number of bytes that are left of it; `broken` are those that still exist. `no_index` means that the
+    index is damaged, so restic finds nothing in the repository. `undelivered` are files that the backend
+    lists but does not deliver, for example ``data/3f…``; the check ends at such a file. `suspects` are
+    the first two characters of the names of all files in data/ that were found wanting.
+    """
+
+    messages: tuple[str, ...] = ()
+    snapshots: frozenset[str] = frozenset()
+    trees: frozenset[str] = frozenset()
+    blobs: frozenset[str] = frozenset()
+    packs: Mapping[str, int] = field(default_factory=dict)
+    broken: frozenset[str] = frozenset()
+    no_index: bool = False
+    undelivered: frozenset[str] = frozenset()
+    suspects: frozenset[str] = frozenset()
+
+    def __or__(self, other: Findings) -> Findings:
+        """The findings of two checks."""
+        return Findings(
+            tuple(dict.fromkeys((*self.messages, *other.messages))),
+            self.snapshots | other.snapshots,
+            self.trees | other.trees,
+            self.blobs | other.blobs,
+            {**self.packs, **other.packs},
+            self.broken | other.broken,
+            self.no_index or other.no_index,
+            self.undelivered | other.undelivered,
+            self.suspects | other.suspects,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class AccessDamage:
+    """Damaged key and lock files, by their ids. They can also make the backups inaccessible."""
+
+    keys: tuple[str, ...]
+    locks: tuple[str, ...]
+
+
+def examine(
+    launcher: Launcher, subsets: Sequence[str], tell: Callable[[int], None]
+) -> tuple[AccessDamage, Findings]:
+    """Check the structure, and read `subsets` of the data: ``3/30``, ``1/1`` for all, "" for none.
+
+    The check takes no lock: a read-only repository cannot store one, a check can take hours in which backups
+    must still work, and a killed check must not leave one behind. If a prune has removed files during the
+    check, it is repeated. Raises DependencyError if it could not be completed, or may not read a file.
+    """
+    with closing(_files(launcher, "index")) as asked, closing(_files(launcher, "locks")) as locks:
+        access = _check_access_files(launcher, locks)
+        index = set(asked.answer().split())
+    for _ in range(2):
+        found = functools.reduce(operator.or_, (_once(launcher, subset, tell) for subset in subsets))
+        if not found.messages:
+            return access, found
+        with closing(_files(launcher, "index")) as asked:
+            now = set(asked.answer().split())
+        # only a prune or a repair removes index files
+        if index <= now:
+            return access, found
+        index = now
+    raise DependencyError(
+        "the repository was pruned during the check, so its state is not known",
+        hint="run it again when the prune is done",
+        code="check.pruned",
+    )
+
+
+def _files(launcher: Launcher, kind: str) -> Query:
+    return Query(launcher, ["list", kind, "--no-lock"], doing=f"listing the files in {kind}")
+
+
+def _once(launcher: Launcher, subset: str, tell: Callable[[int], None]) -> Findings:
+    doing = f"checking {redact_location(launcher.location)}"
+    reading = ["--read-data-subset", subset] if subset else []
+    process = launcher.start(["check", "--json", "--no-lock", *reading])
+    try:
+        outcome = process.wait_finished(launcher.patience, tell)
+        if outcome.status == 0:
+            return Findings()
+        words = process.redact(process.stderr_text())
+        said = list(_said(words))
+        if outcome.status != 1 or not said:
+            raise process.failure(doing, launcher.location)
+    except ResticStalled:
+        stalled = process.stall_error(doing, launcher.patience)
+        return _undelivered(launcher, process.redact(process.stderr_text()), stalled)
+    finally:
+        process.end(0)
+    # restic also calls files missing whose directory it may not read, so none of its findings can be trusted
+    _require_allowed(launcher.location, said)
+    if unread := next((text for text in said if UNREACHABLE.search(text)), ""):
+        error = DependencyError(
+            f"{doing} was not completed, so its state is not known: {unread}",
+            hint="run it again when the repository can be reached",
+            code="check.unread",
+        )
+        return _undelivered(launcher, words, error)
+    found = parse(said, outcome.stdout)
+    named = _DATA_FILE.findall("\n".join(messages(words)))
+    return replace(found, suspects=frozenset({*named, *(one[:2] for one in found.broken)}))
+
+
+def _require_allowed(location: str, said: Iterable[str]) -> None:
+    """Raise PermissionDenied if one of the messages is about a file that may not be read."""
+    if withheld := next((text for text in said if _WITHHELD.search(text)), ""):
+        raise PermissionDenied(
+            f"a file in {redact_location(location)} may not be read, so its state is not known: {withheld}",
+            hint="give these credentials the right to read every file of the repository, then check again",
+            code="check.denied",
+        )
+
+
+def _undelivered(launcher: Launcher, words: str, error: HastewardError) -> Findings:
+    """Findings for a failed backend. It counts as damage only if certain files fail and others do not."""
+    files = undelivered(launcher, words, error)
+    _require_allowed(launcher.location, (f"{name}: {answer}" for name, answer in files.items()))
+    said = (f"{name}: the backend does not deliver this file: {answer}" for name, answer in files.items())
+    no_index = any(name.startswith("index/") for name in files)
+    suspects = frozenset(_DATA_FILE.findall(" ".join(f"<{name}>" for name in files)))
+    return Findings(tuple(said), no_index=no_index, undelivered=frozenset(files), suspects=suspects)
+
+
+def _said(words: str) -> Iterator[str]:
+    """Restic's messages without advice and retries."""
+    for told in messages(words):
+        text = " ".join(told.split())
+        if text and not _ASIDE.match(text):
+            yield text
+
+
+def parse(said: Iterable[str], answer: bytes = b"") -> Findings:
+    """Interpret the findings `said`. Restic's `answer` also lists damaged packs."""
+    trees: set[str] = set()
+    blobs: set[str] = set()
+    broken = frozenset(re.findall(_ID, answer.decode("utf-8", "replace")))
+    packs = dict.fromkeys(broken, 0)
+    partly: set[str] = set()
+    said = tuple(said)
+    for text in said:
+        trees.update(_TREE.findall(text))
+        if found := _PACK.match(text):
+            if found[2] == ":":
+                packs[found[1]] = int(found[3] or 0)
+            else:
+                # restic has read its blobs one by one; if none is damaged, only the pack's header is
+                partly.add(found[1])
+                blobs.update(_BLOB.findall(text))
+    return Findings(
+        messages=said,
+        snapshots=frozenset(one for text in said for one in _SNAPSHOT.findall(text)),
+        trees=frozenset(trees),
+        blobs=frozenset(blobs),
+        packs={pack: size for pack, size in packs.items() if pack not in partly},
+        broken=broken,
+        no_index=any(_NO_INDEX in text for text in said),
+    )
+
+
+def closed_by(error: HastewardError, location: str) -> str:
+    """The damage that prevents the repository from being opened, as text; "" if damage is not the reason."""
+    if _WITHHELD.search(error.message) or UNREACHABLE.search(error.message):
+        return ""
+    damage = re.search(r"config or key \w+ is damaged|LoadRaw\(<key/\w+>\)|<config/", error.message)
+    if damage:
+        what = "a file in keys/ is damaged" if "<key" in damage[0] else "the file config is damaged"
+        return f"{what} ({error.message})"
+    path = local_path(location)
+    if path is None or not any((path / "data").glob("*/*")):
+        return ""
+    if isinstance(error, RepositoryMissing):
+        return f"the file config is missing in {path}, although there is data"
+    if isinstance(error, WrongPassword) and not any((path / "keys").glob("*")):
+        return f"there is no file in {path / 'keys'}, although there is data"
+    return ""
+
+
+def _check_access_files(launcher: Launcher, locks: Query) -> AccessDamage:
+    """Check the key and lock files, which restic's own check does not read.
+
+    A damaged key file can make the repository inaccessible, even if the key of our password is intact. A
+    damaged lock file makes every backup fail until it is removed.
+    """
+    process = launcher.start(["key", "list", "--json", "--no-lock"])
+    with ExitStack() as stack:
+        stack.callback(process.end, 0)
+        asked = []
+        for lock in locks.answer().decode().split()[:_LOCKS]:
+            one = Query(launcher, ["cat", "lock", lock, "--no-lock"], doing=f"reading lock {lock}")
+            asked.append((lock, stack.enter_context(closing(one))))
+        damaged = tuple(lock for lock, one in asked if _is_damaged(one))
+        try:
+            process.wait_finished(launcher.patience)
+        except ResticStalled:
+            raise process.stall_error("listing the keys", launcher.patience) from None
+        words = process.redact(process.stderr_text())
+        _require_allowed(
+            launcher.location, (line for line in words.splitlines() if _DAMAGED_KEY.search(line))
+        )
+        return AccessDamage(tuple(_DAMAGED_KEY.findall(words)), damaged)
+
+
+def _is_damaged(lock: Query) -> bool:
+    """Whether the lock file is damaged. A lock that was removed in the meantime is not."""
+    try:
+        lock.answer()
+    except HastewardError as error:
+        return "invalid data" in error.message or "ciphertext" in error.message
+    return False

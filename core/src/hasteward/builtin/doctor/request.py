@@ -1,0 +1,180 @@
+"""Check that everything hasteward needs is in place."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.clusters import Search
+from hasteward.app.document import Shape
+from hasteward.app.results import ClusterData
+from hasteward.app.rights import connect
+from hasteward.builtin.doctor.readiness import check_engines
+from hasteward.builtin.s3.immutable import protection
+from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.domain.check import Check
+    from hasteward.domain.cluster import ClusterRef
+    from hasteward.domain.option import Value
+
+#: the first version whose exec over WebSocket can close stdin (v5.channel.k8s.io)
+_OLDEST_SERVER = (1, 30)
+
+
+@dataclass(frozen=True, slots=True)
+class CheckData(Shape):
+    """A check. `state` is ``ok``, ``problem``, ``warning`` or ``skipped``.
+
+    `cluster` is null if the check is not about a single cluster.
+    """
+
+    name: str
+    state: str
+    text: str
+    next: str
+    cluster: ClusterData | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DoctorData(Shape):
+    """All checks."""
+
+    checks: tuple[CheckData, ...]
+
+    @property
+    def status(self) -> ExitCode:
+        """DEPENDENCY if there is a problem."""
+        broken = any(one.state == "problem" for one in self.checks)
+        return ExitCode.DEPENDENCY if broken else ExitCode.OK
+
+
+@dataclass(frozen=True, slots=True)
+class DoctorRequest:
+    """Check this machine, the repository, the API server and the engines, and in `namespace` also our rights
+    and its clusters.
+
+    `repository` is None if none is configured, or the error if its settings are invalid. `options` are the
+    engines' own options, by engine.
+    """
+
+    command: ClassVar[str] = "doctor"
+    access: Access = field(default_factory=Access)
+    repository: RepositoryRequest | HastewardError | None = None
+    namespace: str = ""
+    options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
+
+    def perform(self, run: Execution) -> DoctorData:
+        """Run all checks. They change nothing."""
+        looks = (_machine(), self._restic(run), self._cluster(run), _engines(run))
+        return DoctorData(tuple(check for look in looks for check in look))
+
+    def _restic(self, run: Execution) -> Iterator[CheckData]:
+        from hasteward.adapters.restic.program import find_program
+
+        try:
+            program = find_program()
+        except HastewardError as error:
+            yield _problem("restic", error)
+            yield CheckData("repository", "skipped", "restic is needed to open it", "")
+            return
+        yield CheckData("restic", "ok", f"{program.version} at {program.path}", "")
+        if self.repository is None:
+            yield CheckData("repository", "skipped", "none is configured", "give --backups-path to check it")
+            return
+        try:
+            if isinstance(self.repository, HastewardError):
+                raise self.repository
+            info = run.repository(self.repository).open()
+        except HastewardError as error:
+            yield _problem("repository", error)
+            return
+        yield CheckData("repository", "ok", f"{info.id[:10]} at {info.location}", "")
+        for well, text, hint in protection(self.repository, run.clock.now()):
+            yield CheckData("protection", "ok" if well else "warning", text, hint)
+
+    def _cluster(self, run: Execution) -> Iterator[CheckData]:
+        try:
+            connect(run.kubernetes(self.access), self.namespace)
+            version = run.world.server_version(self.access)
+        except Exception as error:  # noqa: BLE001  whatever a broken kubeconfig or library raises is a finding
+            yield _problem("kubernetes", error)
+            yield CheckData("rights", "skipped", "the API server cannot be reached", "")
+            return
+        numbers = re.match(r"v?(\d+)\.(\d+)", version)
+        if numbers is None or (int(numbers[1]), int(numbers[2])) < _OLDEST_SERVER:
+            wanted = ".".join(map(str, _OLDEST_SERVER))
+            yield CheckData(
+                "kubernetes", "problem", f"the server is {version}; {wanted} or newer is needed", ""
+            )
+        else:
+            yield CheckData("kubernetes", "ok", f"the server is {version}", "")
+        yield from self._secret(run)
+        yield from self._rights(run)
+
+    def _secret(self, run: Execution) -> Iterator[CheckData]:
+        """The right to read the one Secret that holds the repository's password, if one does."""
+        from hasteward.adapters.restic.password import secret_reference
+        from hasteward.ports.kubernetes import SECRETS
+
+        asked = self.repository
+        if not isinstance(asked, RepositoryRequest) or not isinstance(asked.password, PasswordSecret):
+            return
+        try:
+            namespace, name, _ = secret_reference(asked.password.reference, asked.password.source)
+            allowed = run.kubernetes(asked.access).may("get", SECRETS, namespace, name=name)
+        except HastewardError as error:
+            yield _problem("password", error)
+            return
+        if allowed:
+            yield CheckData("password", "ok", f"the Secret {namespace}/{name} may be read", "")
+        else:
+            rule = f'resources ["secrets"] resourceNames ["{name}"] verbs ["get"]'
+            text = f"not allowed in namespace {namespace}: get secrets {name}"
+            yield CheckData("password", "problem", text, f"grant: {rule}")
+
+    def _rights(self, run: Execution) -> Iterator[CheckData]:
+        if not self.namespace:
+            text = "they are given per namespace"
+            yield CheckData(
+                "rights", "skipped", text, "give --namespace to check them and the clusters there"
+            )
+            return
+        found = list(check_engines(run, Search(self.access, self.namespace, self.options)))
+        if not any(check.id == "rights" for _, check in found):
+            yield CheckData("rights", "skipped", "no installed engine takes backups", "")
+        yield from (_said(check, cluster) for cluster, check in found)
+
+
+def _said(check: Check, cluster: ClusterRef | None) -> CheckData:
+    text = f"{cluster}: {check.what}" if cluster else check.what
+    about = ClusterData.of(cluster) if cluster else None
+    return CheckData(check.id, check.verdict.value, text, check.remedy, about)
+
+
+def _problem(name: str, error: Exception) -> CheckData:
+    if isinstance(error, HastewardError):
+        return CheckData(name, "problem", error.message, error.hint)
+    return CheckData(name, "problem", f"{type(error).__name__}: {error}", "")
+
+
+def _machine() -> Iterator[CheckData]:
+    import platform
+
+    yield CheckData("system", "ok", f"{platform.system()} {platform.release()}", "")
+    yield CheckData("python", "ok", platform.python_version(), "")
+
+
+def _engines(run: Execution) -> Iterator[CheckData]:
+    plugins = run.plugins
+    if plugins.engines:
+        yield CheckData("engines", "ok", ", ".join(sorted(plugins.engines)), "")
+    else:
+        yield CheckData("engines", "problem", "none is installed", "pip install hasteward-<engine>")
+    for broken in plugins.broken:
+        text = f"{broken.name} cannot be loaded: {broken.reason}"
+        yield CheckData("plugin", "problem", text, "hasteward engines")

@@ -1,0 +1,88 @@
+"""List the installed engines and what they can do."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Shape
+from hasteward.builtin.engines.old_names import old_names
+from hasteward.domain.capability import Capability, Unsupported
+from hasteward.domain.errors import InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.plugins import Engine
+
+
+@dataclass(frozen=True, slots=True)
+class CapabilityData(Shape):
+    """Whether an engine supports a capability. `reason` says why not."""
+
+    name: str
+    supported: bool
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class OldNameData(Shape):
+    """An old name of hasteward, which keeps working, and the name that it has `now`."""
+
+    name: str
+    now: str
+
+
+@dataclass(frozen=True, slots=True)
+class EngineData(Shape):
+    """An installed engine. `old_names` are the old names of hasteward that its code uses."""
+
+    name: str
+    title: str
+    capabilities: tuple[CapabilityData, ...]
+    old_names: tuple[OldNameData, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenData(Shape):
+    """A plugin that could not be loaded, and why."""
+
+    name: str
+    origin: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class EnginesData(Shape):
+    """The installed engines, and the plugins that cannot be loaded."""
+
+    engines: tuple[EngineData, ...]
+    broken: tuple[BrokenData, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class EnginesRequest:
+    """List the installed engines and what they can do."""
+
+    command: ClassVar[str] = "engines"
+
+    def perform(self, run: Execution) -> EnginesData:
+        """List them, and also the broken ones."""
+        plugins = run.plugins
+        engines = tuple(_engine(plugins.engines[name]) for name in sorted(plugins.engines))
+        broken = tuple(BrokenData(one.name, one.origin, one.reason) for one in plugins.broken)
+        return EnginesData(engines, broken)
+
+
+def _engine(engine: Engine) -> EngineData:
+    found = []
+    for capability in Capability:
+        declared = engine.info.capability(capability)
+        reason = declared.reason if isinstance(declared, Unsupported) else ""
+        if not reason:
+            try:
+                engine.require(capability)
+            except InvalidInput:
+                reason = "it is declared, but not implemented"
+        found.append(CapabilityData(capability.value, not reason, reason))
+    old = tuple(OldNameData(name, now) for name, now in old_names(engine.module).items())
+    return EngineData(engine.info.name, engine.info.title, tuple(found), old)

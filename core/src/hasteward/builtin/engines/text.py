@@ -1,0 +1,51 @@
+"""The text output of `engines`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.units import table
+
+if TYPE_CHECKING:
+    from hasteward.builtin.engines.request import EngineData, EnginesData
+
+
+def engines(data: EnginesData, paint: Paint) -> Iterable[str]:
+    """The installed engines and their capabilities."""
+    if not data.engines and not data.broken:
+        yield "No engine is installed."
+        yield "  hint: install one: pip install hasteward-<engine>   (one per kind of database)"
+        return
+    if data.engines:
+        names = [capability.name for capability in data.engines[0].capabilities]
+        rows = []
+        for engine in data.engines:
+            marks = [
+                paint.good("yes") if capability.supported else paint.dim("no")
+                for capability in engine.capabilities
+            ]
+            rows.append((engine.name, *marks, engine.title))
+        yield from table(("ENGINE", *(name.upper() for name in names), "TITLE"), rows)
+        for engine in data.engines:
+            reasons: dict[str, list[str]] = {}
+            for capability in engine.capabilities:
+                if not capability.supported:
+                    reasons.setdefault(capability.reason, []).append(capability.name)
+            yield from (f"{engine.name}: no {', '.join(what)}: {why}" for why, what in reasons.items())
+            yield from _old_names(engine)
+    for broken in data.broken:
+        yield f"{paint.bad('broken')} {broken.name} ({broken.origin}): {broken.reason}"
+
+
+def _old_names(engine: EngineData) -> Iterable[str]:
+    """The new names as import statements, which can be pasted into the engine."""
+    modules: dict[str, list[str]] = {}
+    for old in engine.old_names:
+        module, _, name = old.now.rpartition(".")
+        was = old.name.rpartition(".")[2]
+        modules.setdefault(module, []).append(name if name == was else f"{name} as {was}")
+    if modules:
+        yield f"{engine.name}: uses {len(engine.old_names)} old names of hasteward, which still work; now:"
+        yield from (f"  from {module} import {', '.join(sorted(names))}" for module, names in modules.items())

@@ -1,0 +1,138 @@
+"""Export a snapshot to a file."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app import output_file, rights
+from hasteward.app.document import Shape
+from hasteward.app.results import ClusterData, PlanData
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.units import size
+from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, find
+from hasteward.pipelines.export import ExportResult, export
+from hasteward.pipelines.extract import choose, extract, is_capture, wanted_snapshot
+from hasteward.pipelines.owner import succession
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.domain.snapshot import SnapshotEntry
+    from hasteward.plugins import Engine
+    from hasteward.ports.repository import Repository
+
+
+@dataclass(frozen=True, slots=True)
+class ExportData(Shape):
+    """The new file. `size` is the size before compression. `proven` means that all data matched its
+    checksums.
+    """
+
+    cluster: ClusterData
+    snapshot: str
+    path: str
+    file: str
+    compressed: bool
+    size: int
+    sections: int
+    proven: bool
+    seconds: float
+    dry_run: bool
+    plan: PlanData | None
+
+
+@dataclass(frozen=True, slots=True)
+class ExportRequest:
+    """Write a snapshot to `file`. ``-`` is standard output; the file is compressed if its name ends in .gz.
+
+    `instance` selects the diverged snapshot of a member, `raw` its captured files as a tar archive. `force`
+    replaces an existing file.
+    """
+
+    command: ClassVar[str] = "export"
+    cluster: ClusterRequest
+    repository: RepositoryRequest
+    file: str
+    snapshot: str = "latest"
+    instance: int | None = None
+    raw: bool = False
+    force: bool = False
+
+    def perform(self, run: Execution) -> ExportData:
+        """Export it. The file appears under its name only after all data has matched its checksums."""
+        # the export needs the name of the engine's dump file, which every engine that can dump has
+        engine = run.engine(self.cluster, Capability.DUMP)
+        output_file.check(self.file, force=self.force)
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        entry = self._chosen(run, engine, repository)
+        if run.dry_run or entry is None:
+            if entry is not None:
+                self._show(run, entry)
+            result = ExportResult("", "", 0, 0, proven=False, seconds=0.0)
+        else:
+            context = run.context(self.cluster)
+            with output_file.opened(self.file, run.run.id, force=self.force) as output:
+                result = export(context, repository, entry.snapshot.id, SnapshotFilter(), output)
+        to_stdout = self.file == output_file.STDOUT
+        return ExportData(
+            cluster=ClusterData.of(self.cluster.cluster),
+            snapshot=result.snapshot,
+            path=result.path,
+            file=self.file,
+            compressed=not to_stdout and output_file.compressed(self.file),
+            size=result.size,
+            sections=result.sections,
+            proven=result.proven,
+            seconds=result.seconds,
+            dry_run=run.dry_run,
+            plan=run.recorder.plan,
+        )
+
+    def _chosen(self, run: Execution, engine: Engine, repository: Repository) -> SnapshotEntry | None:
+        """The snapshot to export: a dump, captured files, or a dump that is made from them now. None in a dry
+        run that would have to make it.
+        """
+        cluster, capture, instance = self.cluster.cluster, engine.info.capture, self.instance
+        if self.raw and (instance is None or capture is None):
+            raise InvalidInput(
+                "--raw is for the captured files of one member"
+                if capture is not None
+                else f"--raw: engine {engine.info.name} captures no files",
+                hint="name the member: -i N" if capture is not None else "omit --raw",
+                code="setting.conflict",
+            )
+        repository.open()
+        if self.raw and capture is not None:
+            wanted = wanted_snapshot(capture, cluster, instance)
+            if self.snapshot not in {LATEST, LATEST_VERIFIED}:
+                # an id can also name other files of a member, for example WAL that a repair has saved
+                wanted = replace(wanted, path="")
+            return find(repository, self.snapshot, wanted, tell=run.recorder.emit)
+        layout = engine.layout(self.cluster.options)
+        entry = choose(
+            engine,
+            repository,
+            self.snapshot,
+            layout,
+            cluster=cluster,
+            instance=instance,
+            tell=run.recorder.emit,
+        )
+        if entry.predecessor and self.snapshot in {LATEST, LATEST_VERIFIED}:
+            run.warn("snapshot.successor", succession(entry.snapshot, entry.predecessor))
+        if not is_capture(engine, entry):
+            return entry
+        rights.require(run, self.cluster, engine, Capability.EXTRACT)
+        return extract(engine, run.context(self.cluster), cluster, repository, entry)
+
+    def _show(self, run: Execution, entry: SnapshotEntry) -> None:
+        snapshot = entry.snapshot
+        what = f"read snapshot {snapshot.short_id} ({snapshot.path}, {size(snapshot.size)}) and check it"
+        where = "standard output" if self.file == output_file.STDOUT else self.file
+        steps = (Step(what), Step(f"write {where}", Reversal.REVERSIBLE))
+        run.approve(Plan("export a snapshot", steps))

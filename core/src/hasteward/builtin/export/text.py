@@ -1,0 +1,25 @@
+"""The text output of `export`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.human import dry_run, facts
+from hasteward.cli.render.units import seconds
+from hasteward.domain.units import size
+
+if TYPE_CHECKING:
+    from hasteward.builtin.export.request import ExportData
+
+
+def export(data: ExportData, paint: Paint) -> Iterable[str]:
+    """The file and its snapshot."""
+    if data.dry_run:
+        yield from dry_run(data.plan, paint)
+        return
+    what = paint.good("proven") if data.proven else paint.warn("unproven")
+    name = "standard output" if data.file == "-" else data.file
+    yield f"Snapshot {data.snapshot[:8]} ({what}) is in {name}"
+    yield from facts([("path", data.path), ("size", size(data.size)), ("took", seconds(data.seconds))])

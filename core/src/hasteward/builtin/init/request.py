@@ -1,0 +1,115 @@
+"""Create a repository."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Shape
+from hasteward.app.lines import plan_data
+from hasteward.app.results import PlanData
+from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.saved import without_passwords
+from hasteward.ports.request import RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.ports.repository import Repository
+
+_ACCEPT = Plan("accept the repository that is there", (Step("remember its id on this machine"),))
+
+
+def _plan(like: str) -> Plan:
+    chunker = f" with the chunker of {without_passwords(like)}" if like else ""
+    create = f"create it{chunker} and remember its id on this machine"
+    return Plan(
+        "create a repository", (Step("check that there is none yet"), Step(create, Reversal.REVERSIBLE))
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class InitData(Shape):
+    """The new repository. `id` is empty in a dry run. `accepted` means that it was there already."""
+
+    id: str
+    location: str
+    dry_run: bool
+    plan: PlanData
+    accepted: bool
+
+
+@dataclass(frozen=True, slots=True)
+class InitRequest:
+    """Create a repository. `force` forgets the id of the one that was at this location before. With the
+    chunker parameters of `like`, copies between the two repositories share data.
+    """
+
+    command: ClassVar[str] = "init"
+    repository: RepositoryRequest
+    force: bool = False
+    like: RepositoryRequest | None = None
+
+    def perform(self, run: Execution) -> InitData:
+        """Create it. No other request does."""
+        like = run.repository(self.like, beside=self.repository) if self.like else None
+        if like is not None:
+            like.open()
+        repository, location = run.repository(self.repository), self.repository.location
+        plan = _plan(self.like.location if self.like else "")
+        if not self.force:
+            self._require_not_lost(repository)
+        if run.dry_run:
+            accepted = self._would_accept(repository)
+            plan = _ACCEPT if accepted else plan
+            run.approve(plan)
+            return InitData("", location, dry_run=True, plan=plan_data(plan), accepted=accepted)
+        if self.force:
+            run.world.forget(location)
+        try:
+            info = repository.init(like)
+        except InvalidInput as error:
+            if error.code != "repository.exists" or not self.force:
+                raise
+            # accept the existing one; opening it records its id
+            info = repository.open()
+            run.warn(
+                "repository.accepted",
+                f"there is already a repository: {info.id[:10]} is accepted from now on",
+            )
+            return InitData(info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT), accepted=True)
+        return InitData(info.id, info.location, dry_run=False, plan=plan_data(plan), accepted=False)
+
+    def _require_not_lost(self, repository: Repository) -> None:
+        """Refuse to bury a deleted repository that can be restored, also if this machine never knew it."""
+        from hasteward.adapters.restic.location import command_for
+
+        if not getattr(repository, "way_back", str)():
+            return
+        try:
+            repository.open()
+        except RepositoryMissing as error:
+            anew = command_for(self.repository.location, self.repository.words, "init", "--force")
+            raise Refused(
+                f"the repository at {without_passwords(self.repository.location)} was deleted",
+                hint=f"{error.hint}; to give it up and begin anew: {anew}",
+                code="repository.gone",
+            ) from error
+
+    def _would_accept(self, repository: Repository) -> bool:
+        """Whether one is there already. Without `force`, that is an error."""
+        try:
+            found = repository.open()
+        except RepositoryMissing:
+            return False
+        except Refused as refusal:
+            if refusal.code == "repository.changed" and self.force:
+                return True
+            raise
+        if self.force:
+            return True
+        raise InvalidInput(
+            f"there is already a repository at {found.location}",
+            hint="use it as it is, or choose another --backups-path",
+            code="repository.exists",
+        )

@@ -1,0 +1,22 @@
+"""The text output of `init`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.human import dry_run
+
+if TYPE_CHECKING:
+    from hasteward.builtin.init.request import InitData
+
+
+def init(data: InitData, paint: Paint) -> Iterable[str]:
+    """The new repository."""
+    if data.dry_run:
+        yield from dry_run(data.plan, paint)
+        return
+    yield f"{paint.good('Repository accepted' if data.accepted else 'Repository created')} at {data.location}"
+    yield f"  id  {data.id}"
+    yield "Keep the password somewhere else too: without it nothing in the repository can be read."

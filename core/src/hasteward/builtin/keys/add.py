@@ -1,0 +1,91 @@
+"""``hasteward key add``."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.shared import DRY_RUN
+from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.builtin.keys.request import KeyChangeData
+    from hasteward.cli.render.console import Paint
+    from hasteward.cli.session import Session
+    from hasteward.config.resolve import Settings
+    from hasteward.ports.request import Password
+
+#: the exit codes of every command that changes keys
+KEY_CODES = {**STORE_CODES, ExitCode.REPOSITORY_LOCKED: "a backup or a prune is running"}
+NEW = (
+    Setting(
+        "new_password_file",
+        Kind.TEXT,
+        "File that holds the new password. If it does not exist, it is created with a random password.",
+        metavar="FILE",
+        in_file=False,
+        is_path=True,
+    ),
+    Setting(
+        "new_password_command",
+        Kind.COMMAND,
+        "Program that prints the new password on its first line.",
+        metavar="COMMAND",
+        in_file=False,
+    ),
+    Setting(
+        "new_password_secret",
+        Kind.TEXT,
+        "Kubernetes Secret, and the key in it, that holds the new password.",
+        metavar="NAMESPACE/NAME/KEY",
+        in_file=False,
+    ),
+)
+
+
+def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
+    if data.added is None:
+        from hasteward.cli.render.human import dry_run
+
+        yield from dry_run(data.plan, paint)
+        return
+    yield f"{paint.good('Key ' + data.added.id[:8])} is added for the password from {data.place}"
+
+
+def _new(settings: Settings) -> Password:
+    from hasteward.cli.requests import without_secrets
+    from hasteward.ports.request import PasswordCommand, PasswordFile, PasswordSecret
+
+    given = [one for one in map(settings.resolved, (one.name for one in NEW)) if one.value]
+    if len(given) != 1:
+        *others, last = (one.flag for one in NEW)
+        raise InvalidInput(
+            f"the new password is {'given twice' if given else 'not given'}",
+            hint=f"give one of {', '.join(others)} and {last}",
+            code="key.new_password",
+        )
+    name, place = given[0].setting.name, given[0].place
+    if name == "new_password_command":
+        return PasswordCommand(settings.items(name), place, without_secrets(os.environ))
+    where = settings.text(name)
+    return PasswordFile(where, place) if name == "new_password_file" else PasswordSecret(where, place)
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.keys.request import KeyAddRequest
+
+    repository = session.repository()
+    request = KeyAddRequest(repository, _new(session.settings), repository.access)
+    return session.perform(request, _text)
+
+
+VERB = Verb(
+    _run,
+    "The existing passwords stay valid. Give each machine a password of its own, to be able to remove one"
+    " without changing the others.",
+    settings=(*NEW, DRY_RUN, *REPOSITORY),
+    exit_codes=KEY_CODES,
+    data="hasteward.builtin.keys.request:KeyChangeData",
+)

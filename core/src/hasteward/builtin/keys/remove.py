@@ -1,0 +1,43 @@
+"""``hasteward key remove``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.keys.add import KEY_CODES
+from hasteward.cli.shared import DRY_RUN, YES
+from hasteward.cli.verb import REPOSITORY, Answer, Argument, Verb
+
+if TYPE_CHECKING:
+    from hasteward.builtin.keys.request import KeyChangeData
+    from hasteward.cli.render.console import Paint
+    from hasteward.cli.session import Session
+
+
+def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
+    if data.dry_run:
+        from hasteward.cli.render.human import dry_run
+
+        yield from dry_run(data.plan, paint)
+        return
+    for key in data.removed:
+        yield f"{paint.good('Key ' + key.id[:8])} is removed: its password no longer opens the repository"
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.keys.request import KeyRemoveRequest
+
+    return session.perform(KeyRemoveRequest(session.repository(), session.word("id")), _text)
+
+
+VERB = Verb(
+    _run,
+    "Takes a key's id, or its beginning. The key in use cannot be removed, but `hasteward key rotate`"
+    " replaces it.",
+    settings=(YES, DRY_RUN, *REPOSITORY),
+    arguments=(Argument("id"),),
+    exit_codes=KEY_CODES,
+    notes={"yes": "Confirm that a password will no longer open the repository."},
+    data="hasteward.builtin.keys.request:KeyChangeData",
+)

@@ -1,0 +1,243 @@
+"""Manage the keys of a repository. Each key belongs to one password."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Shape
+from hasteward.app.lines import plan_data
+from hasteward.app.results import PlanData
+from hasteward.builtin.keys.rotation import opened_by, rotate
+from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
+from hasteward.domain.events import StepDone
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.saved import without_passwords
+from hasteward.ports.keys import Key, PasswordPlace
+from hasteward.ports.request import (
+    Access,
+    Password,
+    PasswordFile,
+    PasswordSecret,
+    RepositoryRequest,
+)
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.builtin.keys.restic import ResticKeys
+
+
+@dataclass(frozen=True, slots=True)
+class KeyData(Shape):
+    """A key. `user` and `host` are where it was created; `current` marks the key of the given password."""
+
+    id: str
+    created: datetime
+    user: str
+    host: str
+    current: bool
+
+    @classmethod
+    def of(cls, key: Key) -> KeyData:
+        """Convert a key."""
+        return cls(key.id, key.created, key.user, key.host, key.current)
+
+
+@dataclass(frozen=True, slots=True)
+class KeysData(Shape):
+    """All keys, oldest first."""
+
+    keys: tuple[KeyData, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class KeyChangeData(Shape):
+    """The key that was added, and those that were removed. `place` is where the new password is stored."""
+
+    added: KeyData | None
+    removed: tuple[KeyData, ...]
+    place: str
+    dry_run: bool
+    plan: PlanData
+
+
+@dataclass(frozen=True, slots=True)
+class KeyListRequest:
+    """List the keys."""
+
+    command: ClassVar[str] = "key list"
+    repository: RepositoryRequest
+
+    def perform(self, run: Execution) -> KeysData:
+        """List them."""
+        keys, password = _opened(run, self.repository)
+        return KeysData(tuple(KeyData.of(key) for key in keys.list(password)))
+
+
+@dataclass(frozen=True, slots=True)
+class KeyAddRequest:
+    """Add a password that opens the repository. If its file does not exist, it is created with a random
+    password.
+    """
+
+    command: ClassVar[str] = "key add"
+    repository: RepositoryRequest
+    new: Password
+    access: Access = field(default_factory=Access)
+
+    def perform(self, run: Execution) -> KeyChangeData:
+        """Add a key for it. Existing passwords stay valid."""
+        from hasteward.builtin.keys.password_places import PasswordInFile
+
+        file = self.new.name if isinstance(self.new, PasswordFile) else ""
+        makes = bool(file) and not Path(file).expanduser().exists()
+        making = (Step(f"write a new password to {file}", Reversal.REVERSIBLE),) if makes else ()
+        plan = Plan("add a key", (*making, Step("add a key for the password", Reversal.REVERSIBLE)))
+        keys, password = _opened(run, self.repository)
+        if not run.approve(plan):
+            return KeyChangeData(None, (), file, dry_run=True, plan=plan_data(plan))
+        if makes:
+            PasswordInFile(file).create()
+        new = run.secret(self.new, self.access)
+        value = new.value.strip()
+        if found := opened_by(keys, value):
+            raise InvalidInput(
+                f"the password from {new.source} opens the repository already, by key {found.short_id}",
+                code="key.exists",
+            )
+        keys.add(password, value)
+        made = opened_by(keys, value)
+        if made is None:
+            raise RunFailed(
+                f"a key was added, but the password from {new.source} does not open it",
+                hint="remove the newest: hasteward key list",
+                code="key.not_added",
+            )
+        return KeyChangeData(KeyData.of(made), (), new.source, dry_run=False, plan=plan_data(plan))
+
+
+@dataclass(frozen=True, slots=True)
+class KeyRemoveRequest:
+    """Remove the key whose id begins with `key`, so that its password no longer opens the repository."""
+
+    command: ClassVar[str] = "key remove"
+    repository: RepositoryRequest
+    key: str
+
+    def perform(self, run: Execution) -> KeyChangeData:
+        """Remove it. The key in use is refused, so that the repository stays accessible."""
+        keys, password = _opened(run, self.repository)
+        found = [key for key in keys.list(password) if key.id.startswith(self.key.lower())]
+        if len(found) != 1 or not self.key:
+            how_many = "several keys" if found else "no key"
+            raise InvalidInput(
+                f"there {'are' if found else 'is'} {how_many} whose id begins with {self.key!r}",
+                hint="hasteward key list",
+                code="key.unknown",
+            )
+        key = found[0]
+        if key.current:
+            raise InvalidInput(
+                f"key {key.short_id} belongs to the password that was given",
+                hint="to replace it: hasteward key rotate",
+                code="key.in_use",
+            )
+        whose = f"key {key.short_id} (made {key.created:%Y-%m-%d %H:%M} UTC by {key.user} on {key.host})"
+        plan = Plan("remove a key", (Step(f"remove {whose}", Reversal.FORWARD_ONLY),), (whose,))
+        if not run.approve(plan):
+            return KeyChangeData(None, (), "", dry_run=True, plan=plan_data(plan))
+        keys.remove(password, key)
+        return KeyChangeData(None, (KeyData.of(key),), "", dry_run=False, plan=plan_data(plan))
+
+
+@dataclass(frozen=True, slots=True)
+class KeyRotateRequest:
+    """Replace the password in its file or Secret with a new one.
+
+    `sharing` are the repositories that take their password from there, by name; None for one that cannot be
+    opened. BackupRepository objects that name the same Secret are found here.
+    """
+
+    command: ClassVar[str] = "key rotate"
+    repository: RepositoryRequest
+    sharing: tuple[tuple[str, RepositoryRequest | None], ...] = ()
+
+    def perform(self, run: Execution) -> KeyChangeData:
+        """Replace it. Whenever the run is killed, the stored password opens the repository."""
+        place = self._place(run)
+        keys, _ = _opened(run, self.repository)
+        self._require_alone(run, place)
+        plan = Plan(
+            "replace the repository's password",
+            (
+                Step(f"make a new password, keep it beside {place.name}, and add a key", Reversal.REVERSIBLE),
+                Step(f"open the repository with it, and put it into {place.name}", Reversal.REVERSIBLE),
+                Step("open the repository from there, and remove the old key", Reversal.FORWARD_ONLY),
+            ),
+            (f"the password in {place.name} (other copies of it will stop working)",),
+        )
+        if not run.approve(plan):
+            return KeyChangeData(None, (), place.name, dry_run=True, plan=plan_data(plan))
+        done = rotate(keys, place, lambda text: run.recorder.emit(StepDone("key", text)))
+        removed = tuple(KeyData.of(key) for key in done.removed)
+        return KeyChangeData(KeyData.of(done.key), removed, place.name, dry_run=False, plan=plan_data(plan))
+
+    def _require_alone(self, run: Execution, place: PasswordPlace) -> None:
+        """Refuse to take the password away from another repository."""
+        sharing = dict((*self._declared(run), *self.sharing))
+        if others := [name for name, one in sharing.items() if self._is_other(run, one)]:
+            raise Refused(
+                f"{place.name} also holds the password of {without_passwords(', '.join(others))}, which the"
+                " new password would not open",
+                hint="copy the password to a file or Secret that only this repository uses, name that in its"
+                " settings, and run this again",
+                code="key.shared",
+            )
+
+    def _declared(self, run: Execution) -> Iterator[tuple[str, RepositoryRequest | None]]:
+        """The BackupRepository objects with the same Secret, as far as we may list them."""
+        password, access = self.repository.password, self.repository.access
+        if not isinstance(password, PasswordSecret):
+            return
+        from hasteward.builtin.policies.repository import with_secret
+
+        yield from with_secret(run.kubernetes(access), password.reference, access)
+
+    def _is_other(self, run: Execution, other: RepositoryRequest | None) -> bool:
+        """Whether it may be another repository that needs the password. One can have several addresses."""
+        if other is None:
+            return True
+        if other.location == self.repository.location:
+            return False
+        try:
+            return run.repository(other).open().id != run.repository(self.repository).open().id
+        except WrongPassword:
+            return False
+        except HastewardError:
+            return True
+
+    def _place(self, run: Execution) -> PasswordPlace:
+        from hasteward.builtin.keys.password_places import PasswordInFile, PasswordInSecret
+
+        match self.repository.password:
+            case PasswordFile(name, _):
+                return PasswordInFile(name)
+            case PasswordSecret(reference, source):
+                return PasswordInSecret(run.kubernetes(self.repository.access), reference, source)
+            case other:
+                raise InvalidInput(
+                    f"the password comes from {other.source}, where it cannot be replaced",
+                    hint="add a key, change the password where it comes from, then remove the old key",
+                    code="key.no_place",
+                )
+
+
+def _opened(run: Execution, repository: RepositoryRequest) -> tuple[ResticKeys, str]:
+    """The keys, and the password that was given."""
+    from hasteward.builtin.keys.restic import ResticKeys
+
+    launcher = run.launcher(repository)
+    return ResticKeys(launcher), launcher.password.reveal()

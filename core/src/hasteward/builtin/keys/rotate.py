@@ -1,0 +1,48 @@
+"""``hasteward key rotate``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.keys.add import KEY_CODES
+from hasteward.cli.shared import DRY_RUN, YES
+from hasteward.cli.verb import REPOSITORY, Answer, Verb
+
+if TYPE_CHECKING:
+    from hasteward.builtin.keys.request import KeyChangeData
+    from hasteward.cli.render.console import Paint
+    from hasteward.cli.session import Session
+
+
+def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
+    if data.added is None:
+        from hasteward.cli.render.human import dry_run
+
+        yield from dry_run(data.plan, paint)
+        return
+    yield f"{paint.good('The password is replaced')}: the new one is in {data.place}"
+    yield "Keep a copy of it somewhere else: without it nothing in the repository can be read."
+    yield "The old one is kept next to it, but no longer opens this repository."
+    yield "Keep that too while another repository, or a copy of this one's files, has the old password."
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.keys.request import KeyRotateRequest
+    from hasteward.cli.repositories import sharing_password
+
+    repository = session.repository()
+    sharing = tuple(sharing_password(session, repository.password))
+    return session.perform(KeyRotateRequest(repository, sharing), _text)
+
+
+VERB = Verb(
+    _run,
+    "Creates a new password and stores it in place of the old one, in a file or a Kubernetes Secret. The old"
+    " one is removed from the repository only after the new one was read back and has opened it. If a run is"
+    " killed, the next one completes it. It refuses if another repository takes its password from there.",
+    settings=(YES, DRY_RUN, *REPOSITORY),
+    exit_codes=KEY_CODES,
+    notes={"yes": "Confirm that other copies of the old password will stop working."},
+    data="hasteward.builtin.keys.request:KeyChangeData",
+)

@@ -1,0 +1,50 @@
+"""Mount the backups of a repository as files, until the run ends."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Shape
+from hasteward.app.execution import launcher_of
+from hasteward.domain.events import PhaseStarted
+from hasteward.ports.request import RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+_SLICE_SECONDS = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class MountData(Shape):
+    """The directory, which is unmounted by now."""
+
+    directory: str
+
+
+@dataclass(frozen=True, slots=True)
+class MountRequest:
+    """Mount the backups on an empty `directory`, read-only, until the run is interrupted."""
+
+    command: ClassVar[str] = "mount"
+    repository: RepositoryRequest
+    directory: str
+
+    def perform(self, run: Execution) -> MountData:
+        """Mount them, and wait. An interruption is the normal end, not an error."""
+        from hasteward.builtin.mount.restic import mounted, require_empty, require_fuse
+
+        directory = Path(self.directory).absolute()
+        require_fuse()
+        require_empty(directory)
+        launcher = launcher_of(run.repository(self.repository))
+        with contextlib.suppress(KeyboardInterrupt), mounted(launcher, directory) as process:
+            text = f"the backups are in {directory}/ids and {directory}/times; Ctrl-C unmounts them"
+            run.recorder.emit(PhaseStarted("mount", text))
+            # wait for short times only, because a signal just before a wait is handled after it
+            while not process.wait_gone(_SLICE_SECONDS):
+                pass
+        return MountData(str(directory))

@@ -1,0 +1,342 @@
+"""Publish the state of clusters and tasks: as annotations, Events, status, metrics and in the log."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+
+from hasteward.app.document import stamp
+from hasteward.app.execution import Finished
+from hasteward.builtin.operator.clusters import ManagedCluster
+from hasteward.builtin.operator.events import Events
+from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.outbox import Failure, Outbox
+from hasteward.builtin.operator.outcomes import EventText, annotations_of, event_of
+from hasteward.builtin.operator.queue import Queue
+from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.statuses import policy_status, write
+from hasteward.builtin.operator.tasks import Kind, Outcome, Subject, Task
+from hasteward.builtin.policies.cluster_policy import annotated_time
+from hasteward.builtin.policies.kinds import POLICIES
+from hasteward.builtin.policies.promise import POLICY, STATUS, Breach
+from hasteward.builtin.policies.promises import ANNOTATION, LAST, Records, annotation_of
+from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.triage.verdict import State, verdict
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.events import PhaseStarted, StepDone, Warned
+from hasteward.domain.report import Health
+from hasteward.ports.context import Reporter
+from hasteward.ports.discovery import ClusterObject, FoundCluster
+from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
+
+_REASONS = {
+    State.HEALTHY: "Healthy",
+    State.UNHEALTHY: "Unhealthy",
+    State.SPLIT_BRAIN: "SplitBrain",
+    State.UNKNOWN: "Unknown",
+}
+#: Events expire after an hour, so those of broken promises are repeated
+_REPEAT = timedelta(minutes=50)
+_BREACHES = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten"}
+
+
+class Announcer:
+    """No method raises. Objects are only written by `flush`, so that a task never waits for that; Events are
+    written at once, except those of broken promises. Up to `at_once` writes are sent at the same time.
+    """
+
+    def __init__(
+        self,
+        api: Kubernetes,
+        requests: Requests,
+        events: Events,
+        metrics: Metrics,
+        reporter: Reporter,
+        *,
+        at_once: int = 8,
+    ) -> None:
+        self._api = api
+        self._requests = requests
+        self._events = events
+        self._metrics = metrics
+        self._reporter = reporter
+        self.at_once = at_once
+        self._known: frozenset[ClusterRef] = frozenset()
+        #: current problems, which were already published: of the policies of clusters, and all others
+        self._policy_problems: set[tuple[ClusterRef, str]] = set()
+        self._problems: set[str] = set()
+        #: the writes by their purpose and subject; ``status`` is that of the subject's own object
+        self._outbox: Outbox[tuple[str, Subject]] = Outbox(at_once)
+        #: the annotations that are not written yet, without their prefix; None removes one
+        self._changes: dict[ClusterRef, dict[str, str | None]] = {}
+        #: the records of each cluster as they are written or about to be, and the version of the object then
+        self._recorded: dict[ClusterRef, tuple[str, str]] = {}
+        #: the broken promises, each with the time of its last Event
+        self._broken: dict[Subject, dict[tuple[str, str, str], tuple[Breach, datetime]]] = {}
+        self._policies: Mapping[str, tuple[Json, str]] = {}
+        self._managed: Mapping[ClusterRef, ManagedCluster] = {}
+        self._policies_changed = False
+        #: the last triage result of each cluster; its annotation may be older
+        self._results: dict[ClusterRef, str] = {}
+        #: why unhealthy clusters are not repaired
+        self._not_repaired: dict[ClusterRef, str] = {}
+        metrics.stepped()
+
+    # -- clusters ----------------------------------------------------------------------------------------
+
+    def adopted(self, managed: ManagedCluster, since: datetime) -> None:
+        """Show on the object of a cluster that the operator manages it, unless it shows that."""
+        if managed.since is None or managed.annotations.get(f"{PREFIX}managed") != "true":
+            changes = {"managed": "true", "managed-since": stamp(since.replace(microsecond=0))}
+            self._annotate(managed.found, changes)
+
+    def released(self, found: FoundCluster) -> None:
+        """A cluster was excluded. From now on, it is no alarm if it loses its policy."""
+        self._annotate(found, {"managed": "false", ANNOTATION: None})
+
+    def update_policy(self, managed: ManagedCluster) -> None:
+        """A cluster is new, or its policy has changed."""
+        found = managed.found
+        self._metrics.set_times(
+            found.cluster,
+            proven=annotated_time(found, LAST[Kind.BACKUP]),
+            native=annotated_time(found, LAST[Kind.NATIVE]),
+            verified=annotated_time(found, LAST[Kind.VERIFY]),
+            repaired=annotated_time(found, LAST[Kind.REPAIR]),
+        )
+        if not managed.policy.active:
+            self._metrics.suspended(found.cluster)
+
+    def update_clusters(
+        self, managed: Mapping[ClusterRef, ManagedCluster], problems: Collection[str]
+    ) -> None:
+        """Publish the number of managed clusters, and each new problem once."""
+        for cluster in self._known - managed.keys():
+            self._metrics.forget(cluster)
+            self._outbox.drop(("status", cluster))
+            for known in (self._changes, self._recorded, self._not_repaired, self._results):
+                known.pop(cluster, None)
+        self._known = frozenset(managed)
+        engines = Counter(cluster.engine for cluster, one in managed.items() if one.policy.policy)
+        for engine in self._requests.plugins.engines:
+            self._metrics.managed(engine, engines[engine])
+        current = {(cluster, text) for cluster, one in managed.items() for text in one.policy.problems}
+        for cluster, text in sorted(current - self._policy_problems, key=str):
+            self._publish(managed[cluster], EventText("PolicyProblem", text, warning=True))
+        for text in sorted(set(problems) - self._problems):
+            self.problem(text)
+        self._policy_problems, self._problems = current, set(problems)
+
+    def update_policies(
+        self,
+        policies: Mapping[str, tuple[Json, str]],
+        managed: Mapping[ClusterRef, ManagedCluster],
+    ) -> None:
+        """Set the BackupPolicies, whose status is updated by the next `flush`."""
+        self._policies, self._managed, self._policies_changed = policies, managed, True
+
+    def _write_policies(self, now: datetime) -> None:
+        """The status says whether a policy is valid, how many clusters have it, and whether it is kept."""
+        clusters: Counter[str] = Counter()
+        subjects: defaultdict[str, set[Subject]] = defaultdict(set)
+        for cluster, one in self._managed.items():
+            policy = one.policy
+            clusters[policy.policy] += 1
+            if self._broken:
+                subjects[policy.policy] |= self._broken.keys() & {
+                    cluster,
+                    *policy.repositories,
+                    *policy.copy_to,
+                }
+        for name, (body, problem) in self._policies.items():
+            named = sorted(subjects[name], key=str)
+            broken = [(str(one), breach) for one in named for breach, _ in self._broken[one].values()]
+            status = policy_status(body, clusters[name], problem, now, broken)
+            self._outbox.put(("policy", name), partial(self._write_policy, body, status))
+
+    def _write_policy(self, body: Json, status: Json) -> None:
+        write(self._api, POLICIES, body, status)
+        # the next status is compared with this one, even if the object has not been read again
+        body["status"] = status
+
+    def triaged(self, managed: ManagedCluster, finished: Finished, now: datetime) -> None:
+        """A triage has ended. An Event is written only if the result has changed."""
+        cluster = managed.found.cluster
+        if finished.error is not None:
+            state, reason, healths = State.UNKNOWN, finished.error.message, Counter[str]()
+        else:
+            state, reason = verdict(finished.data)
+            healths = Counter(member.health for member in finished.data.members)
+        self._metrics.reconciled(cluster.engine, succeeded=finished.error is None)
+        self._metrics.triaged(cluster, state, healthy=healths[Health.HEALTHY], total=healths.total(), at=now)
+        before = self._results.get(cluster) or managed.annotations.get(f"{PREFIX}last-triage-result", "")
+        self._results[cluster] = state
+        if state != before and (before or state != State.HEALTHY):
+            message = f"{reason or 'every member is healthy'}   [{managed.request.command('triage')}]"
+            self._publish(managed, EventText(_REASONS[state], message, warning=state != State.HEALTHY))
+        changes = {"last-triage": stamp(now.replace(microsecond=0)), "last-triage-result": str(state)}
+        self._annotate(managed.found, changes)
+
+    def repairing(self, task: Task, managed: ManagedCluster, reason: str) -> None:
+        """The operator has decided to repair a cluster."""
+        self._not_repaired.pop(managed.found.cluster, None)
+        command = shlex.join(self._requests.command(task, managed.found, managed.policy))
+        self._publish(managed, EventText("Repairing", f"{reason}   [{command}]"))
+
+    def not_repairing(self, managed: ManagedCluster, reason: str) -> None:
+        """An unhealthy cluster is not repaired yet. An Event is written only if the reason has changed.
+        `reason` is "" if the cluster is healthy.
+        """
+        cluster = managed.found.cluster
+        if reason and reason != self._not_repaired.get(cluster):
+            command = f"{managed.request.command('repair')} --dry-run"
+            self._publish(managed, EventText("NotRepairedYet", f"{reason}   [{command}]"))
+        self._not_repaired[cluster] = reason
+
+    # -- promises ----------------------------------------------------------------------------------------
+
+    def recorded(self, managed: ManagedCluster, records: Records, breaches: Collection[Breach]) -> None:
+        """Publish the records of a cluster's promises."""
+        cluster, text = managed.found.cluster, annotation_of(records)
+        version = managed.found.declared_by.version if managed.found.declared_by else ""
+        written, then = self._recorded.get(cluster, ("", None))
+        if then != version and ANNOTATION not in self._changes.get(cluster, {}):
+            written = managed.annotations.get(PREFIX + ANNOTATION, "[]")
+        self._recorded[cluster] = text, version
+        if text != written:
+            self._annotate(managed.found, {ANNOTATION: text})
+        backups = (Kind.BACKUP, Kind.NATIVE)
+        failed = (one.due for promise, one in records.items() if promise.kind in backups and one.error)
+        late = (one.since for one in breaches if one.promise in backups)
+        self._metrics.backup_due(cluster, min(filter(None, (*failed, *late)), default=None))
+
+    def is_recorded(self, managed: ManagedCluster) -> bool:
+        """Whether the object of a cluster shows the records that were published last."""
+        text, _ = self._recorded.get(managed.found.cluster, ("", ""))
+        return text == managed.annotations.get(PREFIX + ANNOTATION, "[]")
+
+    def judged(
+        self, subject: Subject, about: ClusterObject | None, breaches: Iterable[Breach], now: datetime
+    ) -> None:
+        """Publish which promises of a subject are broken. `about` is its object, if it has one."""
+        before, after = self._broken.pop(subject, {}), {}
+        for breach in breaches:
+            key = (
+                breach.promise,
+                breach.repository,
+                breach.text if breach.promise == POLICY else breach.obstacle,
+            )
+            old, told = before.get(key, (breach, now - _REPEAT))
+            if abs(now - told) >= _REPEAT:
+                reason = _BREACHES.get(breach.promise, f"{breach.promise.capitalize()}Overdue")
+                event, told = EventText(reason, breach.text, warning=True), now
+                self._outbox.put((str(key), subject), partial(self._event, subject, about, event))
+            after[key] = replace(breach, since=min(old.since, breach.since)), told
+        if after:
+            self._broken[subject] = after
+        self._policies_changed |= before.keys() != after.keys()
+        self._metrics.judged(subject, (breach for breach, _ in after.values()))
+
+    def unwritten(self, subject: Subject) -> Failure | None:
+        """Why the annotations of a cluster, or the status of a repository, cannot be written."""
+        return self._outbox.failures.get(("status", subject))
+
+    # -- tasks -------------------------------------------------------------------------------------------
+
+    def started(self, task: Task) -> None:
+        """A task was started."""
+        about = task.cluster or task.repository
+        self._reporter.emit(PhaseStarted(str(task.kind), f"{about} ({task.name})"))
+
+    def ended(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
+        """A task has ended: count it, and write its Event. `managed` is None if it is about a repository, or
+        the cluster is no longer managed.
+        """
+        self._measure(task, outcome, managed)
+        found, policy = (managed.found, managed.policy) if managed else (None, None)
+        event = event_of(task, outcome, self._requests.command(task, found, policy))
+        self._event(task.subject, found.declared_by if found else None, event)
+
+    def succeeded(self, task: Task, outcome: Outcome, managed: ManagedCluster) -> None:
+        """Show on the object of a cluster when a task of this kind last succeeded."""
+        if changes := annotations_of(task, outcome, managed.policy):
+            self._annotate(managed.found, changes)
+
+    def _measure(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
+        succeeded, ended = outcome.succeeded, outcome.ended
+        cluster = managed.found.cluster if managed else None
+        self._metrics.task_ended(task.kind, succeeded=succeeded)
+        if cluster is None:
+            return
+        if task.kind is Kind.BACKUP:
+            self._metrics.backup_ended(
+                cluster,
+                task.repository,
+                succeeded=succeeded,
+                at=ended,
+                seconds=(ended - outcome.begun).total_seconds(),
+                size=outcome.facts.get("size"),
+            )
+        elif task.kind is Kind.NATIVE and succeeded:
+            self._metrics.set_times(cluster, native=ended)
+        elif task.kind is Kind.VERIFY:
+            self._metrics.verify_ended(cluster, succeeded=succeeded, at=ended)
+        elif task.kind is Kind.REPAIR:
+            self._metrics.repair_ended(cluster, succeeded=succeeded, at=ended)
+
+    def update_queue(self, queue: Queue) -> None:
+        """Publish the number of waiting and running tasks."""
+        waits, runs = Counter(one.kind for one in queue.waiting), Counter(one.kind for one in queue.running)
+        self._metrics.queue(waits, runs, since=queue.oldest)
+
+    # -- writing -----------------------------------------------------------------------------------------
+
+    def write_later(self, purpose: str, subject: Subject, act: Callable[[], None]) -> None:
+        """Let `flush` call `act` until it raises no Api* error."""
+        self._outbox.put((purpose, subject), act)
+
+    def flush(self, now: datetime, proceed: Callable[[], bool]) -> list[Subject]:
+        """Write to objects, a few at a time, as long as `proceed` returns true. This completes a step.
+
+        Returns the subjects for which `unwritten` has changed.
+        """
+        if self._policies_changed:
+            self._policies_changed = False
+            self._write_policies(now)
+        changed = self._outbox.flush(now, proceed)
+        for key in changed:
+            if failure := self._outbox.failures.get(key):
+                self.problem(f"{key[1]}: {failure.message}")
+        self._metrics.stepped()
+        return [subject for purpose, subject in changed if purpose == "status"]
+
+    def problem(self, text: str) -> None:
+        """Log a problem that is not about a single cluster."""
+        self._reporter.emit(Warned("operator.problem", text))
+
+    def _publish(self, managed: ManagedCluster, event: EventText) -> None:
+        self._event(managed.found.cluster, managed.found.declared_by, event)
+
+    def _event(self, subject: Subject, about: ClusterObject | None, event: EventText) -> None:
+        text = f"{subject}: {event.message}"
+        self._reporter.emit(Warned(event.reason, text) if event.warning else StepDone(event.reason, text))
+        if about:
+            self._events.record(about, event.reason, event.message, warning=event.warning)
+
+    def _annotate(self, found: FoundCluster, changes: Mapping[str, str | None]) -> None:
+        if found.declared_by:
+            self._changes.setdefault(found.cluster, {}).update(changes)
+            self.write_later("status", found.cluster, partial(self._patch, found.cluster, found.declared_by))
+
+    def _patch(self, cluster: ClusterRef, target: ClusterObject) -> None:
+        annotations = {PREFIX + name: text for name, text in self._changes.get(cluster, {}).items()}
+        with contextlib.suppress(ApiNotFound):  # the cluster was deleted
+            self._api.patch(
+                target.resource, target.namespace, target.name, {"metadata": {"annotations": annotations}}
+            )
+        self._changes.pop(cluster, None)

@@ -1,0 +1,163 @@
+"""A client of the API server that answers `list` and `get` from a cache."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from typing import Any
+
+from hasteward.builtin.operator.cache import WATCH_SECONDS, Cache, OnChange, Scope
+from hasteward.ports.context import Clock
+from hasteward.ports.kubernetes import ExecStream, Json, Kubernetes, Page, PodRef, Resource
+
+#: seconds between two watches
+_WATCH_INTERVAL = 1.0
+#: the maximum number of caches for one kind: an engine may list with a different selector for each cluster
+_MAX_SCOPES = 50
+
+
+class CachedClient:
+    """Implements `Kubernetes`. All methods except `list` and `get` are passed on to `api`.
+
+    The first `list` with a kind, namespace and label selector sends a request. After that, a watch updates
+    the cache, which answers `list` and `get`. The objects can be slightly outdated, and lack managedFields
+    and the annotation of `kubectl apply`. Use it for the hook `discover` and for the operator's own objects;
+    runs use `api`.
+
+    `changed` is called in a background thread with the objects that were created, changed or deleted after
+    the first list. It must not raise, and must return quickly.
+
+    With a virtual `clock`, use a `FakeKubernetes` without a clock, so that a watch takes no time.
+    """
+
+    def __init__(
+        self,
+        api: Kubernetes,
+        clock: Clock,
+        changed: OnChange = lambda _: None,
+        *,
+        watch_seconds: int = WATCH_SECONDS,
+    ) -> None:
+        self._api = api
+        self._clock = clock
+        self._changed = changed
+        self._watch_seconds = watch_seconds
+        self._caches: dict[Scope, Cache] = {}
+        self._stops: list[Callable[[], None]] = []
+        self._lock = threading.Lock()
+
+    # -- state -------------------------------------------------------------------------------------------
+
+    @property
+    def synced(self) -> bool:
+        """Whether there is a cache, and each has listed its objects."""
+        caches = self._all()
+        return bool(caches) and all(cache.synced for cache in caches)
+
+    def silent_for(self, now: float) -> float:
+        """Seconds since the last response of the API server, for the cache that has waited longest. Up to 90
+        are normal. `now` is the time of the monotonic clock.
+        """
+        return max((now - cache.responded for cache in self._all()), default=0.0)
+
+    @property
+    def problems(self) -> tuple[str, ...]:
+        """Why caches may be outdated, for example because a right is missing. The oldest first."""
+        outdated = sorted((cache.responded, cache.problem) for cache in self._all() if cache.problem)
+        return tuple(dict.fromkeys(problem for _, problem in outdated))
+
+    def close(self) -> None:
+        """Stop the watches. This waits until the server ends them; a process that exits need not do it."""
+        with self._lock:
+            stops, self._stops = self._stops, []
+        for stop in stops:
+            stop()
+
+    # -- answered from the cache -------------------------------------------------------------------------
+
+    def list(self, resource: Resource, namespace: str, *, labels: str = "") -> list[Json]:
+        """All objects in a namespace ("" for all namespaces) that match a label selector."""
+        cache = self._cache(Scope(resource, namespace, labels))
+        return self._api.list(resource, namespace, labels=labels) if cache is None else cache.list(namespace)
+
+    def get(self, resource: Resource, namespace: str, name: str) -> Json:
+        """Read one object, from the cache if its kind was listed without a selector."""
+        with self._lock:
+            cache = self._covering(Scope(resource, namespace))
+        return self._api.get(resource, namespace, name) if cache is None else cache.get(namespace, name)
+
+    def _all(self) -> tuple[Cache, ...]:
+        with self._lock:
+            return tuple(self._caches.values())
+
+    def _covering(self, scope: Scope) -> Cache | None:
+        everywhere = Scope(scope.resource, "", scope.labels)
+        return self._caches.get(everywhere) or self._caches.get(scope)
+
+    def _cache(self, scope: Scope) -> Cache | None:
+        """The cache for a scope, which is created if necessary; None if there are too many for the kind."""
+        with self._lock:
+            found = self._covering(scope)
+            if found is None and sum(one.resource == scope.resource for one in self._caches) < _MAX_SCOPES:
+                found = self._caches[scope] = Cache(
+                    self._api, self._clock, scope, self._changed, watch_seconds=self._watch_seconds
+                )
+                self._stops.append(self._clock.every(_WATCH_INTERVAL, found.follow))
+            return found
+
+    # -- passed on ---------------------------------------------------------------------------------------
+
+    def pages(self, resource: Resource, namespace: str, *, labels: str = "") -> Iterator[Page]:
+        """The current objects, in pages."""
+        return self._api.pages(resource, namespace, labels=labels)
+
+    def create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> Json:
+        """Create an object; ApiConflict if it exists."""
+        return self._api.create(resource, namespace, body)
+
+    def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
+        """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
+        self._api.try_create(resource, namespace, body)
+
+    def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
+        """Replace an object; ApiConflict if the resourceVersion in `body` is not the current one."""
+        return self._api.replace(resource, namespace, name, body)
+
+    def patch(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
+        """Apply a JSON merge patch."""
+        return self._api.patch(resource, namespace, name, body)
+
+    def delete(
+        self,
+        resource: Resource,
+        namespace: str,
+        name: str,
+        *,
+        grace: int | None = None,
+        orphan: bool = False,
+    ) -> None:
+        """Delete an object; ApiNotFound if it does not exist."""
+        self._api.delete(resource, namespace, name, grace=grace, orphan=orphan)
+
+    def watch(
+        self, resource: Resource, namespace: str, *, since: str, seconds: int, labels: str = ""
+    ) -> Iterator[Json]:
+        """Watch events after the resourceVersion `since`, for at most `seconds`."""
+        return self._api.watch(resource, namespace, since=since, seconds=seconds, labels=labels)
+
+    def log(self, pod: PodRef, *, previous: bool = False, lines: int = 500) -> str:
+        """The last lines of a container's log."""
+        return self._api.log(pod, previous=previous, lines=lines)
+
+    def may(
+        self, verb: str, resource: Resource, namespace: str, subresource: str = "", *, name: str = ""
+    ) -> bool:
+        """Whether we have a right."""
+        return self._api.may(verb, resource, namespace, subresource, name=name)
+
+    def exec(
+        self, pod: PodRef, argv: Sequence[str], *, stdin: bool, stall_seconds: float
+    ) -> AbstractContextManager[ExecStream]:
+        """Run a process in a container."""
+        return self._api.exec(pod, argv, stdin=stdin, stall_seconds=stall_seconds)

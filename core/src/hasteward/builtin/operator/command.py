@@ -1,0 +1,123 @@
+"""``hasteward serve``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE
+from hasteward.cli.verb import Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.builtin.operator.serve import ServeData
+    from hasteward.cli.render.console import Paint
+    from hasteward.cli.session import Session
+
+
+def _text_of(name: str, text: str, metavar: str, default: str | None = None) -> Setting:
+    return Setting(
+        name, Kind.TEXT, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar=metavar
+    )
+
+
+def _number(name: str, text: str, metavar: str, default: int) -> Setting:
+    return Setting(
+        name, Kind.INTEGER, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar=metavar
+    )
+
+
+INSIDE = Setting(
+    "inside",
+    Kind.BOOLEAN,
+    "Run backups, repairs and so on in this process instead of Jobs.",
+    env=("HASTEWARD_INSIDE",),
+    default=False,
+)
+JOBS = (
+    _text_of(
+        "job_namespace",
+        "Namespace for the Jobs and the operator's Lease. By default, the operator's own.",
+        "NAME",
+    ),
+    _text_of(
+        "image",
+        "Image of the Jobs. By default, they use the image, node selector and tolerations of the operator's"
+        " pod.",
+        "IMAGE",
+    ),
+    _text_of("service_account", "Service account of the Jobs.", "NAME", "hasteward-run"),
+    _text_of("job_secret", "Secret with additional environment variables for the Jobs.", "NAME"),
+    _text_of(
+        "job_memory",
+        "Memory request and limit of a Job, for example 2Gi. By default, it requests 256Mi and has no limit.",
+        "SIZE",
+    ),
+    _number("job_deadline", "Seconds after which a Job is terminated.", "SECONDS", 24 * 3600),
+    _number("job_retries", "How often a Job is retried after an error that may be temporary.", "N", 3),
+    _number("job_history", "Successful Jobs to keep for each schedule, and as many failed ones.", "N", 1),
+)
+RUNS = _number("runs", "Maximum number of backups, repairs, checks and so on at the same time.", "N", 10)
+TRIAGES = _number("triages", "Maximum number of triages at the same time.", "N", 4)
+METRICS_PORT = _number("metrics_port", "Port of /metrics.", "PORT", 8080)
+HEALTH_PORT = _number("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
+
+
+def _text(_data: ServeData, _paint: Paint) -> Iterable[str]:
+    return ()
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.operator.job_body import JobSettings, resources_for
+    from hasteward.builtin.operator.serve import ServeRequest
+    from hasteward.builtin.operator.task_records import HistoryLimits
+
+    chosen = session.settings
+    own_namespace = session.execution.world.namespace_of(session.access) or "default"
+    kept = chosen.integer("job_history") or 0
+    jobs = JobSettings(
+        namespace=chosen.text("job_namespace") or own_namespace,
+        image=chosen.text("image"),
+        service_account=chosen.text("service_account"),
+        secret=chosen.text("job_secret"),
+        resources=resources_for(chosen.text("job_memory")),
+        deadline_seconds=chosen.integer("job_deadline") or 1,
+        retries=chosen.integer("job_retries") or 0,
+        history=HistoryLimits(kept, kept),
+    )
+    request = ServeRequest(
+        jobs,
+        session.access,
+        namespace=session.listed_namespace(),
+        options=session.engine_options(),
+        inside=chosen.flag("inside"),
+        runs=chosen.integer("runs") or 1,
+        triages=chosen.integer("triages") or 1,
+        metrics=chosen.integer("metrics_port") or 0,
+        health=chosen.integer("health_port") or 0,
+    )
+    return session.perform(request, _text)
+
+
+VERB = Verb(
+    _run,
+    "Carries out BackupPolicies: it backs up, triages, repairs and checks every database whose annotation"
+    " names a policy. If several replicas run, one of them is active. SIGTERM stops it with status 0.",
+    settings=(
+        NAMESPACE,
+        ALL_NAMESPACES,
+        INSIDE,
+        *JOBS,
+        RUNS,
+        TRIAGES,
+        METRICS_PORT,
+        HEALTH_PORT,
+        *ACCESS,
+    ),
+    exit_codes={
+        ExitCode.INVALID: "a value is invalid",
+        ExitCode.DEPENDENCY: "the API cannot be reached, or a port is in use",
+    },
+    notes={"namespace": "Only clusters of this namespace."},
+    data="hasteward.builtin.operator.serve:ServeData",
+)

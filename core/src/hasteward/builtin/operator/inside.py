@@ -1,0 +1,173 @@
+"""Run tasks in threads of the operator, for small installations.
+
+The tasks are saved as ConfigMaps, so that another replica does not start them again. A task continues if its
+replica is no longer the leader. If the process dies during a task, the next run on the cluster finishes or
+undoes it.
+"""
+
+from __future__ import annotations
+
+import secrets
+import threading
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+
+from hasteward.app.recorder import Recorder
+from hasteward.app.run import run
+from hasteward.app.summary import Summary, summary_of
+from hasteward.app.world import World
+from hasteward.builtin.operator.heartbeats import BEAT_SECONDS, Heartbeats
+from hasteward.builtin.operator.requests import Requests, confirmation
+from hasteward.builtin.operator.task_records import (
+    HistoryLimits,
+    TaskRecord,
+    TaskRecords,
+    outcome_of,
+    saved_result,
+)
+from hasteward.builtin.operator.tasks import Outcome, Task
+from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.events import Event
+from hasteward.ports.context import Clock
+from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
+from hasteward.ports.request import RepositoryRequest
+
+
+class _Secrets(Recorder):
+    """Only collects the secrets of a run, which `clean` removes from texts."""
+
+    def emit(self, event: Event) -> None:
+        """Ignore the event."""
+
+
+class InsideRunner:
+    """Implements `hasteward.builtin.operator.tasks.Runner`. `api` may use a cache; the tasks use `world`.
+
+    `repository` creates the request for a BackupRepository. `notify` is called after each task, in its
+    thread, and while another replica runs tasks.
+    """
+
+    def __init__(
+        self,
+        api: Kubernetes,
+        requests: Requests,
+        world: World,
+        repository: Callable[[str], RepositoryRequest],
+        *,
+        namespace: str,
+        limits: HistoryLimits,
+        notify: Callable[[], None],
+    ) -> None:
+        self._requests = requests
+        self._world = world
+        self._repository = repository
+        self._notify = notify
+        self._clock: Clock = world.clock()
+        self._records = TaskRecords(api, CONFIG_MAPS, namespace, limits)
+        self._heartbeats = Heartbeats(self._records, self._clock)
+        self._id = secrets.token_hex(8)
+        #: tasks whose ConfigMap may exist, although the API server has not responded
+        self._uncertain: set[Task] = set()
+        #: the running tasks
+        self._threads: dict[Task, threading.Thread] = {}
+        #: the tasks that have ended and were not published yet
+        self._ended: dict[Task, Summary] = {}
+        #: those of them whose result is not saved yet
+        self._unsaved: dict[Task, Summary] = {}
+        self._clock.every(BEAT_SECONDS, self._beat)
+
+    def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
+        """Start the task in a thread; False if it was started before. Raises the Api* errors."""
+        command = self._requests.command(task, cluster, policy)
+        body = {"apiVersion": "v1", "kind": "ConfigMap"}
+        try:
+            created = self._records.create(task, command, body, replica=self._id)
+        except ApiUnavailable:
+            self._uncertain.add(task)
+            raise
+        if not created and not (task in self._uncertain and self._records.owns(self._id, task)):
+            return False
+        self._uncertain.discard(task)
+        thread = threading.Thread(target=self._run, args=(task, cluster, policy), name=task.name, daemon=True)
+        self._threads[task] = thread
+        thread.start()
+        return True
+
+    def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:
+        """All tasks with a ConfigMap, and all that run here; or those of them with these names. Raises the
+        Api* errors.
+        """
+        found = {record.task: self._outcome(record) for record in self._records.read(names)}
+        running = (task for task in tuple(self._threads) if names is None or task.name in names)
+        return dict.fromkeys(running) | found
+
+    def mark_published(self, task: Task) -> None:
+        """Save that the outcome was published, and remove old ConfigMaps. Raises the Api* errors."""
+        if summary := self._ended.get(task):
+            self._records.mark_published(task, summary)
+            self._unsaved.pop(task, None)
+            del self._ended[task]
+        self._records.clean(task.series)
+
+    def wait(self, seconds: float) -> None:
+        """Wait until all running tasks have ended, at most this long."""
+        until = self._clock.monotonic() + seconds
+        for thread in list(self._threads.values()):
+            thread.join(max(0.0, until - self._clock.monotonic()))
+
+    def _outcome(self, record: TaskRecord) -> Outcome | None:
+        task = record.task
+        if record.outcome:
+            # perhaps another replica has published it
+            self._ended.pop(task, None)
+            return record.outcome
+        # in this order, because the thread changes them in the opposite one
+        if task in self._threads:
+            return None
+        if task not in self._ended:
+            summary = saved_result(record)
+            if summary is None and not self._heartbeats.is_dead(task):
+                return None
+            self._ended[task] = summary or self._lost(task)
+        return outcome_of(self._ended[task])
+
+    def _lost(self, task: Task) -> Summary:
+        now = self._clock.now()
+        message = "the operator that ran it has ended"
+        return Summary(str(task.kind), "", None, now, now, "operator.ended", message)
+
+    def _beat(self) -> None:
+        for task, summary in tuple(self._unsaved.items()):
+            self._save(task, summary)
+        if self._heartbeats.beat(tuple(self._threads)):
+            self._notify()
+
+    def _run(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> None:
+        begun = self._clock.now()
+        secrets = _Secrets(str(task.kind), "", now=self._clock.now)
+        try:
+            request = self._requests.request(task, cluster, policy, self._repository)
+        except HastewardError as error:
+            summary = Summary(
+                str(task.kind), "", error.exit_code, begun, self._clock.now(), error.code, error.message
+            )
+        else:
+            finished = run(request, world=self._world, confirmation=confirmation(task), reporter=secrets)
+            summary = summary_of(finished.answer(), secrets.clean)
+        summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
+        self._save(task, summary)
+        del self._threads[task]
+        self._notify()
+
+    def _save(self, task: Task, summary: Summary) -> None:
+        """Save a result, in case this replica stops, or is no longer the leader, before it publishes it."""
+        try:
+            self._records.save_result(task, summary)
+        except ApiNotFound:
+            self._unsaved.pop(task, None)
+        except HastewardError:
+            self._unsaved[task] = summary
+        else:
+            self._unsaved.pop(task, None)

@@ -1,0 +1,163 @@
+"""Create the manifest of a task's Job. Its pod complies with the Pod Security Standard ``restricted``."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from hasteward.builtin.operator.task_records import HistoryLimits
+from hasteward.builtin.operator.tasks import Kind
+
+Json = dict[str, Any]
+
+_CONTAINER = "hasteward"
+#: the user of the image
+_USER = 65532
+#: the file from which the kubelet reads the termination message of the container
+_SUMMARY = "/dev/termination-log"
+#: exit codes after which a Job is retried: the repository was locked, or the run was interrupted or killed
+_RETRIED = (75, 130, 137, 143)
+#: backups and copies are also retried if they have failed or were not proven, because they change no database
+_RETRIED_BACKUPS = (1, 22)
+_BACKUPS = frozenset({Kind.BACKUP, Kind.NATIVE, Kind.COPY})
+
+
+def resources_for(memory: str = "") -> dict[str, dict[str, str]]:
+    """The resources of the container. `memory` is both request and limit."""
+    requests = {"requests": {"cpu": "100m", "memory": memory or "256Mi"}}
+    return requests | ({"limits": {"memory": memory}} if memory else {})
+
+
+@dataclass(frozen=True, slots=True)
+class JobSettings:
+    """The settings of all Jobs. `secret` is a Secret with additional environment variables.
+
+    `resources`, `node_selector`, `tolerations` and `pull_secrets` have the form of a pod's spec. A Job is
+    retried up to `retries` times after an error that may be temporary, and terminated after
+    `deadline_seconds`.
+    """
+
+    namespace: str
+    image: str
+    service_account: str = "hasteward-run"
+    secret: str = ""
+    deadline_seconds: int = 24 * 3600
+    retries: int = 3
+    history: HistoryLimits = field(default_factory=HistoryLimits)
+    resources: Mapping[str, Mapping[str, str]] = field(default_factory=resources_for)
+    node_selector: Mapping[str, str] = field(default_factory=dict)
+    tolerations: Sequence[Mapping[str, Any]] = ()
+    pull_secrets: Sequence[str] = ()
+
+    def like(self, pod: Json) -> JobSettings:
+        """Use the image, node selector, tolerations and pull secrets of a pod."""
+        spec = pod["spec"]
+        return replace(
+            self,
+            image=str(spec["containers"][0]["image"]),
+            node_selector=spec.get("nodeSelector") or {},
+            tolerations=spec.get("tolerations") or (),
+            pull_secrets=[one["name"] for one in spec.get("imagePullSecrets") or ()],
+        )
+
+
+def job_body(
+    settings: JobSettings,
+    kind: Kind,
+    command: Sequence[str],
+    claims: Mapping[str, str],
+    labels: Mapping[str, str],
+    *,
+    zone: str = "",
+) -> Json:
+    """The Job without its metadata. `claims` are PersistentVolumeClaims by mount path. `zone` is the
+    time zone of the policy, which backups record.
+    """
+    return {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "spec": {
+            "activeDeadlineSeconds": settings.deadline_seconds,
+            "backoffLimit": settings.retries,
+            "podFailurePolicy": _failure_policy(kind),
+            "template": {
+                "metadata": {"labels": dict(labels)},
+                "spec": _pod(settings, command, claims, zone),
+            },
+        },
+    }
+
+
+def _failure_policy(kind: Kind) -> Json:
+    retried = [*_RETRIED, *(_RETRIED_BACKUPS if kind in _BACKUPS else ())]
+    return {
+        "rules": [
+            # a drained node does not count as a failure
+            {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget", "status": "True"}]},
+            {
+                "action": "FailJob",
+                "onExitCodes": {
+                    "containerName": _CONTAINER,
+                    "operator": "NotIn",
+                    "values": sorted(retried),
+                },
+            },
+        ]
+    }
+
+
+def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str], zone: str) -> Json:
+    volumes: list[Json] = [{"name": "tmp", "emptyDir": {}}]
+    mounts: list[Json] = [{"name": "tmp", "mountPath": "/tmp"}]  # noqa: S108  the pod's own
+    for number, (path, claim) in enumerate(sorted(claims.items())):
+        name = f"repository-{number}"
+        volumes.append({"name": name, "persistentVolumeClaim": {"claimName": claim}})
+        mounts.append({"name": name, "mountPath": path})
+    return {
+        "restartPolicy": "Never",
+        "serviceAccountName": settings.service_account,
+        # an interrupted repair needs time to undo its steps
+        "terminationGracePeriodSeconds": 120,
+        "nodeSelector": dict(settings.node_selector),
+        "tolerations": [dict(one) for one in settings.tolerations],
+        "imagePullSecrets": [{"name": name} for name in settings.pull_secrets],
+        "securityContext": {
+            "runAsNonRoot": True,
+            "runAsUser": _USER,
+            "runAsGroup": _USER,
+            "fsGroup": _USER,
+            "fsGroupChangePolicy": "OnRootMismatch",
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "containers": [
+            {
+                "name": _CONTAINER,
+                "image": settings.image,
+                "command": [_literal(command[0])],
+                "args": [_literal(word) for word in command[1:]],
+                "env": [
+                    {"name": "HASTEWARD_SUMMARY", "value": _SUMMARY},
+                    {"name": "HOME", "value": "/tmp"},  # noqa: S108  the pod's own
+                    *([{"name": "TZ", "value": zone}] if zone else []),
+                ],
+                "envFrom": [{"secretRef": {"name": settings.secret}}] if settings.secret else [],
+                "resources": {name: dict(values) for name, values in settings.resources.items()},
+                "volumeMounts": mounts,
+                "terminationMessagePath": _SUMMARY,
+                # if the run was killed, it has written no summary
+                "terminationMessagePolicy": "FallbackToLogsOnError",
+                "securityContext": {
+                    "allowPrivilegeEscalation": False,
+                    "readOnlyRootFilesystem": True,
+                    "capabilities": {"drop": ["ALL"]},
+                },
+            }
+        ],
+        "volumes": volumes,
+    }
+
+
+def _literal(text: str) -> str:
+    """Escape an argument: the kubelet replaces ``$(NAME)`` by a variable, and ``$$`` by ``$``."""
+    return text.replace("$", "$$")

@@ -1,0 +1,170 @@
+"""Run tasks as Kubernetes Jobs, which execute hasteward's commands."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from hasteward.app.summary import Summary, parse
+from hasteward.builtin.operator.job_body import JobSettings, job_body
+from hasteward.builtin.operator.pending import PendingJobs, pods_of
+from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.task_records import (
+    TaskRecord,
+    TaskRecords,
+    labels_of,
+    outcome_of,
+    saved_result,
+)
+from hasteward.builtin.operator.tasks import Outcome, Task
+from hasteward.builtin.policies.kinds import REPOSITORIES
+from hasteward.builtin.policies.models import Restic
+from hasteward.builtin.policies.objects import repository
+from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
+from hasteward.ports.context import Clock
+from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.kubernetes import ApiForbidden, Json, Kubernetes, Resource
+
+JOBS = Resource("batch", "v1", "jobs")
+
+
+class JobRunner:
+    """Implements `hasteward.builtin.operator.tasks.Runner`. `api` may use a cache.
+
+    With a `clock`, a Job whose pod cannot start is ended, because Kubernetes would let it wait for ever.
+    """
+
+    def __init__(
+        self, api: Kubernetes, requests: Requests, settings: JobSettings, clock: Clock | None = None
+    ) -> None:
+        self._api = api
+        self._requests = requests
+        self._settings = settings
+        self._records = TaskRecords(api, JOBS, settings.namespace, settings.history)
+        #: the tasks that have ended and were not published yet
+        self._ended: dict[Task, Summary] = {}
+        self._pending = PendingJobs(api, settings.namespace, clock) if clock else None
+
+    def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
+        """Create the Job of a task; False if it exists. Raises the Api* errors."""
+        command = self._requests.command(task, cluster, policy)
+        claims = {one.repository: one.volume_claim for _, one in self._repositories(task) if one.volume_claim}
+        zone = policy.time_zone if policy else ""
+        body = job_body(self._settings, task.kind, command, claims, labels_of(task), zone=zone)
+        return self._records.create(task, command, body)
+
+    def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:
+        """All tasks with a Job, or those of them with these names. Raises the Api* errors."""
+        return {record.task: record.outcome or self._outcome(record) for record in self._records.read(names)}
+
+    def mark_published(self, task: Task) -> None:
+        """Save that the outcome was published, and remove old Jobs. Raises the Api* errors."""
+        if summary := self._ended.get(task):
+            self._records.mark_published(task, summary)
+            del self._ended[task]
+        self._records.clean(task.series)
+
+    def _repositories(self, task: Task) -> Iterator[tuple[str, Restic]]:
+        """The task's BackupRepositories. An invalid one is ignored here; the run itself will report it."""
+        names = {task.repository, task.target}
+        # a list, because the cache answers it without the right to get single objects
+        for body in self._api.list(REPOSITORIES, "") if any(names) else ():
+            if body["metadata"]["name"] not in names:
+                continue
+            with contextlib.suppress(InvalidInput):
+                yield str(body["metadata"]["name"]), repository(body).restic
+
+    def _outcome(self, record: TaskRecord) -> Outcome | None:
+        task = record.task
+        if task not in self._ended:
+            end = _end(record.body)
+            summary = saved_result(record) or (self._summary(record, end) if end else self._give_up(record))
+            if summary is None:
+                return None
+            if self._pending:
+                self._pending.forget(task.name)
+            remedies = self._remedies(task, summary) if summary.error else ()
+            self._ended[task] = replace(summary, message=". ".join((summary.message, *remedies)))
+        return outcome_of(self._ended[task])
+
+    def _give_up(self, record: TaskRecord) -> Summary | None:
+        """End a Job whose pod cannot start; None if it can."""
+        stuck = self._pending.stuck(record.body) if self._pending else None
+        if stuck is None:
+            return None
+        why, now = stuck
+        summary = Summary(str(record.task.kind), "", ExitCode.DEPENDENCY, now, now, "job.pending", why)
+        # if this fails, the Job may still start; the Lease and restic's locks then keep it apart from others
+        with contextlib.suppress(HastewardError):
+            self._records.save_result(record.task, summary, {"spec": {"activeDeadlineSeconds": 1}})
+        return summary
+
+    def _remedies(self, task: Task, summary: Summary) -> Iterator[str]:
+        """What a Job lacks to use a BackupRepository. The run cannot know: it does not see its own pod."""
+        forbidden = summary.error == ApiForbidden.code and "secrets" in summary.message
+        if not (forbidden or outcome_of(summary).is_repository_error):
+            return
+        account = f"{self._settings.namespace}:{self._settings.service_account}"
+        for name, restic in self._repositories(task):
+            for secret in (restic.password_secret_ref, restic.env_secret_ref) if forbidden else ():
+                if secret and secret.namespace != self._settings.namespace:
+                    role = f"hasteward-{secret.name} -n {secret.namespace}"
+                    yield (
+                        f"Allow Jobs to read the Secret: `kubectl create role {role} --verb=get"
+                        f" --resource=secrets --resource-name={secret.name}"
+                        f" && kubectl create rolebinding {role}"
+                        f" --role=hasteward-{secret.name} --serviceaccount={account}`"
+                    )
+            if restic.repository.startswith(("/", "local:")) and not restic.volume_claim:
+                yield (
+                    f"BackupRepository {name} is a path, but Jobs have no volume there: set its"
+                    f" spec.restic.volumeClaim to a claim in namespace {self._settings.namespace}"
+                )
+
+    def _summary(self, record: TaskRecord, end: Json) -> Summary:
+        """The summary that the run has written, or else one from the status of its Job and its last pod."""
+        meta, status = record.body["metadata"], record.body["status"]
+        succeeded = end["type"] == "Complete"
+        ended = datetime.fromisoformat(status.get("completionTime") or end["lastTransitionTime"])
+        begun = datetime.fromisoformat(status["startTime"]) if status.get("startTime") else ended
+        if end.get("reason") == "DeadlineExceeded":
+            seconds = record.body["spec"].get("activeDeadlineSeconds")
+            message = f"the Job has exceeded its deadline of {seconds} s"
+            return Summary(str(record.task.kind), "", None, begun, ended, "job.deadline", message)
+        state = self._last_state(str(meta["name"]))
+        output = str(state.get("message") or "").strip()
+        if found := parse(output):
+            return found
+        if succeeded:
+            return Summary(str(record.task.kind), "", ExitCode.OK, begun, ended)
+        reason = str(end.get("message") or "the pod was killed")
+        if state.get("reason") == "OOMKilled":
+            reason = "the pod has exceeded its memory limit"
+        message = f"{reason}: {output}" if output else reason
+        return Summary(str(record.task.kind), "", None, begun, ended, "job.killed", message)
+
+    def _last_state(self, job: str) -> dict[str, Any]:
+        """The state of the Job's container that has terminated last; {} if its pods were deleted."""
+        try:
+            pods = pods_of(self._api, self._settings.namespace, job)
+        except ApiForbidden as error:
+            return {"message": error.message}
+        states = [
+            status["state"]["terminated"]
+            for pod in pods
+            for status in (pod.get("status") or {}).get("containerStatuses") or []
+            if "terminated" in status.get("state", {})
+        ]
+        return max(states, key=lambda one: str(one.get("finishedAt") or ""), default={})
+
+
+def _end(job: Json) -> Json | None:
+    """The condition for the end of a Job; None if it has not ended."""
+    rows = (job.get("status") or {}).get("conditions") or []
+    return next(
+        (row for row in rows if row["type"] in {"Complete", "Failed"} and row["status"] == "True"), None
+    )

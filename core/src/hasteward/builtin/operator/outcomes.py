@@ -1,0 +1,106 @@
+"""Describe the outcome of a task: as annotations on the cluster's object, and as an Event."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from hasteward.app.document import stamp
+from hasteward.builtin.operator.tasks import Kind, Outcome, Task
+from hasteward.builtin.policies.promises import LAST
+from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.domain.errors import ExitCode
+from hasteward.domain.units import counted, size
+
+#: the code of a backup that was saved, but is much smaller than usual
+SHRUNK = "backup.shrunk"
+DAMAGED = "check.damaged"
+
+
+@dataclass(frozen=True, slots=True)
+class EventText:
+    """The content of an Event. `reason` is one word in CamelCase."""
+
+    reason: str
+    message: str
+    warning: bool = False
+
+
+def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[str, str]:
+    """The annotations to change, without their prefix. A failure changes none.
+
+    The time of the next backup is for users who may not read the BackupPolicy.
+    """
+    name = LAST.get(task.kind)
+    if name is None or not outcome.succeeded:
+        return {}
+    found = {name: stamp(outcome.ended.replace(microsecond=0))}
+    if task.kind is Kind.BACKUP:
+        found["last-backup-duration"] = f"{(outcome.ended - outcome.begun).total_seconds():.0f}s"
+    if task.kind in {Kind.BACKUP, Kind.NATIVE} and policy.backup:
+        found["next-backup"] = stamp(policy.backup.next(outcome.ended))
+    return found
+
+
+def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
+    """The Event for an outcome. It ends with the command that does the same as the task."""
+    kind, shown = task.kind.capitalize(), shlex.join(command)
+    if outcome.succeeded:
+        return EventText(f"{kind}Succeeded", f"{_result(task, outcome)}   [{shown}]")
+    return EventText(f"{kind}Failed", f"{failure_of(task, outcome)[1]}   [{shown}]", warning=True)
+
+
+def failure_of(task: Task, outcome: Outcome) -> tuple[str, str]:
+    """The code and the text of what made a task fail. A run with a result may have reported no error."""
+    facts, status = outcome.facts, outcome.status
+    if task.kind is Kind.BACKUP and status is ExitCode.PARTIAL:
+        sizes = f"{size(_number(facts, 'size'))} instead of the usual {size(_number(facts, 'shrunkFrom'))}"
+        return SHRUNK, outcome.message or f"the backup was saved, but has {sizes}"
+    if task.kind is Kind.CHECK and status is ExitCode.UNPROVEN:
+        return DAMAGED, outcome.message or _listed(facts.get("findings")) or "the check has found damage"
+    if task.kind is Kind.VERIFY and not outcome.error and (differences := _listed(facts.get("differences"))):
+        return "verify.differs", f"the restored backup differs: {differences}"
+    ended = "without an exit status" if status is None else f"with exit status {status.value}"
+    text = outcome.message or _listed(facts.get("failed")) or f"it has ended {ended}"
+    return outcome.error or f"{task.kind}.failed", text
+
+
+def _listed(texts: object) -> str:
+    if isinstance(texts, Mapping):
+        texts = [f"{name}: {text}" for name, text in texts.items()]
+    return "; ".join(map(str, texts)) if isinstance(texts, list | tuple) else ""
+
+
+def _result(task: Task, outcome: Outcome) -> str:
+    facts: Mapping[str, object] = outcome.facts
+    count = partial(_number, facts)
+    snapshot = f"snapshot {str(facts.get('snapshot'))[:8]}"
+    match task.kind:
+        case Kind.BACKUP:
+            text = f"{snapshot} in {task.repository}, {size(count('size'))}"
+        case Kind.NATIVE:
+            text = f"backup {facts.get('native')} is completed (reported by the database's operator)"
+        case Kind.REPAIR:
+            treated = facts.get("treated") or {}
+            members = treated.items() if isinstance(treated, Mapping) else ()
+            text = (
+                ", ".join(f"{member} repaired by {how}" for member, how in members) or "no repair was needed"
+            )
+        case Kind.COPY:
+            text = f"{counted(count('copied'), 'backup')} copied from {task.repository} to {task.target}"
+        case Kind.VERIFY:
+            text = f"{snapshot} was restored and compared: {facts.get('verdict')}"
+        case Kind.PRUNE:
+            text = f"{counted(count('removed'), 'backup')} removed, {count('kept')} kept"
+        case Kind.CHECK:
+            text = "no damage found"
+        case Kind.STATS:
+            text = f"{counted(count('backups'), 'backup')}, {size(count('stored'))}"
+    return text
+
+
+def _number(facts: Mapping[str, object], name: str) -> int:
+    found = facts.get(name)
+    return found if isinstance(found, int) else 0

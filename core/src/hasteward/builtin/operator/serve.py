@@ -1,0 +1,204 @@
+"""The process of the operator."""
+
+from __future__ import annotations
+
+import gc
+import platform
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import TYPE_CHECKING, ClassVar, cast
+
+from hasteward.app.document import Shape
+from hasteward.app.execution import Execution
+from hasteward.app.world import World
+from hasteward.builtin.operator.announcer import Announcer
+from hasteward.builtin.operator.cached_client import CachedClient
+from hasteward.builtin.operator.changes import Changes
+from hasteward.builtin.operator.clusters import Clusters
+from hasteward.builtin.operator.controller import Controller
+from hasteward.builtin.operator.events import Events
+from hasteward.builtin.operator.http import Listener, metrics, probes
+from hasteward.builtin.operator.inside import InsideRunner
+from hasteward.builtin.operator.job_body import JobSettings
+from hasteward.builtin.operator.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.leader import Leader
+from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.repositories import Repositories
+from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.triage_pool import TriagePool
+from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.policies.repository import repository_request
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.events import PhaseStarted, StepDone
+from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiNotFound, Kubernetes
+from hasteward.ports.request import Access, Confirmation
+
+if TYPE_CHECKING:
+    from hasteward.domain.option import Value
+
+#: how long to wait for tasks in this process when it is stopped; the pod has 120 s in `deploy/operator`
+_GRACE_SECONDS = 100.0
+#: the number of new objects after which Python's garbage collector runs
+_GC_THRESHOLD = 50_000
+
+
+@dataclass(frozen=True, slots=True)
+class ServeData(Shape):
+    """The operator has no result."""
+
+
+@dataclass(frozen=True, slots=True)
+class ServeRequest:
+    """Run the operator until the process is interrupted.
+
+    It manages the clusters in `namespace`, "" for all. Its own objects are in `jobs.namespace`. With
+    `inside`, tasks are threads of this process instead of Jobs. `runs` and `triages` are the maximum numbers
+    at the same time. `metrics` and `health` are ports; 0 selects a free one. `pace` is the time between two
+    steps in seconds.
+    """
+
+    command: ClassVar[str] = "serve"
+    jobs: JobSettings
+    access: Access = field(default_factory=Access)
+    namespace: str = ""
+    options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
+    inside: bool = False
+    runs: int = 10
+    triages: int = 4
+    metrics: int = 8080
+    health: int = 8081
+    pace: float = 1.0
+
+    def perform(self, run: Execution) -> ServeData:
+        """Run the operator."""
+        # ten thousand clusters are a million objects; by default, the garbage collector took half of the time
+        gc.set_threshold(_GC_THRESHOLD)
+        run.recorder.keep_last()
+        operator = _Operator(self, run)
+        try:
+            operator.run()
+        except KeyboardInterrupt as interrupt:
+            signal = getattr(interrupt, "signal_name", "SIGINT")
+            run.recorder.emit(StepDone("stop", f"stopped by {signal}"))
+        finally:
+            operator.close()
+        return ServeData()
+
+
+class _Operator:
+    """Creates all parts of the operator, and connects them."""
+
+    def __init__(self, request: ServeRequest, run: Execution) -> None:
+        self._request, self._run = request, run
+        self._clock = run.clock
+        self._api = run.kubernetes(request.access)
+        self._changes = Changes()
+        self._client = CachedClient(self._api, self._clock, self._changes)
+        self._cached = cast("Kubernetes", self._client)
+        plugins, entries = run.plugins, tuple(run.world.entry_points())
+        # all runs in this process use the same client and the same loaded plugins
+        world = replace(
+            run.world, entry_points=lambda: entries, kubernetes=lambda _: self._api, loaded=plugins
+        )
+        requests = self._requests = Requests(plugins, request.options, request.namespace)
+        self._runner = self._create_runner(requests, world)
+        self._triage_pool = TriagePool(world, request.triages, self._changes.wake.set)
+        self._leader = Leader(self._api, self._clock, namespace=request.jobs.namespace)
+        self._metrics = Metrics(
+            self._clock,
+            leading=self._leader.leading,
+            silent_for=lambda: self._client.silent_for(self._clock.monotonic()),
+        )
+        self._events = Events(self._api, self._clock, self._leader.identity)
+        self._announcer = self._create_announcer()
+        discovery = Execution("discover", replace(world, kubernetes=lambda _: self._cached), Confirmation())
+        self._create_clusters = partial(Clusters, discovery, request.namespace, request.options)
+        self._listeners: list[Listener] = []
+        self._controller: Controller | None = None
+        self._problems: set[str] = set()
+
+    def run(self) -> None:
+        """Work while this replica is the leader, and wait while another one is."""
+        self._listeners.append(Listener(self._request.metrics, {"/metrics": metrics(self._metrics.registry)}))
+        self._listeners.append(Listener(self._request.health, probes(self._client, self._clock)))
+        self._create_clusters().refresh()  # fills the caches, also of a replica that is not the leader
+        self._leader.start()
+        while True:
+            if self._leader.leading():
+                self._lead()
+            elif self._controller is not None:
+                self._controller = None
+                self._metrics.reset()
+                self._run.warn("operator.follows", "this replica is no longer the leader")
+            self._log_problems()
+            self._changes.wake.wait(self._request.pace)
+            self._changes.wake.clear()
+
+    def close(self) -> None:
+        """Wait for the tasks in this process, then let another replica lead."""
+        if isinstance(self._runner, InsideRunner):
+            self._runner.wait(_GRACE_SECONDS)
+        self._leader.stop()
+        for listener in self._listeners:
+            listener.close()
+
+    def _log_problems(self) -> None:
+        """Log once for each reason why the Lease or an Event could not be written."""
+        problems = {text for text in (self._leader.problem, self._events.problem) if text}
+        for text in problems - self._problems:
+            self._announcer.problem(text)
+        self._problems = problems
+
+    def _create_announcer(self) -> Announcer:
+        return Announcer(self._api, self._requests, self._events, self._metrics, self._run.recorder)
+
+    def _create_runner(self, requests: Requests, world: World) -> InsideRunner | JobRunner:
+        jobs = self._request.jobs
+        if not self._request.inside:
+            return JobRunner(self._cached, requests, self._with_image(jobs), self._clock)
+        return InsideRunner(
+            self._cached,
+            requests,
+            world,
+            lambda name: repository_request(self._api, name),
+            namespace=jobs.namespace,
+            limits=jobs.history,
+            notify=lambda: self._changes.mark(CONFIG_MAPS),
+        )
+
+    def _with_image(self, jobs: JobSettings) -> JobSettings:
+        """Without an image, the Jobs use that of the operator's own pod, and run on the same nodes."""
+        if jobs.image:
+            return jobs
+        name = platform.node()
+        try:
+            pod = self._api.get(PODS, jobs.namespace, name)
+        except ApiNotFound:
+            raise InvalidInput(
+                f"the image for the Jobs is not known: pod {jobs.namespace}/{name} does not exist",
+                hint="add --image, or --inside to run without Jobs",
+                code="serve.image",
+            ) from None
+        return jobs.like(pod)
+
+    def _lead(self) -> None:
+        if self._controller is None:
+            self._run.recorder.emit(PhaseStarted("leader", f"{self._leader.identity} is the leader"))
+            self._announcer = self._create_announcer()
+            self._controller = Controller(
+                clusters=self._create_clusters(),
+                runner=self._runner,
+                triages=TriageSchedule(self._api, self._triage_pool, self._announcer),
+                repositories=Repositories(self._cached, self._api, self._metrics),
+                announcer=self._announcer,
+                clock=self._clock,
+                changes=self._changes,
+                limit=self._request.runs,
+                leading=self._leader.leading,
+                task_resource=CONFIG_MAPS if self._request.inside else JOBS,
+            )
+        try:
+            self._controller.step()
+        except HastewardError as error:
+            self._announcer.problem(error.message)

@@ -1,0 +1,84 @@
+"""Create and write the status of BackupPolicies and BackupRepositories."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+
+from hasteward.app.document import stamp
+from hasteward.builtin.policies.promise import STATUS, Breach
+from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes, Resource
+
+#: the maximum length of an error
+_MAX_ERROR = 1000
+#: the maximum number of objects that a status names
+_MAX_NAMED = 50
+
+
+def policy_status(
+    body: Json, clusters: int, problem: str, now: datetime, broken: Sequence[tuple[str, Breach]] = ()
+) -> Json:
+    """The status of a BackupPolicy with this number of clusters. `problem` is "" if it is valid. `broken` are
+    the broken promises of its clusters and repositories, with their names.
+    """
+    status = {"clusters": clusters, **_common(body, problem, now)}
+    texts = "; ".join(f"{name}: {one.text}" for name, one in broken[:_MAX_NAMED])
+    status["conditions"].append(_condition(body, "Kept", "Broken", texts, now))
+    unwritten = [{"name": name, "message": one.text} for name, one in broken if one.promise == STATUS]
+    if unwritten or "unwritten" in (body.get("status") or {}):
+        status["unwritten"] = unwritten[:_MAX_NAMED]
+    return status
+
+
+def repository_status(
+    body: Json, problem: str, now: datetime, found: Mapping[str, int] | None = None
+) -> Json:
+    """The fields of a BackupRepository's status that say whether it can be opened. `problem` is the error,
+    and `found` the result of ``hasteward stats``.
+    """
+    status: Json = {"ready": not problem, "lastError": problem[:_MAX_ERROR]}
+    if found is not None:
+        names = {"snapshotCount": "backups", "totalSize": "total", "deduplicatedSize": "stored"}
+        status |= {name: found[key] for name, key in names.items() if key in found}
+    return status | _common(body, problem, now)
+
+
+def damage_status(damage: str, at: datetime) -> Json:
+    """The fields after a check that has come to a verdict. `damage` is "" if it found none."""
+    return {"damage": damage[:_MAX_ERROR], "lastDamage" if damage else "lastCheck": stamp(at)}
+
+
+def write(api: Kubernetes, resource: Resource, body: Json, status: Json) -> None:
+    """Write these fields of the status if they have changed. Raises the Api* errors."""
+    if status.items() <= (body.get("status") or {}).items():
+        return
+    subresource = Resource(resource.group, resource.version, f"{resource.plural}/status")
+    try:
+        api.patch(subresource, "", str(body["metadata"]["name"]), {"status": status})
+    except ApiNotFound:
+        # the object was deleted, or an old definition without a status is installed
+        return
+
+
+def _common(body: Json, problem: str, now: datetime) -> Json:
+    generation = body["metadata"].get("generation")
+    observed = {} if generation is None else {"observedGeneration": generation}
+    return {"conditions": [_condition(body, "Ready", "Failed", problem, now)], **observed}
+
+
+def _condition(body: Json, name: str, reason: str, problem: str, now: datetime) -> Json:
+    """A condition, false for `reason` if there is a problem. `lastTransitionTime` only changes with that."""
+    status = "False" if problem else "True"
+    conditions: list[Json] = (body.get("status") or {}).get("conditions") or []
+    since = [
+        one["lastTransitionTime"]
+        for one in conditions
+        if (one.get("type"), one.get("status")) == (name, status) and one.get("lastTransitionTime")
+    ]
+    return {
+        "type": name,
+        "status": status,
+        "reason": reason if problem else name,
+        "message": problem[:_MAX_ERROR],
+        "lastTransitionTime": since[0] if since else stamp(now.replace(microsecond=0)),
+    }

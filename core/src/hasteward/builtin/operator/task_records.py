@@ -1,0 +1,214 @@
+"""Save tasks as Kubernetes objects, so that every replica knows which were started, and how they have ended.
+
+An object has the name of its task, so a task can be started only once. The newest object of each schedule is
+never removed, because it shows that this time of the schedule was handled.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any
+
+from hasteward.app.summary import Summary, parse, text_of
+from hasteward.builtin.operator.tasks import Kind, Outcome, Series, Task
+from hasteward.builtin.policies.rules import PREFIX
+from hasteward.domain.cluster import ClusterRef
+from hasteward.ports.kubernetes import ApiConflict, ApiNotFound, Json, Kubernetes, Resource
+
+_KIND = f"{PREFIX}kind"
+#: the summary of a task whose outcome was published
+_SUMMARY = f"{PREFIX}summary"
+#: the summary of a task that has ended, until its outcome is published
+_RESULT = f"{PREFIX}result"
+#: identifies the replica that runs the task
+_REPLICA = f"{PREFIX}replica"
+#: when the replica that runs a task has last shown that it is alive
+_ALIVE = f"{PREFIX}alive"
+#: selects the objects of all tasks
+_OURS = "app.kubernetes.io/managed-by=hasteward"
+
+
+@dataclass(frozen=True, slots=True)
+class HistoryLimits:
+    """How many ended tasks of each schedule are kept."""
+
+    succeeded: int = 1
+    failed: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class TaskRecord:
+    """The object of a task. `outcome` is None until it was published."""
+
+    task: Task
+    body: Json
+    outcome: Outcome | None
+
+
+class TaskRecords:
+    """The objects in one namespace. `api` may use a cache. All methods raise the Api* errors."""
+
+    def __init__(self, api: Kubernetes, resource: Resource, namespace: str, limits: HistoryLimits) -> None:
+        self._api = api
+        self._resource = resource
+        self._namespace = namespace
+        self._limits = limits
+        #: the published tasks of each series, and whether they succeeded
+        self._series: defaultdict[Series, dict[Task, bool]] = defaultdict(dict)
+        #: the outcomes that were published by this process, which the cache may not contain yet
+        self._published: dict[Task, Outcome] = {}
+
+    def create(
+        self, task: Task, command: Sequence[str], body: Mapping[str, Any], *, replica: str = ""
+    ) -> bool:
+        """Create the object of a task; False if it exists. `replica` is set if this process runs the task."""
+        more = {f"{PREFIX}command": shlex.join(command)} | ({_REPLICA: replica} if replica else {})
+        meta = {
+            "name": task.name,
+            "namespace": self._namespace,
+            "labels": labels_of(task),
+            "annotations": _annotations(task) | more,
+        }
+        try:
+            self._api.create(self._resource, self._namespace, {**body, "metadata": meta})
+        except ApiConflict:
+            return False
+        return True
+
+    def read(self, names: Collection[str] | None = None) -> Iterator[TaskRecord]:
+        """All records, or those with these names."""
+        if names is None:
+            self._series.clear()
+        for body in self._bodies(names):
+            task = _task(body)
+            if task is None:
+                continue
+            outcome = _outcome(body)
+            if outcome:
+                self._published.pop(task, None)
+            outcome = outcome or self._published.get(task)
+            if outcome:
+                self._series[task.series][task] = outcome.succeeded
+            yield TaskRecord(task, body, outcome)
+
+    def _bodies(self, names: Collection[str] | None) -> Iterator[Json]:
+        # without a label selector, because the cache answers `get` only if the kind was listed without one
+        if names is None:
+            yield from self._api.list(self._resource, self._namespace)
+        for name in names or ():
+            with contextlib.suppress(ApiNotFound):
+                yield self._api.get(self._resource, self._namespace, name)
+
+    def owns(self, replica: str, task: Task) -> bool:
+        """Whether this replica has created the object of a task that has not ended."""
+        body = next((one for one in self._current() if one["metadata"]["name"] == task.name), None)
+        return body is not None and _annotation(body, _REPLICA) == replica and _outcome(body) is None
+
+    def touch(self, task: Task, now: datetime) -> None:
+        """Change the object of a running task, to show that this replica is alive."""
+        change = {"metadata": {"annotations": {_ALIVE: now.isoformat()}}}
+        with contextlib.suppress(ApiNotFound):
+            self._api.patch(self._resource, self._namespace, task.name, change)
+
+    def versions(self) -> dict[str, str]:
+        """The resourceVersion of each object by its name, never from a cache."""
+        metas = (body["metadata"] for body in self._current())
+        return {str(meta["name"]): str(meta["resourceVersion"]) for meta in metas}
+
+    def _current(self) -> Iterator[Json]:
+        """All objects, never from a cache."""
+        for page in self._api.pages(self._resource, self._namespace, labels=_OURS):
+            yield from page.items
+
+    def save_result(self, task: Task, summary: Summary, more: Json | None = None) -> None:
+        """Save how a task has ended, so that another replica can publish it. `more` is patched with it."""
+        change = {"metadata": {"annotations": {_RESULT: text_of(summary)}}} | (more or {})
+        self._api.patch(self._resource, self._namespace, task.name, change)
+
+    def mark_published(self, task: Task, summary: Summary) -> None:
+        """Save how a task has ended, and that this was published."""
+        change = {"metadata": {"annotations": {_SUMMARY: text_of(summary), _RESULT: None}}}
+        outcome = self._published[task] = replace(outcome_of(summary), published=True)
+        self._series[task.series][task] = outcome.succeeded
+        with contextlib.suppress(ApiNotFound):
+            self._api.patch(self._resource, self._namespace, task.name, change)
+
+    def clean(self, series: Series) -> None:
+        """Remove the records of a series that exceed the limits."""
+        ended = self._series[series]
+        newest = sorted(ended, key=lambda task: task.due, reverse=True)
+        succeeded = [task for task in newest if ended[task]]
+        failed = [task for task in newest if not ended[task]]
+        kept = {*newest[:1], *succeeded[: self._limits.succeeded], *failed[: self._limits.failed]}
+        for task in newest:
+            if task not in kept:
+                with contextlib.suppress(ApiNotFound):
+                    self._api.delete(self._resource, self._namespace, task.name)
+                self._published.pop(task, None)
+                del ended[task]
+
+
+def saved_result(record: TaskRecord) -> Summary | None:
+    """The result that `TaskRecords.save_result` has saved, if any."""
+    return parse(_annotation(record.body, _RESULT))
+
+
+def labels_of(task: Task) -> dict[str, str]:
+    """The labels of a task's objects."""
+    return {
+        "app.kubernetes.io/name": "hasteward",
+        "app.kubernetes.io/managed-by": "hasteward",
+        _KIND: str(task.kind),
+    }
+
+
+def outcome_of(summary: Summary) -> Outcome:
+    """Convert the summary of a run."""
+    return Outcome(
+        summary.status, summary.begun, summary.ended, summary.error, summary.message, summary.facts
+    )
+
+
+def _annotation(body: Json, name: str) -> str:
+    return str((body["metadata"].get("annotations") or {}).get(name, ""))
+
+
+def _annotations(task: Task) -> dict[str, str]:
+    """The fields of a task. Labels would not allow all names."""
+    cluster = task.cluster
+    fields = {
+        "cluster": f"{cluster.engine}/{cluster.namespace}/{cluster.name}" if cluster else "",
+        "repository": task.repository,
+        "target": task.target,
+        "due": task.due.isoformat(),
+    }
+    return {PREFIX + name: text for name, text in fields.items() if text}
+
+
+def _task(body: Json) -> Task | None:
+    """The task of an object; None if the object was not created by an operator, or was changed."""
+    meta = body["metadata"]
+    annotations = meta.get("annotations") or {}
+    cluster = annotations.get(f"{PREFIX}cluster", "")
+    try:
+        task = Task(
+            Kind(meta["labels"][_KIND]),
+            datetime.fromisoformat(annotations[f"{PREFIX}due"]),
+            ClusterRef(*cluster.split("/")) if cluster else None,
+            annotations.get(f"{PREFIX}repository", ""),
+            annotations.get(f"{PREFIX}target", ""),
+        )
+        return task if task.name == meta["name"] else None
+    except (KeyError, ValueError, TypeError):
+        return None
+
+
+def _outcome(body: Json) -> Outcome | None:
+    """The published outcome, if any."""
+    summary = parse(_annotation(body, _SUMMARY))
+    return replace(outcome_of(summary), published=True) if summary else None

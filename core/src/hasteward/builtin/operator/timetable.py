@@ -1,0 +1,141 @@
+"""Determine which tasks are due, from the policies of all clusters and from the last time of each task.
+
+If several times of a schedule were missed, the task is due once. This happens while the operator is down or
+the cluster is suspended, and for a new repository. After a schedule was changed, times before the change do
+not count.
+
+Repositories are checked and pruned by the policies of all clusters that use them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from datetime import datetime
+
+from hasteward.builtin.operator.tasks import Kind, Series, Task
+from hasteward.builtin.operator.timers import Timers
+from hasteward.builtin.policies.promise import UPKEEP, promises
+from hasteward.builtin.policies.rules import ClusterPolicy, Mode
+from hasteward.builtin.policies.schedule import Schedule
+from hasteward.domain.cluster import ClusterRef
+
+#: a series with one of its schedules; None if it has no schedule, such as repairs
+_Entry = tuple[Series, Schedule | None]
+#: the last times of this many deleted clusters are kept, because a cluster may be created again
+_MAX_DELETED = 10_000
+
+
+class Timetable:
+    """The schedules of all clusters. `due` is cheap: it only considers schedules whose time has come."""
+
+    def __init__(self) -> None:
+        self._entries: dict[ClusterRef, frozenset[_Entry]] = {}
+        #: the number of clusters with an entry; several clusters may use the same repository
+        self._users: Counter[_Entry] = Counter()
+        self._upkeep: defaultdict[Series, set[Schedule]] = defaultdict(set)
+        self._timers: Timers[tuple[Series, Schedule]] = Timers()
+        self._last: dict[Series, datetime] = {}
+        self._due: dict[Series, datetime] = {}
+
+    def restore(self, series: Series, due: datetime) -> None:
+        """Set when a series was last due before this process started. Call this before `set_policy`."""
+        self._last[series] = max(due, self._last.get(series, due))
+
+    def set_policy(
+        self, cluster: ClusterRef, policy: ClusterPolicy | None, *, since: datetime, now: datetime
+    ) -> frozenset[Series]:
+        """Set or replace the policy of a cluster, which is managed since `since`; None removes the cluster.
+
+        Returns the series that no policy contains any more. Drop their waiting tasks.
+        """
+        self._update(now)
+        before = self._entries.pop(cluster, frozenset())
+        after = frozenset(_entries(cluster, policy)) if policy and policy.active else frozenset()
+        if after:
+            self._entries[cluster] = after
+        known = {series for series, _ in before}
+        for series, schedule in after - before:
+            self._add(series, schedule, now if series in known else since, now)
+        for entry in before - after:
+            self._remove(entry)
+        ended = known - {series for series, _ in after}
+        removed = frozenset(series for series in ended if not self._upkeep.get(series))
+        for series in removed:
+            self._due.pop(series, None)
+        return removed
+
+    def contains(self, task: Task) -> bool:
+        """Whether a policy contains such tasks."""
+        if task.cluster is None:
+            return bool(self.upkeep(task.kind, task.repository))
+        return any(series == task.series for series, _ in self._entries.get(task.cluster, ()))
+
+    def upkeep(self, kind: Kind, repository: str) -> Collection[Schedule]:
+        """The schedules by which a repository is pruned, or checked."""
+        return self._upkeep.get((kind, None, repository, ""), ())
+
+    def due(self, now: datetime) -> list[Task]:
+        """The tasks that have become due since the last call."""
+        self._update(now)
+        found, self._due = self._due, {}
+        return [
+            Task(kind, due, cluster, repository, target)
+            for (kind, cluster, repository, target), due in found.items()
+        ]
+
+    def _add(self, series: Series, schedule: Schedule | None, since: datetime, now: datetime) -> None:
+        self._users[series, schedule] += 1
+        if schedule is None or self._users[series, schedule] > 1:
+            return
+        if series[0] in UPKEEP:
+            self._upkeep[series].add(schedule)
+        # a last time in the future was saved while a clock was wrong
+        last = self._last[series] = min(now, max(since, self._last.get(series, since)))
+        self._timers.set((series, schedule), schedule.next(last))
+
+    def _remove(self, entry: _Entry) -> None:
+        self._users[entry] -= 1
+        if self._users[entry]:
+            return
+        del self._users[entry]
+        series, schedule = entry
+        if schedule is not None:
+            self._timers.cancel((series, schedule))
+            self._upkeep.get(series, set()).discard(schedule)
+        if len(self._last) > 2 * len(self._users) + _MAX_DELETED:
+            used = {series for series, _ in self._users}
+            self._last = {series: due for series, due in self._last.items() if series in used}
+
+    def _update(self, now: datetime) -> None:
+        for series, schedule in self._timers.expired(now):
+            due = schedule.latest(now)
+            last = min(self._last[series], now)  # it is later than now if the clock was set back
+            if due > last:
+                self._due[series] = last = due
+            self._last[series] = last
+            self._timers.set((series, schedule), schedule.next(now))
+
+
+def _entries(cluster: ClusterRef, policy: ClusterPolicy) -> Iterator[_Entry]:
+    """All series that a policy contains."""
+    for one, schedule in promises(policy):
+        yield (one.kind, None if one.kind in UPKEEP else cluster, one.repository, one.target), schedule
+    if policy.mode is Mode.REPAIR:
+        yield (Kind.REPAIR, cluster, next(iter(policy.repositories), ""), ""), None
+
+
+def copy_tasks(backup: Task, policy: ClusterPolicy) -> list[Task]:
+    """The copies to make after a successful backup.
+
+    For the same backup, the tasks are always equal, so a restarted operator does not copy it twice.
+    """
+    if backup.kind is not Kind.BACKUP or policy.repositories[:1] != (backup.repository,):
+        return []
+    return [replace(backup, kind=Kind.COPY, target=target) for target in policy.copy_to]
+
+
+def repair_task(cluster: ClusterRef, policy: ClusterPolicy, now: datetime) -> Task:
+    """The repair of a cluster. It saves data that it overwrites in the first repository."""
+    return Task(Kind.REPAIR, now, cluster, next(iter(policy.repositories), ""))

@@ -1,0 +1,58 @@
+"""Triage clusters in background threads."""
+
+from __future__ import annotations
+
+import queue
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from hasteward.app.execution import Finished
+from hasteward.app.run import run
+from hasteward.app.world import World
+from hasteward.builtin.triage.request import TriageRequest
+from hasteward.domain.cluster import ClusterRef
+from hasteward.ports.request import ClusterRequest
+
+
+@dataclass(frozen=True, slots=True)
+class FinishedTriage:
+    """A triage that has ended."""
+
+    cluster: ClusterRef
+    finished: Finished
+
+
+class TriagePool:
+    """A pool of `size` daemon threads. They call `notify` after each triage."""
+
+    def __init__(self, world: World, size: int, notify: Callable[[], None]) -> None:
+        self._world = world
+        self._notify = notify
+        self._waiting: queue.SimpleQueue[ClusterRequest] = queue.SimpleQueue()
+        self._ended: queue.SimpleQueue[FinishedTriage] = queue.SimpleQueue()
+        self._running: set[ClusterRef] = set()
+        for _ in range(size):
+            threading.Thread(target=self._work, name="triage", daemon=True).start()
+
+    def start(self, request: ClusterRequest) -> None:
+        """Triage a cluster as soon as a thread is free, unless its triage has already been started."""
+        if request.cluster not in self._running:
+            self._running.add(request.cluster)
+            self._waiting.put(request)
+
+    def ended(self) -> list[FinishedTriage]:
+        """The triages that have ended since the last call."""
+        found = []
+        while not self._ended.empty():
+            found.append(self._ended.get())
+            self._running.discard(found[-1].cluster)
+        return found
+
+    def _work(self) -> None:
+        while True:
+            request = self._waiting.get()
+            # without `warn`, because checking the rights would send a request for each right
+            finished = run(TriageRequest(request, warn=False), world=self._world)
+            self._ended.put(FinishedTriage(request.cluster, finished))
+            self._notify()

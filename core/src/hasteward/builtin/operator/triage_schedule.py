@@ -1,0 +1,111 @@
+"""Triage each cluster on schedule, and start repairs if its policy allows them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+
+from hasteward.builtin.operator.announcer import Announcer
+from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
+from hasteward.builtin.operator.clusters import ManagedCluster
+from hasteward.builtin.operator.queue import Queue
+from hasteward.builtin.operator.tasks import Kind, Outcome, Task
+from hasteward.builtin.operator.timers import Timers
+from hasteward.builtin.operator.timetable import repair_task
+from hasteward.builtin.operator.triage_pool import FinishedTriage, TriagePool
+from hasteward.builtin.policies.rules import ClusterPolicy, Mode
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError
+from hasteward.kit.journal import has_journal
+from hasteward.kit.lease import held_by
+from hasteward.ports.kubernetes import Kubernetes
+
+#: the number of earlier repairs of a cluster that determine the delay before the next one
+_MAX_REPAIRS = 20
+
+
+def _backup_runs(cluster: ClusterRef, queue: Queue) -> bool:
+    """Whether a backup of the cluster runs, which holds its Lease."""
+    return any(task.cluster == cluster and task.kind in {Kind.BACKUP, Kind.NATIVE} for task in queue.running)
+
+
+class TriageSchedule:
+    """The triages of all managed clusters. Their history is not saved: a new leader begins to count again."""
+
+    def __init__(self, api: Kubernetes, pool: TriagePool, announcer: Announcer) -> None:
+        self._api = api
+        self._pool = pool
+        self._announcer = announcer
+        #: all managed clusters; the controller updates it
+        self.managed: Mapping[ClusterRef, ManagedCluster] = {}
+        self._timers: Timers[ClusterRef] = Timers()
+        self._histories: dict[ClusterRef, History] = {}
+        self._repairs: dict[ClusterRef, list[Outcome]] = {}
+
+    def set_policy(self, cluster: ClusterRef, policy: ClusterPolicy | None, now: datetime) -> None:
+        """Set or replace the policy of a cluster; None removes the cluster."""
+        if policy and policy.active and policy.triage:
+            self._timers.set(cluster, policy.triage.next(now))
+            return
+        self._timers.cancel(cluster)
+        for known in (self._histories, self._repairs):
+            known.pop(cluster, None)
+
+    def repair_ended(self, cluster: ClusterRef, outcome: Outcome) -> None:
+        """Add the outcome of a repair. Call this in the order in which the repairs have ended.
+
+        The cluster is triaged immediately: if the repair was killed, members may be fenced until the next
+        one.
+        """
+        self._repairs[cluster] = [*self._repairs.get(cluster, ()), outcome][-_MAX_REPAIRS:]
+        if cluster in self._timers and not outcome.published:
+            self._timers.set(cluster, outcome.ended)
+
+    def start(self, now: datetime) -> None:
+        """Start the triages that are due."""
+        for cluster in self._timers.expired(now):
+            self._pool.start(self.managed[cluster].request)
+
+    def repairs(self, now: datetime, queue: Queue) -> list[Task]:
+        """Publish the results of the triages that have ended, and return the repairs to start.
+
+        No repair is returned for a cluster whose repair already waits or runs in `queue`.
+        """
+        repairs = []
+        for triage in self._pool.ended():
+            managed = self.managed.get(triage.cluster)
+            try:
+                if managed and (task := self._evaluate(managed, triage, now, queue)):
+                    repairs.append(task)
+            except HastewardError as error:
+                self._announcer.problem(error.message)  # the next triage decides
+        return repairs
+
+    def _evaluate(
+        self, managed: ManagedCluster, triage: FinishedTriage, now: datetime, queue: Queue
+    ) -> Task | None:
+        cluster, policy = triage.cluster, managed.policy
+        if not policy.active or policy.triage is None:
+            return None
+        scheduled = policy.triage.next(now)
+        self._timers.set(cluster, scheduled)
+        self._announcer.triaged(managed, triage.finished, now)
+        if triage.finished.error is not None or policy.mode is not Mode.REPAIR:
+            return None
+        data = triage.finished.data
+        unfinished = has_journal(self._api, cluster)
+        # our own backups make no member unhealthy, and a repair waits for them in the queue
+        ask = (unfinished or not data.healthy) and not _backup_runs(cluster, queue)
+        holder = held_by(self._api, cluster, now) if ask else ""
+        observation = Observation.of(data, now, holder=holder, unfinished=unfinished)
+        history = self._histories[cluster] = History.after(self._histories.get(cluster), observation)
+        decision = decide_repair(history, self._repairs.get(cluster, ()), now=now, scheduled=scheduled)
+        self._timers.set(cluster, decision.next_triage)
+        task = repair_task(cluster, policy, now)
+        if task.series in queue:
+            return None
+        if not decision.repair:
+            self._announcer.not_repairing(managed, decision.reason if history.since else "")
+            return None
+        self._announcer.repairing(task, managed, decision.reason)
+        return task

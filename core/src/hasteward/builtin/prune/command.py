@@ -1,0 +1,115 @@
+"""``hasteward prune``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, YES
+from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.app.clusters import Search
+    from hasteward.cli.session import Session
+
+
+def _count(name: str, text: str, default: int) -> Setting:
+    return Setting(name, Kind.INTEGER, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar="N")
+
+
+KEEP = (
+    _count("keep_last", "Keep the last N backups.", 7),
+    _count("keep_daily", "Keep the newest backup of each of the last N days that have one.", 30),
+    _count("keep_weekly", "The same for weeks.", 12),
+    _count("keep_monthly", "The same for months.", 24),
+    _count("keep_yearly", "The same for years.", 0),
+    Setting(
+        "keep_within",
+        Kind.TEXT,
+        "Keep all backups of this period before the newest one, for example 14d or 1y5m7d2h.",
+        env=("HASTEWARD_KEEP_WITHIN",),
+        metavar="TIME",
+    ),
+    _count("min_backups", "Keep N proven backups of a cluster, whatever the other options say.", 1),
+)
+TYPE = Setting(
+    "type",
+    Kind.CHOICE,
+    "Type of snapshots.",
+    short="-t",
+    default="backup",
+    choices=("backup", "diverged", "all"),
+    in_file=False,
+)
+BY_POLICY = Setting(
+    "by_policy",
+    Kind.BOOLEAN,
+    "Prune each cluster by its own BackupPolicy, including its annotations. Clusters without one are left"
+    " alone.",
+    default=False,
+)
+
+
+def _by_policy(session: Session) -> Search | None:
+    """Where to look for clusters and their policies, with ``--by-policy``."""
+    from hasteward.app.clusters import Search
+
+    chosen = session.settings
+    if not chosen.flag("by_policy"):
+        return None
+    if given := [one.setting.flag for one in map(chosen.resolved, _KEEPING) if one.origin.is_particular]:
+        raise InvalidInput(
+            f"--by-policy and {given[0]} exclude each other",
+            hint="leave one of them out, or change the policy",
+            code="setting.conflict",
+        )
+    return Search(session.access, chosen.text("namespace"), session.engine_options())
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.prune.request import PruneRequest
+    from hasteward.builtin.prune.text import prune
+    from hasteward.domain.retention_policy import Policy
+
+    chosen, kind = session.settings, session.settings.text("type")
+    policy = Policy(
+        **{name.removeprefix("keep_"): chosen.integer(name) or 0 for name in _COUNTS},
+        within=chosen.text("keep_within"),
+    )
+    request = PruneRequest(
+        session.repository(),
+        policy,
+        engine=chosen.text("engine"),
+        namespace=chosen.text("namespace"),
+        cluster=chosen.text("cluster"),
+        type="" if kind == "all" else kind,
+        clusters=session.limits,
+        by_policy=_by_policy(session),
+    )
+    return session.perform(request, prune)
+
+
+_KEEPING = tuple(one.name for one in KEEP)
+_COUNTS = tuple(one.name for one in KEEP if one.kind is Kind.INTEGER)
+VERB = Verb(
+    _run,
+    "Removes the snapshots that no --keep option keeps, and deletes their data. The snapshots of one run"
+    " count as one backup, and each selection of a cluster, such as a directory, is counted separately. Its"
+    " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
+    " takes the place of a sound one. A --keep option that is not given has its default; 0 disables it.",
+    settings=(*KEEP, BY_POLICY, TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
+    exit_codes={
+        **STORE_CODES,
+        ExitCode.PARTIAL: "pruned, but the object locks of the files that stay were not extended",
+        ExitCode.DEPENDENCY: "restic is missing, or the repository cannot be reached or is append-only",
+        ExitCode.REPOSITORY_LOCKED: "a backup or another prune is running",
+    },
+    notes={
+        "engine": "Only backups of this engine.",
+        "cluster": "Only backups of this cluster.",
+        "namespace": "Only backups of this namespace.",
+        "dry_run": "List the snapshots that would be removed and kept, with the reasons. Change nothing.",
+        "yes": "Confirm that several clusters are pruned.",
+    },
+    data="hasteward.builtin.prune.request:PruneData",
+)

@@ -1,0 +1,321 @@
+"""Remove the backups that a retention policy does not keep."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.clusters import Search
+from hasteward.app.document import Shape
+from hasteward.app.execution import launcher_of
+from hasteward.app.results import ErrorData
+from hasteward.builtin.prune import restic
+from hasteward.builtin.prune.retentions import Retentions, key_of, read_retentions
+from hasteward.builtin.prune.rules import Decision, decide, leftovers
+from hasteward.builtin.s3.immutable import keep_locked
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import (
+    ExitCode,
+    HastewardError,
+    InvalidInput,
+    PermissionDenied,
+    Refused,
+    RunFailed,
+)
+from hasteward.domain.events import PhaseStarted
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.retention_policy import Policy
+from hasteward.domain.snapshot import RECORDS, Snapshot, SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.units import counted
+from hasteward.pipelines.catalog import with_selection
+from hasteward.ports.request import RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.ports.repository import Repository
+
+#: errors of restic if it was not allowed to remove a snapshot; it may also report success
+_REFUSED = frozenset({"restic.denied", "restic.failed"})
+#: each restic process uses a CPU core
+_AT_ONCE = 4
+
+
+@dataclass(frozen=True, slots=True)
+class PrunedData(Shape):
+    """A snapshot, with the reasons why it is kept or removed."""
+
+    id: str
+    time: datetime
+    type: str
+    engine: str
+    namespace: str
+    cluster: str
+    job: str
+    proven: bool
+    verified: bool
+    reasons: tuple[str, ...]
+    damaged: bool = False
+    selection: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class RetentionInEffectData(Shape):
+    """The values of the ``--keep`` options that were applied. `cluster` is ``ENGINE/NAMESPACE/NAME`` if each
+    cluster has its own policy, else empty.
+    """
+
+    cluster: str
+    last: int
+    daily: int
+    weekly: int
+    monthly: int
+    yearly: int
+    within: str
+    min_backups: int
+
+
+@dataclass(frozen=True, slots=True)
+class PruneData(Shape):
+    """The snapshots, newest first. In a dry run, `removed` are those that would be removed.
+
+    `locked` is the number of files whose object lock was extended. `left_alone` are the clusters, as
+    ``ENGINE/NAMESPACE/NAME``, that have backups but no active policy. `policies` are those in effect.
+    `lockError` says why object locks were not extended (exit status 5), else it is null.
+    """
+
+    repository: str
+    removed: tuple[PrunedData, ...]
+    kept: tuple[PrunedData, ...]
+    locked: int
+    dry_run: bool
+    left_alone: tuple[str, ...] = ()
+    policies: tuple[RetentionInEffectData, ...] = ()
+    lock_error: ErrorData | None = None
+
+    @property
+    def status(self) -> ExitCode:
+        """PARTIAL if object locks were not extended."""
+        return ExitCode.PARTIAL if self.lock_error else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """Why object locks were not extended."""
+        return (self.lock_error,) if self.lock_error else ()
+
+
+@dataclass(frozen=True, slots=True)
+class PruneRequest:
+    """Apply `policy` to all matching clusters. An empty filter matches all. More than one must be confirmed.
+
+    With `by_policy`, each cluster is pruned by its own BackupPolicy instead. Clusters without one are left
+    alone, and no confirmation is needed.
+    """
+
+    command: ClassVar[str] = "prune"
+    repository: RepositoryRequest
+    policy: Policy = field(default_factory=Policy)
+    engine: str = ""
+    namespace: str = ""
+    cluster: str = ""
+    type: str = "backup"
+    clusters: tuple[ClusterRef, ...] = ()
+    by_policy: Search | None = None
+
+    def perform(self, run: Execution) -> PruneData:
+        """Remove the snapshots, then their manifests and verdicts, then the data that is no longer needed."""
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        info = repository.open()
+        rules = read_retentions(run, self.by_policy) if self.by_policy else None
+        everything = self._matching(repository)
+        found = _covered(everything, rules)
+        there = entries(found)
+        left_alone = tuple(sorted(_names(everything) - _names(found))) if rules else ()
+        self._require_meant(run, sorted({one.snapshot.cluster for one in there}), left_alone)
+        data = [one for one in there if self.type in {"", one.snapshot.tags.type}]
+        data = _with_selections(run, repository, data)
+        now = run.clock.now()
+        decisions = rules.decide(data, now) if rules else decide(data, self.policy, now)
+        gone = [entry.snapshot.id for one in decisions if not one.kept for entry in one.entries]
+        locked, lock_error = 0, None
+        if run.approve(_plan(decisions, by_cluster=rules is not None)):
+            self._remove(run, repository, rules, found, gone)
+            locked, lock_error = keep_locked(self.repository, run)
+        return PruneData(
+            info.id,
+            removed=tuple(_data(one for one in decisions if not one.kept)),
+            kept=tuple(_data(one for one in decisions if one.kept)),
+            locked=locked,
+            dry_run=run.dry_run,
+            left_alone=left_alone,
+            policies=self._in_effect(rules, there),
+            lock_error=lock_error,
+        )
+
+    def _in_effect(
+        self, rules: Retentions | None, there: Sequence[SnapshotEntry]
+    ) -> tuple[RetentionInEffectData, ...]:
+        if rules is None:
+            return (RetentionInEffectData("", **asdict(self.policy)),)
+        clusters = sorted({key_of(one.snapshot) for one in there})
+        return tuple(RetentionInEffectData("/".join(key), **asdict(rules.policies[key])) for key in clusters)
+
+    def _matching(self, repository: Repository) -> list[Snapshot]:
+        """All matching snapshots of every type, including manifests and records of checks."""
+        wanted = SnapshotFilter(namespace=self.namespace, cluster=self.cluster, clusters=self.clusters)
+        engine = self.engine.lower()
+        return [
+            one
+            for one in repository.snapshots()
+            if one.tags.type in RECORDS or (wanted.matches(one) and engine in {"", one.tags.engine.lower()})
+        ]
+
+    def _require_meant(self, run: Execution, clusters: Sequence[str], left_alone: Sequence[str]) -> None:
+        if self.cluster and not clusters and left_alone:
+            raise InvalidInput(
+                f"no policy applies to {', '.join(left_alone)}",
+                hint="hasteward get policies",
+                code="policy.none",
+            )
+        if self.cluster and not clusters:
+            name = f"{self.namespace}/{self.cluster}".removeprefix("/")
+            raise InvalidInput(
+                f"the repository holds no snapshot of {name}",
+                hint="hasteward get backups",
+                code="snapshot.none",
+            )
+        if self.by_policy is None and len(clusters) > 1 and not (run.dry_run or run.confirmation.agreed):
+            raise Refused(
+                f"this would prune {len(clusters)} clusters: {', '.join(clusters)}",
+                hint="name one with --cluster and --namespace, or add --yes",
+                code="gate.yes",
+            )
+
+    def _remove(
+        self,
+        run: Execution,
+        repository: Repository,
+        rules: Retentions | None,
+        found: Sequence[Snapshot],
+        gone: Sequence[str],
+    ) -> None:
+        """Remove the data before the manifests, so that an interruption leaves no backup without its
+        manifest.
+
+        A manifest without data may belong to a backup that is about to finish. Restic waits for running
+        backups before it removes anything, so a manifest that still has no data afterwards can be removed.
+        """
+        launcher = launcher_of(repository)
+        removed = set(gone)
+        alone = leftovers([one for one in found if one.id not in removed])
+        run.recorder.emit(PhaseStarted("prune", f"{counted(len(gone), 'snapshot')} to remove"))
+        refusal: HastewardError | None = None
+        try:
+            if gone:
+                restic.forget(launcher, gone)
+            else:
+                restic.prune(launcher)
+        except HastewardError as error:
+            if not gone or error.code not in _REFUSED:
+                raise
+            refusal = error
+        if not gone and not alone:
+            return
+        left = _covered(self._matching(repository), rules)
+        if still := removed & {one.id for one in left}:
+            raise _not_removed(repository.open().location, len(still), len(gone)) from refusal
+        if beside := alone & leftovers(left):
+            restic.forget(launcher, sorted(beside))
+        restic.prune(launcher)
+
+
+def _with_selections(
+    run: Execution, repository: Repository, found: Sequence[SnapshotEntry]
+) -> list[SnapshotEntry]:
+    """Add the selections of backups that are older than that tag, so that each counts in its own series."""
+    selections = {name: engine.info.selections for name, engine in run.plugins.engines.items()}
+
+    def completed(entry: SnapshotEntry) -> SnapshotEntry:
+        return with_selection(repository, entry, selections[entry.snapshot.tags.engine])
+
+    old = [
+        one
+        for one in found
+        if not one.snapshot.tags.selection
+        and one.snapshot.tags.format in selections.get(one.snapshot.tags.engine, ())
+    ]
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        known = {one.snapshot.id: one for one in pool.map(completed, old)}
+    return [known.get(one.snapshot.id, one) for one in found]
+
+
+def _not_removed(location: str, still: int, asked: int) -> HastewardError:
+    if still == asked:
+        return PermissionDenied(
+            f"nothing can be removed from the repository at {location}: it is append-only, or these"
+            " credentials are only for backups",
+            hint="prune with the credentials of its administrator",
+            code="repository.append_only",
+        )
+    return RunFailed(
+        f"{still} of {counted(asked, 'snapshot')} could not be removed from {location}", hint="run it again"
+    )
+
+
+def _covered(found: list[Snapshot], rules: Retentions | None) -> list[Snapshot]:
+    """Leave out snapshots of clusters without rules. Records of checks belong to no cluster and stay."""
+    if rules is None:
+        return found
+    return [one for one in found if one.tags.type in RECORDS or rules.covers(one)]
+
+
+def _names(found: Iterable[Snapshot]) -> set[str]:
+    """The clusters of these snapshots."""
+    return {"/".join(key_of(one.snapshot)) for one in entries(list(found))}
+
+
+def _plan(decisions: Sequence[Decision], *, by_cluster: bool) -> Plan:
+    """The plan. If each cluster has its own policy, it has a step for each."""
+    counts: dict[str, Counter[bool]] = defaultdict(Counter)
+    for one in decisions:
+        name = "/".join(key_of(one.entries[0].snapshot)) if by_cluster else ""
+        counts[name][one.kept] += len(one.entries)
+    steps = [
+        Step(
+            f"{name}{': ' if name else ''}remove {counted(count[False], 'snapshot')}, keep {count[True]}",
+            Reversal.FORWARD_ONLY,
+        )
+        for name, count in sorted(counts.items())
+        if count[False]
+    ]
+    free = Step("delete the data that no snapshot needs any more", Reversal.FORWARD_ONLY)
+    stay = (
+        f"{name}: keep all of {counted(count[True], 'snapshot')}"
+        for name, count in sorted(counts.items())
+        if not count[False]
+    )
+    return Plan("prune the repository", (*steps, free), notes=tuple(stay) if by_cluster else ())
+
+
+def _data(decisions: Iterable[Decision]) -> Iterator[PrunedData]:
+    for decision in decisions:
+        for entry in decision.entries:
+            snapshot, tags = entry.snapshot, entry.snapshot.tags
+            yield PrunedData(
+                id=snapshot.id,
+                time=snapshot.time,
+                type=tags.type,
+                engine=tags.engine,
+                namespace=tags.namespace,
+                cluster=tags.cluster,
+                job=tags.job,
+                proven=entry.proven,
+                verified=entry.verified,
+                reasons=decision.reasons,
+                damaged=entry.damaged,
+                selection=snapshot.selection,
+            )

@@ -1,0 +1,86 @@
+"""The retention of each cluster in a repository, from its BackupPolicy."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from hasteward.app.clusters import Search
+from hasteward.builtin.prune.rules import Decision, decide
+from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.errors import DependencyError
+from hasteward.domain.retention_policy import Policy
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+#: engine, namespace and name of a cluster, as snapshots are tagged
+Key = tuple[str, str, str]
+
+
+def key_of(snapshot: Snapshot) -> Key:
+    """The cluster of a snapshot."""
+    tags = snapshot.tags
+    return tags.engine.lower(), tags.namespace, tags.cluster
+
+
+@dataclass(frozen=True, slots=True)
+class Retentions:
+    """The retention policies by cluster. Snapshots of other clusters are not pruned."""
+
+    policies: Mapping[Key, Policy]
+
+    def covers(self, snapshot: Snapshot) -> bool:
+        """Whether there is a policy for the cluster of a snapshot."""
+        return key_of(snapshot) in self.policies
+
+    def decide(self, found: Sequence[SnapshotEntry], now: datetime) -> list[Decision]:
+        """The decisions for all clusters, newest first."""
+        groups: dict[Key, list[SnapshotEntry]] = defaultdict(list)
+        for entry in found:
+            groups[key_of(entry.snapshot)].append(entry)
+        decisions = [one for key, own in groups.items() for one in decide(own, self.policies[key], now)]
+        return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
+
+
+def read_retentions(run: Execution, search: Search) -> Retentions:
+    """Find the clusters of all engines, and read their policies.
+
+    A cluster whose retention is not known for sure is left out, with a warning. Raises DependencyError if no
+    engine can list its clusters, and the errors of `read_policies`.
+    """
+    from hasteward.builtin.policies.reading import read_policies
+
+    policies = read_policies(run.kubernetes(search.access))
+    for text in policies.broken:
+        run.warn("policy.invalid", text)
+    engines = [
+        engine
+        for _, engine in sorted(run.plugins.engines.items())
+        if isinstance(engine.info.capability(Capability.DISCOVER), Supported)
+    ]
+    found, unread = search.all(run, engines)
+    if unread and len(unread) == len(engines):
+        raise DependencyError(
+            f"no cluster and its policy could be read: {unread[0][1].reason}",
+            hint="" if search.namespace else "give --namespace",
+            code="policy.unread",
+        )
+    for engine, why in unread:
+        name = engine.info.name
+        run.warn("policy.unread", f"the clusters of {name} cannot be listed and are not pruned: {why.reason}")
+    retentions: dict[Key, Policy] = {}
+    for _, one in found:
+        policy = policies.of(one)
+        if policy is None or one.problem or not policy.active:
+            continue
+        for problem in policy.problems:
+            run.warn("policy.invalid", f"{one.cluster}: {problem}")
+        if policy.retention is not None:
+            cluster = one.cluster
+            retentions[cluster.engine.lower(), cluster.namespace, cluster.name] = policy.retention
+    return Retentions(retentions)

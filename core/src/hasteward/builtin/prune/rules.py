@@ -1,0 +1,200 @@
+"""Decide which backups a policy keeps, and why.
+
+Counting works as in restic: newest first, and `daily` keeps the newest backup of each of the last N days that
+have one. These rules are different:
+
+- The snapshots of one job count as one and are kept or removed together.
+- Each cluster is counted separately, even if another has the same name. After a change (a major upgrade, a
+  new resource) a cluster continues its count; a copy that is backed up at the same time does not.
+- Each selection of a cluster is a series of its own.
+- A worse backup never displaces a better one. Damaged and unproven snapshots, those that a drill found to
+  differ, those with an impossible date, those of an empty successor and those that may share known damage
+  count as worse. Each is counted only with those that are at least as good.
+- The newest proven and the newest verified backup of a series are always kept.
+- A backup belongs to the day that it was made on in the time zone that it records.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from hasteward.domain import zone
+from hasteward.domain.identity import Kinship, kinship
+from hasteward.domain.records import open_records
+from hasteward.domain.retention_policy import Policy, before
+from hasteward.domain.series import series_of
+from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotEntry, SnapshotType, manifest_path
+from hasteward.domain.verdict import VerdictResult
+
+#: snapshots carry the start time of their run, which may wait for a confirmation or a member before it writes
+#: them
+_LONGEST_WAIT = timedelta(days=1)
+
+
+@dataclass(frozen=True, slots=True)
+class Decision:
+    """Whether the snapshots of a job are kept, and the reasons."""
+
+    entries: tuple[SnapshotEntry, ...]
+    kept: bool
+    reasons: tuple[str, ...]
+
+
+#: (damaged, unproven, found to differ, impossible date, of an empty successor, may share damage):
+#: the greater, the worse
+_Rank = tuple[bool, bool, bool, bool, bool, bool]
+
+
+@dataclass(frozen=True, slots=True)
+class _Job:
+    """Snapshots that count as one. The job has the time and the cluster of `best`."""
+
+    entries: tuple[SnapshotEntry, ...]
+    best: Snapshot
+    rank: _Rank
+    #: the time in the zone of the backup
+    local: datetime
+
+
+def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[Decision]:
+    """The decision for every job in `found`, newest first."""
+    series: dict[Hashable, list[_Job]] = defaultdict(list)
+    for job in sorted(_jobs(found, now), key=lambda job: (job.best.time, job.best.id), reverse=True):
+        # each kind of backup has its own file and is counted separately; captures of a repair count together
+        diverged = job.best.tags.type == SnapshotType.DIVERGED
+        files = () if diverged else tuple(sorted({entry.snapshot.path for entry in job.entries}))
+        series[series_of(job.best), files].append(job)
+    decisions = [one for jobs in series.values() for one in _judge(jobs, policy, now)]
+    return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
+
+
+def _jobs(found: Sequence[SnapshotEntry], now: datetime) -> Iterator[_Job]:
+    misdated = _misdated([entry.snapshot for entry in found if entry.proven], now)
+    groups: dict[Hashable, list[tuple[_Rank, SnapshotEntry]]] = defaultdict(list)
+    for entry in found:
+        snapshot = entry.snapshot
+        differs = entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
+        lesser = entry.predecessor is not None
+        rank = entry.damaged, not entry.proven, differs, snapshot.id in misdated, lesser, entry.suspect
+        # include the cluster: two with the same name may have been backed up in the same second
+        groups[_cluster_key(snapshot), snapshot.tags.job or snapshot.id].append((rank, entry))
+    for ranked in groups.values():
+        rank, best = min(ranked, key=lambda pair: pair[0])
+        local = best.snapshot.time.astimezone(zone.from_tag(best.snapshot.tags.zone))
+        yield _Job(tuple(entry for _, entry in ranked), best.snapshot, rank, local)
+
+
+def _misdated(found: Iterable[Snapshot], now: datetime) -> set[str]:
+    """The ids of snapshots from the future, and of those dated before one that existed already."""
+    wrong = {one.id for one in found if one.time > now}
+    latest: dict[Hashable, datetime] = {}
+    written = [(one.made, one.time, one) for one in found if one.made is not None and one.time <= one.made]
+    for made, time, one in sorted(written, key=lambda each: each[:2]):
+        before = latest.setdefault((_cluster_key(one), one.path), time)
+        if time >= before:
+            latest[_cluster_key(one), one.path] = time
+        elif made - time > _LONGEST_WAIT:
+            wrong.add(one.id)
+    return wrong
+
+
+def _cluster_key(snapshot: Snapshot) -> Hashable:
+    return series_of(snapshot), snapshot.tags.identity
+
+
+def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Decision]:
+    stay = _always_kept(jobs, policy.min_backups)
+    for rank in sorted({job.rank for job in jobs}):
+        for history in _histories(job for job in jobs if job.rank <= rank):
+            for job, keeps, against in _count(history, policy, now):
+                if job.rank == rank:
+                    reasons = (*keeps, *stay[job.best.id])
+                    yield Decision(job.entries, bool(reasons), reasons or (against,))
+
+
+def _histories(jobs: Iterable[_Job]) -> Iterator[list[_Job]]:
+    """Jobs that are counted together: those of a cluster, before and after it changed."""
+    histories: list[tuple[list[_Job], dict[str, str]]] = []
+    for own in sorted(_by_cluster(jobs), key=lambda own: own[-1].best.time):
+        identifiers = own[0].best.identifiers
+        for earlier, known in reversed(histories):
+            ended = earlier[0].best.time < own[-1].best.time
+            if ended and kinship(known, identifiers) is not Kinship.OTHER:
+                earlier[:0] = own
+                known.update(identifiers)
+                break
+        else:
+            histories.append((own, identifiers))
+    return (history for history, _ in histories)
+
+
+def _by_cluster(jobs: Iterable[_Job]) -> Iterable[list[_Job]]:
+    clusters: dict[str, list[_Job]] = defaultdict(list)
+    for job in jobs:
+        clusters[job.best.tags.identity].append(job)
+    return clusters.values()
+
+
+def _always_kept(jobs: Iterable[_Job], least: int) -> dict[str, list[str]]:
+    """The jobs that no policy removes, by the id of their best snapshot, with the reasons."""
+    reasons: dict[str, list[str]] = defaultdict(list)
+    for own in _by_cluster(sorted(jobs, key=lambda job: job.rank)):
+        proven = [job for job in own if any(entry.proven for entry in job.entries)]
+        for place, job in enumerate(proven[: max(1, least)]):
+            reasons[job.best.id].append("min-backups" if place else "newest proven")
+        for job in [job for job in proven if any(entry.verified for entry in job.entries)][:1]:
+            reasons[job.best.id].append("newest verified")
+    return reasons
+
+
+def _count(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[tuple[_Job, list[str], str]]:
+    """Each job with the rules that keep it, and the reason to remove it if there are none."""
+    keeps: list[list[str]] = [["last"] if place < policy.last else [] for place in range(len(jobs))]
+    instead: dict[int, str] = {}
+    since = before(min(now, jobs[0].best.time), policy.within)
+    for place, job in enumerate(jobs):
+        if policy.within and job.best.time > since:
+            keeps[place].append(f"within {policy.within}")
+    rules: tuple[tuple[int, str, str, Callable[[datetime], Hashable]], ...] = (
+        (policy.daily, "daily", "day", datetime.date),
+        (policy.weekly, "weekly", "week", lambda time: time.isocalendar()[:2]),
+        (policy.monthly, "monthly", "month", lambda time: (time.year, time.month)),
+        (policy.yearly, "yearly", "year", lambda time: time.year),
+    )
+    for count, rule, period, of in rules:
+        left = count
+        kept: _Job | None = None
+        for place, job in enumerate(jobs):
+            same = kept is not None and of(kept.local) == of(job.local)
+            # if there are fewer than the rule asks for, also keep the oldest, as restic does
+            if left > 0 and (not same or place == len(jobs) - 1):
+                keeps[place].append(f"oldest {rule}" if same else rule)
+                kept = job
+                left -= 1
+            elif same and kept is not None:
+                instead.setdefault(place, f"{kept.best.short_id} is kept for that {period}")
+            else:
+                break
+    for place, job in enumerate(jobs):
+        yield job, keeps[place], instead.get(place, "older than the policy reaches")
+
+
+def leftovers(found: Sequence[Snapshot]) -> set[str]:
+    """The ids of manifests and verdicts whose data snapshot is not in `found`, of all checks but the
+    last, and of the records of damage that is settled.
+    """
+    data = [one for one in found if one.tags.type not in BESIDE]
+    manifests = {(one.tags.run, manifest_path(one.path)) for one in data}
+    trees = {one.tree for one in data}
+    checks = sorted((one.time, one.id) for one in found if one.tags.type == SnapshotType.CHECK)
+    damage = {one.id for one in found if one.tags.type == SnapshotType.DAMAGE}
+    records = {identity for _, identity in checks[:-1]} | (damage - {one.id for one in open_records(found)})
+    return records | {
+        one.id
+        for one in found
+        if (one.tags.type == SnapshotType.MANIFEST and (one.tags.run, one.path) not in manifests)
+        or (one.tags.type == SnapshotType.VERDICT and one.tags.subject.partition("-")[0] not in trees)
+    }

@@ -1,0 +1,86 @@
+"""``hasteward repair``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.triage.command import DEEP, depth_of
+from hasteward.cli.shared import YES
+from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.cli.session import Session
+
+NO_ESCROW = Setting(
+    "no_escrow",
+    Kind.BOOLEAN,
+    "Do not take a backup before the repair.",
+    env=("HASTEWARD_NO_ESCROW",),
+    default=False,
+    in_file=False,
+)
+DISCARD_BRANCH = Setting(
+    "discard_branch",
+    Kind.INTEGER,
+    "Discard the data that only member N has, without saving it first.",
+    metavar="N",
+    in_file=False,
+)
+PROMOTE = Setting(
+    "promote",
+    Kind.INTEGER,
+    "Make the data of member N that of the cluster, if the latest data is not on the primary.",
+    metavar="N",
+    in_file=False,
+)
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.repair.request import RepairRequest
+    from hasteward.builtin.repair.text import repair
+
+    settings, cluster = session.settings, session.cluster()
+    repository, unset = None, None
+    try:
+        repository = None if settings.flag("no_escrow") else session.repository()
+    except InvalidInput as error:
+        # a restart, or the end of an interrupted repair, needs none; a forced repair nearly always does
+        if error.code not in {"setting.missing", "repository.no_password"} or settings.flag("force"):
+            raise
+        unset = error
+    request = RepairRequest(
+        cluster,
+        repository,
+        instance=settings.integer("instance"),
+        force=settings.flag("force"),
+        discard_branch=settings.integer("discard_branch"),
+        depth=depth_of(settings),
+        promote=settings.integer("promote"),
+        unset=unset,
+    )
+    return session.perform(request, repair)
+
+
+VERB = Verb(
+    _run,
+    "Reads every member first, as `triage --deep` does, then repairs the unhealthy ones, one after the other."
+    " Data that only one member has is saved and proven before it is overwritten. If a run dies, the next one"
+    " finishes or undoes its repair; `hasteward undo` only undoes it.",
+    settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, YES, *CLUSTER, *REPOSITORY),
+    exit_codes={
+        **WORK_CODES,
+        ExitCode.REPOSITORY_LOCKED: "the repository is locked",
+        ExitCode.UNHEALTHY: "the cluster is not healthy (yet), or its health is unknown",
+        ExitCode.UNPROVEN: "the data to save first was not proven, so nothing was overwritten",
+    },
+    notes={
+        "instance": "Repair only this member. If the members have diverged, it is the one to overwrite; if a"
+        " majority is lost for good, the one to continue with.",
+        "force": "With -i: overwrite a member of a diverged cluster, or a healthy one; continue with the"
+        " remaining members if a majority is lost. With --promote: choose whose data stays if the members"
+        " have diverged. With either: decide where the files of a stopped member give no position.",
+    },
+    repository_on_demand=True,
+    data="hasteward.builtin.repair.request:RepairData",
+)

@@ -1,0 +1,139 @@
+"""Repair the unhealthy members of a cluster."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app import rights
+from hasteward.app.document import Shape
+from hasteward.app.results import ClusterData, PlanData
+from hasteward.builtin.triage.request import TriageData, data_of
+from hasteward.domain import repair as asked
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import ExitCode, InvalidInput, Refused
+from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.run import repair
+from hasteward.ports.context import Depth
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class TreatedData(Shape):
+    """A member that was repaired, or in a dry run would be."""
+
+    member: str
+    ordinal: int
+    remediation: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class SavedData(Shape):
+    """A snapshot that a repair made first: of what `member` had, or of the cluster if that is empty."""
+
+    snapshot: str
+    member: str
+
+
+@dataclass(frozen=True, slots=True)
+class RepairData(Shape):
+    """The members that were `treated`, those that were `skipped` and those that still recover (`waiting`).
+    `snapshots` were saved first; `saved` says what each holds.
+
+    `before` and `after` are triage reports, null if there is none. `settled` is the id of a dead run whose
+    repair was finished or undone first.
+    """
+
+    cluster: ClusterData
+    treated: tuple[TreatedData, ...]
+    skipped: tuple[str, ...]
+    waiting: tuple[str, ...]
+    snapshots: tuple[str, ...]
+    settled: str
+    before: TriageData | None
+    after: TriageData | None
+    dry_run: bool
+    plan: PlanData | None
+    saved: tuple[SavedData, ...]
+
+    @property
+    def status(self) -> ExitCode:
+        """UNHEALTHY if the last triage says so. A dry run is always OK."""
+        last = self.after or self.before
+        well = self.dry_run or last is None or last.healthy
+        return ExitCode.OK if well else ExitCode.UNHEALTHY
+
+
+@dataclass(frozen=True, slots=True)
+class RepairRequest:
+    """Repair the unhealthy members, or only member number `instance`; or make the data of member `promote`
+    that of the cluster. Without a `repository`, nothing is saved first; unless `unset` says why
+    there is none, which is the error if the repair has to save something.
+    """
+
+    command: ClassVar[str] = "repair"
+    cluster: ClusterRequest
+    repository: RepositoryRequest | None
+    instance: int | None = None
+    force: bool = False
+    discard_branch: int | None = None
+    depth: Depth = Depth.PLAIN
+    promote: int | None = None
+    unset: InvalidInput | None = None
+
+    def perform(self, run: Execution) -> RepairData:
+        """Repair them one after the other, the least destructive way that works."""
+        if self.instance is not None and self.promote is not None:
+            raise InvalidInput(
+                f"-i {self.instance} names a member to overwrite, --promote {self.promote} one whose data"
+                " stays: give only one of them",
+                code="repair.promote_and_instance",
+            )
+        # for a dry run, the engine only has to support planning
+        engine = run.engine(self.cluster, Capability.PLAN if run.dry_run else Capability.HEAL)
+        repository = run.repository(self.repository) if self.repository else None
+        needed = [Capability.TRIAGE, Capability.PLAN, Capability.HEAL]
+        needed += [Capability.DUMP] if repository else []
+        # the repository is not asked yet: one that is away must not keep an interrupted repair from ending
+        rights.require(run, self.cluster, engine, *needed)
+        request = asked.RepairRequest(
+            instance=self.instance,
+            force=self.force,
+            escrow=repository is not None or self.unset is not None,
+            discard_branch=self.discard_branch,
+            promote=self.promote,
+        )
+        context = run.context(self.cluster, self.depth)
+        try:
+            result = repair(engine, context, self.cluster.cluster, repository, request)
+        except Refused as error:
+            if self.unset is None or error.code != "escrow.no_repository":
+                raise
+            text = f"this repair saves data first: {self.unset.message}"
+            raise InvalidInput(text, hint=self.unset.hint, code=self.unset.code) from error
+        if self.unset is not None:
+            run.warn(
+                "repair.no_repository", f"a repair that saves data first would fail: {self.unset.message}"
+            )
+        if result.after is not None:
+            result = replace(result, after=advised(engine, context, result.after))
+        return RepairData(
+            cluster=ClusterData.of(self.cluster.cluster),
+            treated=tuple(
+                TreatedData(one.member, one.ordinal, one.remediation.value, one.reason)
+                for one in result.treated
+            ),
+            skipped=result.skipped,
+            waiting=result.waiting,
+            snapshots=result.snapshots,
+            settled=result.settled,
+            before=None if result.before is None else data_of(result.before),
+            after=None if result.after is None else data_of(result.after),
+            dry_run=result.dry_run,
+            plan=run.recorder.plan,
+            saved=tuple(SavedData(one.snapshot, one.member) for one in result.saved),
+        )

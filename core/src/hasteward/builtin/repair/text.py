@@ -1,0 +1,46 @@
+"""The text output of `repair`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.triage.text import triage
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.human import dry_run
+from hasteward.domain.report import Health
+
+if TYPE_CHECKING:
+    from hasteward.builtin.repair.request import RepairData
+
+#: a member that replicates again is repaired, even if it still lags
+_REPAIRED = frozenset({Health.HEALTHY, Health.LAGGING})
+
+
+def repair(data: RepairData, paint: Paint) -> Iterable[str]:
+    """The repaired members, the backups that were taken first, and the cluster's health now."""
+    if data.settled:
+        yield f"The unfinished repair of run {data.settled} was finished or undone first."
+    if data.dry_run:
+        yield from dry_run(data.plan, paint)
+        return
+    repaired = {one.member for one in data.after.members if one.health in _REPAIRED} if data.after else set()
+    for one in data.treated:
+        if one.member in repaired:
+            yield f"{paint.good('Repaired')} {one.member} by {one.remediation}"
+        else:
+            yield f"{paint.warn('Treated')} {one.member} by {one.remediation}, but it is not healthy yet"
+    for saved in data.saved:
+        what = f"what {saved.member} had" if saved.member else "the cluster"
+        yield f"  saved first: {what}, as snapshot {saved.snapshot[:8]}"
+    yield from (f"  {text}" for text in (*data.skipped, *data.waiting))
+    last = data.after
+    if not data.treated:
+        # if the cluster is unhealthy and nothing was repaired, the report says what is wrong and what helps
+        well = data.before is None or data.before.healthy
+        last = last if well else last or data.before
+        nothing = "Nothing else to repair." if data.settled else "Nothing to repair."
+        yield nothing if well else "There is nothing that a repair can do now."
+    if last is not None:
+        yield ""
+        yield from triage(last, paint)

@@ -1,0 +1,98 @@
+"""Restore a proven snapshot."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.adapters.lineage import StoredLineage
+from hasteward.adapters.restic.known import default_state_file
+from hasteward.app import rights
+from hasteward.app.document import Shape
+from hasteward.app.results import ClusterData, PlanData
+from hasteward.domain.capability import Capability
+from hasteward.pipelines import restore as operation
+from hasteward.pipelines.extract import choose, is_capture
+from hasteward.ports.context import RestoreOptions
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.plugins import Engine
+    from hasteward.ports.lineage import Lineage
+    from hasteward.ports.repository import Repository
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreData(Shape):
+    """What was restored, where the replaced data is kept, and what was checked.
+
+    `undo` is the command that undoes the restore, empty if that is not possible.
+    """
+
+    cluster: ClusterData
+    snapshot: str
+    restored: tuple[str, ...]
+    kept: tuple[str, ...]
+    checks: tuple[str, ...]
+    undo: str
+    seconds: float
+    dry_run: bool
+    plan: PlanData | None
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreRequest:
+    """Restore `snapshot`: an id, or ``latest``. `flags` are the command-line flags that repeat this restore,
+    for suggested commands; by default those of the cluster.
+    """
+
+    command: ClassVar[str] = "restore"
+    cluster: ClusterRequest
+    repository: RepositoryRequest
+    snapshot: str = "latest"
+    options: RestoreOptions = field(default_factory=RestoreOptions)
+    flags: tuple[str, ...] | None = None
+
+    def perform(self, run: Execution) -> RestoreData:
+        """Load the new data next to the live data, check it, and make it live in a single step."""
+        engine, cluster = run.engine(self.cluster, Capability.RESTORE), self.cluster.cluster
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        rights.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
+        if engine.info.capture is not None and self.options.instance is not None:
+            self._allowed_to_extract(run, engine, repository)
+        request = operation.RestoreRequest(
+            snapshot=self.snapshot,
+            options=self.options,
+            agreed=run.confirmation.agreed and not run.dry_run,
+            command=self.cluster.command("restore", flags=self.flags),
+            lineage=_lineage(),
+        )
+        result = operation.restore(engine, run.context(self.cluster), cluster, repository, request)
+        undoes = result.outcome.kept and engine.puts_back is not None
+        return RestoreData(
+            cluster=ClusterData.of(cluster),
+            snapshot=result.snapshot,
+            restored=result.outcome.restored,
+            kept=result.outcome.kept,
+            checks=result.outcome.checks,
+            undo=self.cluster.command("undo", run.run.id) if undoes else "",
+            seconds=result.seconds,
+            dry_run=result.dry_run,
+            plan=run.recorder.plan,
+        )
+
+    def _allowed_to_extract(self, run: Execution, engine: Engine, repository: Repository) -> None:
+        """Restoring captured files needs more rights than restoring a dump. Check them before the start."""
+        layout, instance = engine.layout(self.cluster.options), self.options.instance
+        cluster = self.cluster.cluster
+        entry = choose(engine, repository, self.snapshot, layout, cluster=cluster, instance=instance)
+        if is_capture(engine, entry):
+            rights.require(run, self.cluster, engine, Capability.EXTRACT)
+
+
+def _lineage() -> Lineage:
+    state = default_state_file(os.environ)
+    return StoredLineage(state and state.with_name("restored.json"))

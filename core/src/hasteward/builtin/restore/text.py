@@ -1,0 +1,28 @@
+"""The text output of `restore`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.human import dry_run, flags
+from hasteward.cli.render.units import seconds
+
+if TYPE_CHECKING:
+    from hasteward.builtin.restore.request import RestoreData
+
+
+def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
+    """What is live now. `looks` is False if the engine does not support triage."""
+    if data.dry_run:
+        yield from dry_run(data.plan, paint)
+        return
+    yield f"{paint.good('Restored')} from snapshot {data.snapshot[:8]} in {seconds(data.seconds)}"
+    yield from (f"  live now: {text}" for text in data.restored)
+    yield from (f"  kept:     {text}" for text in data.kept)
+    yield from (f"  checked:  {text}" for text in data.checks)
+    if data.undo:
+        yield f"Undo it: {data.undo}"
+    if looks:
+        yield f"Look at it: hasteward triage {flags(data.cluster)}"

@@ -1,0 +1,218 @@
+"""A boto3 client that reaches what restic reaches, as whoever restic is.
+
+Everything comes from restic's environment. boto3's own settings (profiles, endpoints, its authorities) are
+not used, because restic does not know them.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import hashlib
+import os
+import ssl
+import subprocess
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any, assert_never
+
+import botocore.session
+from botocore import UNSIGNED
+from botocore import credentials as aws
+from botocore.config import Config
+from botocore.exceptions import ClientError, CredentialRetrievalError
+from botocore.utils import InstanceMetadataFetcher
+
+from hasteward.adapters.stores.address import Address, proxy_for
+from hasteward.adapters.stores.credentials import (
+    Container,
+    Keys,
+    Machine,
+    Process,
+    Role,
+    Source,
+    WebIdentity,
+    role_of,
+    source_of,
+)
+from hasteward.builtin.s3.trust import authorities
+from hasteward.domain.errors import InvalidInput, PermissionDenied
+
+#: parallel requests; each spends most of its time waiting for the network
+AT_ONCE = 16
+_FIRST_REGION = "us-east-1"
+#: for each setting of a session: its key in a file, its variable, its default, a conversion
+_ISOLATED = {
+    "profile": (None, None, None, None),
+    "config_file": (None, None, os.devnull, None),
+    "credentials_file": (None, None, os.devnull, None),
+    "ca_bundle": (None, None, None, None),
+}
+
+
+def connect(address: Address, environment: Mapping[str, str]) -> Any:
+    """A client for the bucket, in its region. Raises our errors, and those of botocore."""
+    credentials = credentials_from(source_of(environment), environment)
+    if role := role_of(environment):
+        credentials = _assumed(role, credentials, environment)
+
+    def client(endpoint: str, region: str) -> Any:
+        made = _client(
+            "s3", endpoint, region, credentials, environment, s3={"addressing_style": address.style}
+        )
+        made.meta.events.register("before-sign.s3.PutObjectRetention", _with_md5)
+        return made
+
+    region = address.region(environment)
+    if not region:
+        guess = environment.get("AWS_REGION") or _FIRST_REGION
+        region = _asked_region(client(address.endpoint(), guess), address.bucket) or guess
+    return client(address.endpoint(region), region)
+
+
+def _asked_region(client: Any, bucket: str) -> str:
+    """The bucket's region; "" if the store does not tell. A refusal often names it, too."""
+    for ask in (client.get_bucket_location, client.head_bucket):
+        try:
+            answer = ask(Bucket=bucket)
+        except ClientError as error:
+            answer = error.response
+        if "LocationConstraint" in answer:
+            said = answer["LocationConstraint"] or _FIRST_REGION
+            return "eu-west-1" if said == "EU" else str(said)
+        headers = answer.get("ResponseMetadata", {}).get("HTTPHeaders", {})
+        if named := answer.get("Error", {}).get("Region") or headers.get("x-amz-bucket-region"):
+            return str(named)
+    return ""
+
+
+def _with_md5(request: Any, **_: Any) -> None:
+    """Replace boto3's checksum with Content-MD5, the only one that every store accepts."""
+    for name in [name for name in request.headers if "checksum" in name.lower()]:
+        del request.headers[name]
+    digest = hashlib.md5(request.body, usedforsecurity=False).digest()
+    del request.headers["Content-MD5"]
+    request.headers["Content-MD5"] = base64.b64encode(digest).decode()
+
+
+def credentials_from(source: Source, environment: Mapping[str, str]) -> Any:
+    """The credentials for botocore, which renews them before they expire."""
+    match source:
+        case Keys(key, secret, token):
+            return aws.Credentials(key, secret, token or None)
+        case Process(command):
+            return _printed(command, environment)
+        case WebIdentity(file, role):
+            sts = _client("sts", role.endpoint, role.region, None, environment)
+            ask = partial(sts.assume_role_with_web_identity, **role.parameters)
+            return _renewed(role, lambda: ask(WebIdentityToken=_token(file)))
+        case Container():
+            found = aws.ContainerProvider(environment).load()
+        case Machine():
+            service = {"ec2_metadata_service_endpoint": environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
+            fetcher = InstanceMetadataFetcher(timeout=5, env=environment, config=service)
+            found = aws.InstanceMetadataProvider(fetcher).load()
+        case _:
+            assert_never(source)
+    if found is None:
+        raise InvalidInput(
+            "no credentials for S3 were found",
+            hint="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give --credentials-file",
+            code="repository.no_credentials",
+        )
+    return found
+
+
+def _printed(command: str, environment: Mapping[str, str]) -> Any:
+    profiles = {"profiles": {"": {"credential_process": command}}}
+    try:
+        return aws.ProcessProvider("", lambda: profiles, partial(subprocess.Popen, env=environment)).load()
+    except (CredentialRetrievalError, OSError, ValueError):
+        # not chained: the error quotes what the program has printed
+        raise InvalidInput(
+            "the credential_process of the profile has printed no credentials",
+            hint="run it yourself to see what it says",
+            code="repository.no_credentials",
+        ) from None
+
+
+def _token(file: str) -> str:
+    try:
+        return Path(file).read_text("utf-8", "replace").strip()
+    except OSError as error:
+        raise InvalidInput(
+            f"{file} in AWS_WEB_IDENTITY_TOKEN_FILE cannot be read: {error.strerror}",
+            code="repository.no_credentials",
+        ) from error
+
+
+def _assumed(role: Role, credentials: Any, environment: Mapping[str, str]) -> Any:
+    sts = _client("sts", role.endpoint, role.region, credentials, environment)
+    return _renewed(role, partial(sts.assume_role, **role.parameters))
+
+
+def _renewed(role: Role, ask: Callable[[], Any]) -> Any:
+    def renew() -> dict[str, str]:
+        try:
+            given = ask()["Credentials"]
+        except ClientError as error:
+            raise PermissionDenied(
+                f"the role {role.parameters['RoleArn']} cannot be assumed: {error}", code="store.role"
+            ) from error
+        return {
+            "access_key": given["AccessKeyId"],
+            "secret_key": given["SecretAccessKey"],
+            "token": given["SessionToken"],
+            "expiry_time": given["Expiration"].isoformat(),
+        }
+
+    return aws.RefreshableCredentials.create_from_metadata(renew(), renew, "sts")
+
+
+class _Given:
+    """Takes the place of botocore's search for credentials."""
+
+    def __init__(self, credentials: Any) -> None:
+        self.load_credentials = lambda: credentials
+
+
+def _client(
+    service: str, endpoint: str, region: str, credentials: Any, environment: Mapping[str, str], **more: Any
+) -> Any:
+    """A client that signs with `credentials`, or not at all if they are None."""
+    session = botocore.session.Session(_ISOLATED)
+    session.register_component("credential_provider", _Given(credentials))
+    secure, proxy = endpoint.startswith("https:"), proxy_for(endpoint, environment)
+    client = session.create_client(
+        service,
+        endpoint_url=endpoint,
+        region_name=region or _FIRST_REGION,
+        verify=authorities(environment) if secure else None,
+        config=Config(
+            signature_version=None if credentials else UNSIGNED,
+            client_cert=environment.get("RESTIC_TLS_CLIENT_CERT") or None,
+            proxies={"https" if secure else "http": proxy} if proxy else {},
+            defaults_mode="legacy",
+            use_dualstack_endpoint=False,
+            use_fips_endpoint=False,
+            # other stores have names for roles that AWS would refuse
+            parameter_validation=False,
+            max_pool_connections=AT_ONCE,
+            connect_timeout=10,
+            retries={"mode": "standard", "max_attempts": 4},
+            # S3-compatible stores often do not support the newer checksums
+            request_checksum_calculation="when_required",
+            response_checksum_validation="when_required",
+            **more,
+        ),
+    )
+    with contextlib.suppress(AttributeError, KeyError):
+        _trust_like_go(client)
+    return client
+
+
+def _trust_like_go(client: Any) -> None:
+    """Go trusts every certificate that it is given, also one that is no root; botocore has no setting."""
+    pools = client._endpoint.http_session._manager  # noqa: SLF001 (the only way to its TLS context)
+    pools.connection_pool_kw["ssl_context"].verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

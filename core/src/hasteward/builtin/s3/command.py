@@ -1,0 +1,72 @@
+"""``hasteward recover``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from hasteward.cli.shared import DRY_RUN
+from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.builtin.s3.request import RecoverData
+    from hasteward.cli.render.console import Paint
+    from hasteward.cli.session import Session
+
+TO = Setting(
+    "to",
+    Kind.TEXT,
+    "Time to go back to, for example 2026-12-20T03:00 (UTC, unless it has an offset).",
+    metavar="TIME",
+    in_file=False,
+)
+
+
+def _text(data: RecoverData, paint: Paint) -> Iterable[str]:
+    from hasteward.domain.units import counted
+
+    if not data.files and not data.hidden:
+        yield "No file was deleted or overwritten since then"
+        return
+    if data.files:
+        files = counted(data.files, "file")
+        yield f"{files} would be restored" if data.dry_run else paint.good(f"Restored {files}")
+    for name in data.hidden:
+        yield f"{name} {'would be' if data.dry_run else 'is'} hidden, because restic cannot read it"
+    if not data.dry_run:
+        yield "next: hasteward check"
+
+
+def _time(text: str) -> datetime:
+    try:
+        found = datetime.fromisoformat(text)
+    except ValueError:
+        raise InvalidInput(
+            f"--to: {text!r} is not a time", hint="for example --to 2026-12-20T03:00"
+        ) from None
+    return found.astimezone(UTC) if found.tzinfo else found.replace(tzinfo=UTC)
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.s3.request import RecoverRequest
+
+    when = _time(session.settings.required("to"))
+    return session.perform(RecoverRequest(session.repository(), when), _text)
+
+
+VERB = Verb(
+    _run,
+    "For a repository in a bucket with versioning. Restores the files that were deleted or overwritten after"
+    " that time, by accident or by somebody with the credentials of the backups. Newer files stay, including"
+    " backups, but those that restic cannot read are hidden."
+    " Needs the credentials of the administrator (deploy/s3).",
+    settings=(TO, DRY_RUN, *REPOSITORY),
+    exit_codes={
+        code: text
+        for code, text in STORE_CODES.items()
+        if code not in {ExitCode.NO_REPOSITORY, ExitCode.WRONG_PASSWORD}
+    },
+    data="hasteward.builtin.s3.request:RecoverData",
+)

@@ -1,0 +1,39 @@
+"""A repository that is gone from a bucket may still be there in the versions of its files."""
+
+from __future__ import annotations
+
+import contextlib
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from hasteward.adapters.stores.address import is_s3
+from hasteward.builtin.s3.rules import before_loss
+from hasteward.domain.errors import HastewardError
+
+if TYPE_CHECKING:
+    from hasteward.ports.request import RepositoryRequest
+
+
+def way_back(request: RepositoryRequest) -> str:
+    """A hint with the command that brings back a deleted or replaced repository; "" if none is known."""
+    if not is_s3(request.location):
+        return ""
+    from hasteward.builtin.s3.bucket import Bucket
+
+    with contextlib.suppress(HastewardError):
+        bucket = Bucket(request.location, request.credentials)
+        config = f"{bucket.prefix}config"
+        # one small request first, because most places never had a repository
+        if before_loss(bucket.versions("config"), config) is not None:
+            when = before_loss((one for one in bucket.versions() if not bucket.is_lock(one)), config)
+            return recover_hint(request, when) if when else ""
+    return ""
+
+
+def recover_hint(request: RepositoryRequest, when: datetime) -> str:
+    """The hint to go back to this time."""
+    from hasteward.adapters.restic.location import command_for
+
+    time = when.replace(tzinfo=None).isoformat(timespec="milliseconds" if when.microsecond else "seconds")
+    command = command_for(request.location, request.words, "recover", "--to", time)
+    return f"the bucket still has the earlier files, which its administrator can restore: {command}"

@@ -1,0 +1,136 @@
+"""Calculate how much space the backups of each cluster need, and how they grow."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Shape
+from hasteward.app.execution import launcher_of
+from hasteward.builtin.stats.rules import growth, sizes
+from hasteward.domain.records import known_damage
+from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
+from hasteward.ports.request import RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+#: each restic process uses a CPU core
+_AT_ONCE = 4
+
+
+@dataclass(frozen=True, slots=True)
+class SizeData(Shape):
+    """The size of a backup."""
+
+    time: datetime
+    size: int
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatsData(Shape):
+    """The backups of a cluster: their number, and the time (`newest`) and `size` of the last one.
+
+    `total` is the size of all dumps, and `stored` the space that they need in the repository. `growth` is how
+    much a backup grows in 30 days, null if the backups cover less than a week. `sizes` contains the last
+    backup of each day of a month.
+    """
+
+    engine: str
+    namespace: str
+    cluster: str
+    backups: int
+    newest: datetime
+    size: int | None
+    growth: int | None
+    total: int
+    stored: int
+    sizes: tuple[SizeData, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class StatsData(Shape):
+    """The clusters by namespace and name. `total` and `stored` always apply to the whole repository.
+
+    So do `damageFound`, the time when a check found damage that is still there, else null, and `damaged`, the
+    number of backups that it hurts.
+    """
+
+    repository: str
+    location: str
+    backups: int
+    total: int
+    stored: int
+    clusters: tuple[ClusterStatsData, ...]
+    damage_found: datetime | None = None
+    damaged: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class StatsRequest:
+    """Calculate the size of the backups of all matching clusters. An empty filter matches all. Without
+    `clusters`, only the size of the whole repository is calculated.
+    """
+
+    command: ClassVar[str] = "stats"
+    repository: RepositoryRequest
+    engine: str = ""
+    namespace: str = ""
+    cluster: str = ""
+    clusters: bool = True
+
+    def perform(self, run: Execution) -> StatsData:
+        """Calculate it. Only proven snapshots count as backups."""
+        from hasteward.builtin.stats.restic import stored
+
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        info, launcher = repository.open(), launcher_of(repository)
+        snapshots = repository.snapshots()
+        listed, damage = entries(snapshots), known_damage(snapshots)
+        every = [entry.snapshot for entry in listed if entry.proven]
+        wanted = SnapshotFilter(self.engine.lower(), self.namespace, self.cluster)
+        found: dict[tuple[str, str, str], list[Snapshot]] = {}
+        for one in every if self.clusters else ():
+            if wanted.matches(one):
+                found.setdefault((one.tags.namespace, one.tags.cluster, one.tags.engine), []).append(one)
+        chosen = sorted(found)
+        tags = [(f"namespace={name[0]}", f"cluster={name[1]}", f"engine={name[2]}") for name in chosen]
+        with ThreadPoolExecutor(_AT_ONCE) as pool:
+            whole, *taken = pool.map(lambda one: stored(launcher, one), [(), *tags])
+        return StatsData(
+            repository=info.id,
+            location=info.location,
+            backups=len(every),
+            total=_total(every),
+            stored=whole,
+            clusters=tuple(_cluster(found[name], size) for name, size in zip(chosen, taken, strict=True)),
+            damage_found=damage.found if damage else None,
+            damaged=sum(entry.damaged for entry in listed),
+        )
+
+
+def _total(snapshots: Iterable[Snapshot]) -> int:
+    return sum(one.size or 0 for one in snapshots)
+
+
+def _cluster(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsData:
+    """`snapshots` are sorted, newest first. Only backups of the whole cluster count for the growth."""
+    dumps = [one for one in snapshots if one.tags.type == SnapshotType.BACKUP]
+    newest = (dumps or snapshots)[0]
+    series = sizes(dumps)
+    return ClusterStatsData(
+        engine=newest.tags.engine,
+        namespace=newest.tags.namespace,
+        cluster=newest.tags.cluster,
+        backups=len(snapshots),
+        newest=newest.time,
+        size=newest.size,
+        growth=growth(series),
+        total=_total(snapshots),
+        stored=stored,
+        sizes=tuple(SizeData(one.time, one.size) for one in series),
+    )

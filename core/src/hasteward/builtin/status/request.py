@@ -1,0 +1,177 @@
+"""Triage all clusters, and summarize each."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.clusters import Search, each
+from hasteward.app.document import Shape
+from hasteward.app.report import known
+from hasteward.app.results import ClusterData
+from hasteward.app.rights import connect
+from hasteward.builtin.policies.cluster_policy import ClusterPolicyData, policies_for, policy_data
+from hasteward.builtin.status.broken import BrokenData, broken_promises
+from hasteward.builtin.triage.request import data_of
+from hasteward.builtin.triage.verdict import State, verdict
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.events import Event, Warned
+from hasteward.domain.reading import Forbidden, Unread
+from hasteward.domain.report import Health
+from hasteward.ports.request import Access
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.domain.cluster import ClusterRef
+    from hasteward.domain.option import Value
+    from hasteward.plugins import Engine
+    from hasteward.ports.discovery import FoundCluster
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatusData(Shape):
+    """A cluster. `state` is healthy, unhealthy or split-brain; unknown if triage could not tell, unread if it
+    has failed, untriaged if the engine does not support it. `reason` is empty for a healthy cluster.
+
+    `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none.
+    """
+
+    cluster: ClusterData
+    state: str
+    reason: str
+    members: int | None = None
+    healthy: int | None = None
+    primaries: tuple[str, ...] = ()
+    policy: ClusterPolicyData | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class UnlistedData(Shape):
+    """An engine whose clusters are not listed, and why. `asked` is false if it does not support discovery."""
+
+    engine: str
+    asked: bool
+    reason: str
+    next: str
+
+
+@dataclass(frozen=True, slots=True)
+class StatusData(Shape):
+    """All clusters, by namespace and name. `time` is the time of the triage.
+
+    `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
+    be judged; it is empty if they could.
+    """
+
+    clusters: tuple[ClusterStatusData, ...]
+    unlisted: tuple[UnlistedData, ...]
+    time: datetime
+    broken: tuple[BrokenData, ...] = ()
+    unjudged: str = ""
+
+    @property
+    def status(self) -> ExitCode:
+        """UNHEALTHY takes precedence over clusters that could not be triaged."""
+        states = {one.state for one in self.clusters}
+        if self.broken or states & {State.UNHEALTHY, State.SPLIT_BRAIN, State.UNKNOWN}:
+            return ExitCode.UNHEALTHY
+        if State.UNREAD in states or any(one.asked for one in self.unlisted):
+            return ExitCode.PARTIAL if self.clusters else ExitCode.DEPENDENCY
+        return ExitCode.OK
+
+
+@dataclass(frozen=True, slots=True)
+class StatusRequest:
+    """Triage all clusters, up to `at_once` at a time. An empty `engine` or `namespace` matches all."""
+
+    command: ClassVar[str] = "get status"
+    access: Access = field(default_factory=Access)
+    engine: str = ""
+    namespace: str = ""
+    options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
+    at_once: int = 4
+
+    def perform(self, run: Execution) -> StatusData:
+        """Triage them. If one cannot be read, the others are still triaged."""
+        engines, unable = self._engines(run)
+        connect(run.kubernetes(self.access), self.namespace)
+        search = Search(self.access, self.namespace, self.options)
+        found, unread = search.all(run, engines)
+        policies, now = policies_for(run, self.access, [one for _, one in found]), run.clock.now()
+        if isinstance(policies, Unread):
+            run.recorder.detail(f"no policy is shown: {policies.reason}")
+
+        def look(one: tuple[Engine, FoundCluster]) -> ClusterStatusData:
+            return replace(_look(run, search, *one), policy=policy_data(one[1], policies, now))
+
+        return StatusData(
+            tuple(each(found, look, self.at_once)),
+            (*(self._unlisted(*one) for one in unread), *unable),
+            now,
+            *broken_promises(run.kubernetes(self.access), found, policies, now),
+        )
+
+    def _engines(self, run: Execution) -> tuple[list[Engine], list[UnlistedData]]:
+        """The engines that can list their clusters, and those that cannot."""
+        plugins = run.plugins
+        if self.engine:
+            name = self.engine if self.engine in plugins.engines else self.engine.lower()
+            engine = plugins.engine(name)
+            engine.require(Capability.DISCOVER)
+            return [engine], []
+        if not plugins.engines:
+            raise InvalidInput(
+                "no engine is installed", hint="pip install hasteward-<engine>", code="engine.unknown"
+            )
+        able, unable = [], []
+        for name, engine in sorted(plugins.engines.items()):
+            try:
+                engine.require(Capability.DISCOVER)
+                able.append(engine)
+            except InvalidInput as error:
+                unable.append(UnlistedData(name, asked=False, reason=error.message, next=""))
+        return able, unable
+
+    def _unlisted(self, engine: Engine, unread: Unread) -> UnlistedData:
+        elsewhere = isinstance(unread, Forbidden) and not self.namespace
+        hint = "give --namespace" if elsewhere else ""
+        return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
+
+
+def _look(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
+    about = ClusterData.of(found.cluster)
+    if found.problem:
+        return ClusterStatusData(about, State.UNTRIAGED if found.foreign else State.UNREAD, found.problem)
+    try:
+        spec = engine.require(Capability.TRIAGE)
+    except InvalidInput as error:
+        return ClusterStatusData(about, State.UNTRIAGED, error.message)
+    context = replace(run.context(search.request(engine, found)), reporter=_Warnings(run, found.cluster))
+    try:
+        report = spec.triage(context=context, cluster=found.cluster)
+    except Exception as failure:  # noqa: BLE001  it must not stop the triage of other clusters
+        return ClusterStatusData(about, State.UNREAD, known(failure).message)
+    state, reason = verdict(data_of(report))
+    return ClusterStatusData(
+        cluster=about,
+        state=state,
+        reason=reason,
+        members=len(report.assessments),
+        healthy=sum(one.health is Health.HEALTHY for one in report.assessments),
+        primaries=report.primaries,
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class _Warnings:
+    """Only forwards the warnings, with the name of the cluster, because many clusters are triaged at once."""
+
+    run: Execution
+    cluster: ClusterRef
+
+    def emit(self, event: Event) -> None:
+        if isinstance(event, Warned):
+            self.run.warn(event.code, f"{self.cluster}: {event.text}")

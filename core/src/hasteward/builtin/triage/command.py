@@ -1,0 +1,63 @@
+"""``hasteward triage``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.cli.verb import CLUSTER, REPOSITORY, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.cli.session import Session
+    from hasteward.config.resolve import Settings
+    from hasteward.ports.context import Depth
+
+DEEP = Setting(
+    "deep",
+    Kind.CHOICE,
+    "Also read members that do not answer, with read-only helper pods; `stop` may stop their servers for it.",
+    env=("HASTEWARD_DEEP",),
+    default="no",
+    choices=("no", "yes", "stop"),
+    bare="yes",
+    in_file=False,
+)
+
+
+def depth_of(settings: Settings) -> Depth:
+    """How far triage may go, from ``--deep``."""
+    from hasteward.ports.context import Depth
+
+    return {"no": Depth.PLAIN, "yes": Depth.DEEP, "stop": Depth.STOP}[settings.text("deep")]
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.triage.request import TriageRequest
+    from hasteward.builtin.triage.text import triage
+
+    return session.perform(TriageRequest(session.cluster(), depth_of(session.settings)), triage)
+
+
+VERB = Verb(
+    _run,
+    "Reads through the API and changes nothing. What could not be read is reported as not known, never as"
+    " unhealthy. Missing rights cause a warning. With --deep, it may create read-only helper pods on volumes"
+    " that no pod uses. With --deep=stop, it also stops servers that run but do not answer (never the"
+    " primary), reads their files, and starts them again; it shows a plan, takes the cluster's Lease, and"
+    " needs the rights of a repair. If the run dies in between, `hasteward undo` starts the server again.",
+    settings=(DEEP, *CLUSTER, *REPOSITORY),
+    needs_repository=False,
+    exit_codes={
+        ExitCode.INVALID: "a value is invalid, or the cluster does not exist",
+        ExitCode.DEPENDENCY: "the API cannot be reached, or rejects your credentials",
+        ExitCode.UNHEALTHY: "the cluster is not healthy, or its health is unknown",
+        ExitCode.REFUSED: "with --deep=stop: another run is active, or the cluster has changed meanwhile",
+    },
+    notes={
+        "instance": "Accepted; triage always looks at every member.",
+        "force": "Accepted; triage has nothing to override.",
+        "backups_path": "Not opened; the commands that triage suggests repeat it and its password's source.",
+        "dry_run": "With --deep=stop: show which servers it would stop.",
+    },
+    data="hasteward.builtin.triage.request:TriageData",
+)

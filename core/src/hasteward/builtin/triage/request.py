@@ -1,0 +1,151 @@
+"""Triage a cluster."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from hasteward.app import rights
+from hasteward.app.document import Shape
+from hasteward.app.results import ClusterData, PlanData
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import ExitCode
+from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.stopped import triage
+from hasteward.ports.context import Depth
+from hasteward.ports.request import ClusterRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.domain.report import TriageReport
+
+
+@dataclass(frozen=True, slots=True)
+class BranchData(Shape):
+    """The data that only this member has. `commits` is null if they could not be counted."""
+
+    text: str
+    commits: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class MemberData(Shape):
+    """A member: its `health`, the `evidence` for it, and what is `missing` to know more.
+
+    `ordinal` is its number for ``-i``. `remediation` (none, restart, wait, rewind, reseed) is the least that
+    would make it healthy. `branch` is null if the member has no data of its own.
+    """
+
+    member: str
+    role: str
+    health: str
+    evidence: tuple[str, ...]
+    missing: tuple[str, ...]
+    details: dict[str, Any]
+    ordinal: int | None
+    remediation: str
+    reason: str
+    branch: BranchData | None
+
+
+@dataclass(frozen=True, slots=True)
+class DiagnosisData(Shape):
+    """A finding with its evidence, and the commands that help."""
+
+    id: str
+    severity: str
+    summary: str
+    evidence: tuple[str, ...]
+    remedy: str
+    member: str
+
+
+@dataclass(frozen=True, slots=True)
+class TriageData(Shape):
+    """The report. `authority`: provable, leader_not_primary, diverged, majority_lost or undeterminable.
+
+    `newest` are the members that are proven to have the latest data, `donors` are those that others can be
+    rebuilt from. `plan` shows which servers ``--deep=stop`` would stop; it is null without a dry run.
+    `maintenance` says how a user has disabled the automation around the cluster, "" if nobody has.
+    `illegible` are stopped members whose files give no position, if that is all that is unknown.
+    """
+
+    cluster: ClusterData
+    healthy: bool
+    authority: str
+    authority_reason: str
+    members: tuple[MemberData, ...]
+    diagnoses: tuple[DiagnosisData, ...]
+    details: dict[str, Any]
+    newest: tuple[str, ...]
+    primaries: tuple[str, ...]
+    donors: tuple[str, ...]
+    plan: PlanData | None
+    maintenance: str
+    illegible: tuple[str, ...] = ()
+
+    @property
+    def status(self) -> ExitCode:
+        """UNHEALTHY unless the cluster is known to be healthy."""
+        return ExitCode.OK if self.healthy else ExitCode.UNHEALTHY
+
+
+@dataclass(frozen=True, slots=True)
+class TriageRequest:
+    """Triage a cluster. `depth` limits what it may do. With `warn`, missing rights cause a warning, and
+    an unfinished repair, or the choices of a person, become a diagnosis.
+    """
+
+    command: ClassVar[str] = "triage"
+    cluster: ClusterRequest
+    depth: Depth = Depth.PLAIN
+    warn: bool = True
+
+    def perform(self, run: Execution) -> TriageData:
+        """Triage it. Changes nothing, except with `Depth.STOP`."""
+        engine = run.engine(self.cluster, Capability.TRIAGE)
+        if self.depth is Depth.STOP and engine.stops is not None:
+            rights.require(run, self.cluster, engine, Capability.TRIAGE, Capability.HEAL)
+        elif self.warn:
+            rights.warn(run, self.cluster, engine, Capability.TRIAGE)
+        context = run.context(self.cluster, self.depth)
+        report = triage(engine, context, self.cluster.cluster)
+        if self.warn:
+            report = advised(engine, context, report)
+        return replace(data_of(report), plan=run.recorder.plan if run.dry_run else None)
+
+
+def data_of(report: TriageReport) -> TriageData:
+    """Convert a report."""
+    return TriageData(
+        cluster=ClusterData.of(report.cluster),
+        healthy=report.healthy,
+        authority=report.authority.value,
+        authority_reason=report.authority_reason,
+        members=tuple(
+            MemberData(
+                member=one.member,
+                role=one.role,
+                health=one.health.value,
+                evidence=one.evidence,
+                missing=one.missing,
+                details=dict(one.details),
+                ordinal=one.ordinal,
+                remediation=one.remediation.value,
+                reason=one.reason,
+                branch=None if one.branch is None else BranchData(one.branch.text, one.branch.commits),
+            )
+            for one in report.assessments
+        ),
+        diagnoses=tuple(
+            DiagnosisData(one.id, one.severity.value, one.summary, one.evidence, one.remedy, one.member)
+            for one in report.diagnoses
+        ),
+        details=dict(report.details),
+        newest=report.newest,
+        primaries=report.primaries,
+        donors=report.donors,
+        plan=None,
+        maintenance=report.maintenance,
+        illegible=report.illegible,
+    )

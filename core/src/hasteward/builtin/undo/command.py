@@ -1,0 +1,43 @@
+"""``hasteward undo``."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward.cli.shared import YES
+from hasteward.cli.verb import CLUSTER, Answer, Argument, Verb
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.cli.session import Session
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.undo.request import UndoRequest
+    from hasteward.builtin.undo.text import undo
+
+    cluster = session.cluster()
+    request = UndoRequest(cluster, session.word("run"))
+    return session.perform(request, partial(undo, looks=session.has_triage(cluster)))
+
+
+VERB = Verb(
+    _run,
+    "Undoes the steps of a repair that was killed or has failed: fences, helper pods, paused reconciliation."
+    " After a step that cannot be undone, it refuses and names the command that finishes the repair. If no"
+    " repair is unfinished, it undoes the last restore: the replaced data becomes live again, and the"
+    " restored data is kept in its place. RUN is the id of an earlier run.",
+    settings=(YES, *CLUSTER),
+    exit_codes={
+        ExitCode.INVALID: "a value is invalid, or the unfinished repair is that of another run",
+        ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
+        ExitCode.REFUSED: "it cannot be undone any more, was not confirmed, or another run is active",
+    },
+    arguments=(Argument("run", required=False),),
+    notes={
+        "instance": "Accepted; the journal names the member.",
+        "force": "Accepted; undo has nothing to override.",
+    },
+    data="hasteward.builtin.undo.request:UndoData",
+)

@@ -1,0 +1,59 @@
+"""Undo an unfinished repair, or the last restore."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app import rights
+from hasteward.app.document import Shape
+from hasteward.app.results import ClusterData, PlanData
+from hasteward.pipelines.repair.undo import capabilities, needed, undo
+from hasteward.ports.request import ClusterRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class UndoData(Shape):
+    """What was undone. `run` is the run that was undone, empty if there was none. `kept` says where the data
+    is that was live until then.
+    """
+
+    cluster: ClusterData
+    run: str
+    undone: tuple[str, ...]
+    kept: tuple[str, ...]
+    dry_run: bool
+    plan: PlanData | None
+
+
+@dataclass(frozen=True, slots=True)
+class UndoRequest:
+    """Undo an unfinished repair, or the last restore. `run_id` selects an earlier run."""
+
+    command: ClassVar[str] = "undo"
+    cluster: ClusterRequest
+    run_id: str = ""
+
+    def perform(self, run: Execution) -> UndoData:
+        """Undo it. Raises Refused after a step that cannot be undone."""
+        engine, cluster = run.engine(self.cluster), self.cluster.cluster
+        context = run.context(self.cluster)
+        if len(capabilities(engine)) > 1 and context.via is None:
+            rights.connect(context.kubernetes, cluster.namespace)
+        rights.require(run, self.cluster, engine, *needed(engine, context, cluster))
+        result = undo(engine, context, cluster, self.run_id)
+        if (unseen := result.unseen) is not None:
+            # the check for a restore failed, so "nothing to undo" could be false
+            unseen.message = f"cannot tell whether there is a restore to undo: {unseen.message}"
+            raise unseen
+        return UndoData(
+            cluster=ClusterData.of(cluster),
+            run=result.run,
+            undone=result.undone,
+            kept=result.kept,
+            dry_run=result.dry_run,
+            plan=run.recorder.plan,
+        )

@@ -1,0 +1,26 @@
+"""The text output of `undo`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.human import dry_run, flags
+
+if TYPE_CHECKING:
+    from hasteward.builtin.undo.request import UndoData
+
+
+def undo(data: UndoData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
+    """What was undone. `looks` is False if the engine does not support triage."""
+    if data.dry_run:
+        yield from dry_run(data.plan, paint)
+    elif not data.run:
+        yield "There is nothing to undo: no repair is unfinished, and no restore has kept what it replaced."
+    else:
+        yield f"{paint.good('Undone')}: all changes of run {data.run}"
+        yield from (f"  {text}" for text in data.undone)
+        yield from (f"  kept: {text}" for text in data.kept)
+    if looks and not data.dry_run:
+        yield f"Look at it: hasteward triage {flags(data.cluster)}"

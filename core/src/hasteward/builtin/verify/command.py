@@ -1,0 +1,133 @@
+"""``hasteward verify``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.restore.command import AS_SUPERUSER
+from hasteward.cli.shared import SNAPSHOT
+from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.builtin.verify.request import VerifyData
+    from hasteward.cli.render.console import Paint
+    from hasteward.cli.session import Session
+
+SCRATCH_NAMESPACE = Setting(
+    "scratch_namespace",
+    Kind.TEXT,
+    "Namespace for the pod of the scratch server.",
+    env=("HASTEWARD_SCRATCH_NAMESPACE",),
+    metavar="NAME",
+)
+SCRATCH_IMAGE = Setting(
+    "scratch_image",
+    Kind.TEXT,
+    "Image of the scratch server; by default that of the cluster.",
+    env=("HASTEWARD_SCRATCH_IMAGE",),
+    metavar="IMAGE",
+)
+SCRATCH_STORAGE_CLASS = Setting(
+    "scratch_storage_class",
+    Kind.TEXT,
+    "Storage class of the scratch server's volume.",
+    env=("HASTEWARD_SCRATCH_STORAGE_CLASS",),
+    metavar="NAME",
+)
+SCRATCH_USER = Setting(
+    "scratch_user",
+    Kind.INTEGER,
+    "User that the pod of the scratch server runs as; by default that of the cluster's pods.",
+    env=("HASTEWARD_SCRATCH_USER",),
+    metavar="UID",
+)
+SCRATCH_SETTING = Setting(
+    "scratch_setting",
+    Kind.LIST,
+    "Setting of the scratch server, beside those that the backup recorded of its source; may be repeated.",
+    env=("HASTEWARD_SCRATCH_SETTING",),
+    default=(),
+    metavar="NAME=VALUE",
+)
+PROGRAMS = Setting(
+    "programs",
+    Kind.TEXT,
+    "Run the scratch server on this machine, with the programs of this directory. Its data is below TMPDIR.",
+    env=("HASTEWARD_PROGRAMS",),
+    metavar="DIR",
+    is_path=True,
+)
+
+
+def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
+    from hasteward.cli.render.human import dry_run
+    from hasteward.domain.units import duration
+
+    if data.verdict is None:
+        yield from dry_run(data.plan, paint)
+        return
+    about = f"Snapshot {data.snapshot[:8]}"
+    match data.verdict:
+        case "verified":
+            took = duration(data.restore_seconds)
+            yield f"{about} is {paint.good('verified')}: restored in {took}, and nothing differs"
+        case "sealed":
+            yield f"{about} {paint.warn('loads, sealed')}: without unseal keys its content cannot be compared"
+        case _:
+            yield f"{about} {paint.bad('differs')} from what was dumped:"
+            yield from (f"  {text}" for text in data.differences)
+
+
+def _pair(text: str) -> tuple[str, str]:
+    found = re.fullmatch(r"([A-Za-z][\w.-]*)=([^\x00-\x1f]*)", text, re.ASCII)
+    if found is None:
+        raise InvalidInput(f"--scratch-setting: {text!r} is not NAME=VALUE", code="setting.invalid")
+    return found[1], found[2]
+
+
+def _run(session: Session) -> Answer:
+    from hasteward.builtin.verify.request import VerifyRequest
+    from hasteward.ports.drill import DrillOptions
+
+    chosen = session.settings
+    options = DrillOptions(
+        namespace=chosen.text("scratch_namespace"),
+        image=chosen.text("scratch_image"),
+        storage_class=chosen.text("scratch_storage_class"),
+        programs=chosen.text("programs"),
+        as_superuser=chosen.flag("as_superuser"),
+        settings=tuple(map(_pair, chosen.items("scratch_setting"))),
+        user=chosen.integer("scratch_user"),
+    )
+    snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
+    request = VerifyRequest(session.cluster(), session.repository(), snapshot, instance, options)
+    return session.perform(request, _text)
+
+
+VERB = Verb(
+    _run,
+    "Restores the snapshot into an isolated scratch server, dumps it again, and compares. The source is not"
+    " touched. The verdict is stored next to the snapshot.",
+    settings=(
+        SNAPSHOT,
+        SCRATCH_NAMESPACE,
+        SCRATCH_IMAGE,
+        SCRATCH_STORAGE_CLASS,
+        SCRATCH_USER,
+        SCRATCH_SETTING,
+        PROGRAMS,
+        AS_SUPERUSER,
+        *CLUSTER,
+        *REPOSITORY,
+    ),
+    exit_codes={
+        **WORK_CODES,
+        ExitCode.DEPENDENCY: "it could not be tried, and there is no verdict: the error says what to provide",
+        ExitCode.UNPROVEN: "the backup does not load, or the restored data differs from what was dumped",
+    },
+    notes={"instance": "Verify the diverged dump of this member."},
+    data="hasteward.builtin.verify.request:VerifyData",
+)

@@ -1,0 +1,172 @@
+"""The modules that have moved since a release. Each can still be imported under its old name."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+
+#: old name -> the module that it is now, or the modules that have its names now; all below ``hasteward``
+MOVED = {
+    "adapters.notices.http": "builtin.notices.http",
+    "adapters.notices.programs": "builtin.notices.programs",
+    "adapters.restic.affected": "builtin.check.affected",
+    "adapters.restic.check": "builtin.check.restic",
+    "adapters.restic.copy": "builtin.copy.restic",
+    "adapters.restic.keys": "builtin.keys.restic",
+    "adapters.restic.mount": "builtin.mount.restic",
+    "adapters.restic.password_places": "builtin.keys.password_places",
+    "adapters.restic.prune": "builtin.prune.restic",
+    "adapters.restic.stats": "builtin.stats.restic",
+    "adapters.restic.strays": "builtin.s3.strays",
+    "adapters.restic.undelivered": "builtin.check.undelivered",
+    "adapters.stores.client": "builtin.s3.client",
+    "adapters.stores.s3": "builtin.s3.bucket",
+    "adapters.stores.trust": "builtin.s3.trust",
+    "app.backup": "builtin.backup.request",
+    "app.backups": "builtin.backups.request",
+    "app.broken": "builtin.status.broken",
+    "app.check": "builtin.check.request",
+    "app.check_memory": "builtin.check.memory",
+    "app.cluster_policy": "builtin.policies.cluster_policy",
+    "app.copy": "builtin.copy.request",
+    "app.diff": "builtin.diff.request",
+    "app.doctor": "builtin.doctor.request",
+    "app.engines": "builtin.engines.request",
+    "app.export": "builtin.export.request",
+    "app.immutable": "builtin.s3.immutable",
+    "app.init": "builtin.init.request",
+    "app.jobs": "builtin.jobs.request",
+    "app.keys": "builtin.keys.request",
+    "app.lost": "builtin.s3.lost",
+    "app.mount": "builtin.mount.request",
+    "app.observers": "builtin.notices.observers",
+    "app.old_names": "builtin.engines.old_names",
+    "app.policies": "builtin.policies.request",
+    "app.promises": "builtin.policies.promises",
+    "app.prune": "builtin.prune.request",
+    "app.readiness": "builtin.doctor.readiness",
+    "app.recover": "builtin.s3.request",
+    "app.repair": "builtin.repair.request",
+    "app.repositories": "builtin.repositories.request",
+    "app.request": "ports.request",
+    "app.resources.kinds": "builtin.policies.kinds",
+    "app.resources.models": "builtin.policies.models",
+    "app.resources.objects": "builtin.policies.objects",
+    "app.resources.policies": "builtin.policies.reading",
+    "app.resources.repository": "builtin.policies.repository",
+    "app.restore": "builtin.restore.request",
+    "app.retentions": "builtin.prune.retentions",
+    "app.stats": "builtin.stats.request",
+    "app.status": "builtin.status.request",
+    "app.triage": "builtin.triage.request",
+    "app.undo": "builtin.undo.request",
+    "app.verdict": "builtin.triage.verdict",
+    "app.verify": "builtin.verify.request",
+    "cli.commands.backup": "builtin.backup.command",
+    "cli.commands.check": "builtin.check.command",
+    "cli.commands.completion": "builtin.about.completion",
+    "cli.commands.config": "builtin.about.config",
+    "cli.commands.copy": "builtin.copy.command",
+    "cli.commands.diff": "builtin.diff.command",
+    "cli.commands.doctor": "builtin.doctor.command",
+    "cli.commands.engines": "builtin.engines.command",
+    "cli.commands.export": "builtin.export.command",
+    "cli.commands.get_backups": "builtin.backups.command",
+    "cli.commands.get_policies": "builtin.policies.command",
+    "cli.commands.get_repositories": "builtin.repositories.command",
+    "cli.commands.get_status": "builtin.status.command",
+    "cli.commands.init": "builtin.init.command",
+    "cli.commands.key_add": "builtin.keys.add",
+    "cli.commands.key_list": "builtin.keys.list",
+    "cli.commands.key_remove": "builtin.keys.remove",
+    "cli.commands.key_rotate": "builtin.keys.rotate",
+    "cli.commands.mount": "builtin.mount.command",
+    "cli.commands.prune": "builtin.prune.command",
+    "cli.commands.recover": "builtin.s3.command",
+    "cli.commands.repair": "builtin.repair.command",
+    "cli.commands.restore": "builtin.restore.command",
+    "cli.commands.run": "builtin.jobs.command",
+    "cli.commands.serve": "builtin.operator.command",
+    "cli.commands.stats": "builtin.stats.command",
+    "cli.commands.triage": "builtin.triage.command",
+    "cli.commands.undo": "builtin.undo.command",
+    "cli.commands.verify": "builtin.verify.command",
+    "cli.commands.version": "builtin.about.version",
+    "cli.jobs": "builtin.jobs.tables",
+    "cli.render.about": "builtin.about.text",
+    "cli.render.backup": "builtin.backup.text",
+    "cli.render.backups": "builtin.backups.text",
+    "cli.render.check": "builtin.check.text",
+    "cli.render.diff": "builtin.diff.text",
+    "cli.render.doctor": "builtin.doctor.text",
+    "cli.render.engines": "builtin.engines.text",
+    "cli.render.export": "builtin.export.text",
+    "cli.render.init": "builtin.init.text",
+    "cli.render.jobs": "builtin.jobs.text",
+    "cli.render.policies": "builtin.policies.text",
+    "cli.render.prune": "builtin.prune.text",
+    "cli.render.repair": "builtin.repair.text",
+    "cli.render.repositories": "builtin.repositories.text",
+    "cli.render.restore": "builtin.restore.text",
+    "cli.render.stats": "builtin.stats.text",
+    "cli.render.status": "builtin.status.text",
+    "cli.render.triage": "builtin.triage.text",
+    "cli.render.undo": "builtin.undo.text",
+    "domain.copying": "builtin.copy.rules",
+    "domain.damage": "builtin.check.damage",
+    "domain.difference": "builtin.diff.rules",
+    "domain.growth": "builtin.stats.rules",
+    "domain.policy": "builtin.policies.rules",
+    "domain.promise": "builtin.policies.promise",
+    "domain.retention": "builtin.prune.rules domain.retention_policy",
+    "domain.rotation": "builtin.check.rotation",
+    "domain.schedule": "builtin.policies.schedule",
+    "domain.versions": "builtin.s3.rules",
+    "operations.*": "pipelines.*",
+    "operations.rotate": "builtin.keys.rotation",
+    "operator.*": "builtin.operator.*",
+    "repair.*": "pipelines.repair.*",
+}
+
+
+def homes_of(old: str) -> list[str]:
+    """The modules that have the names of the module `old` now; none if it has not moved."""
+    package, _, module = old.rpartition(".")
+    homes = MOVED.get(old) or MOVED.get(f"{package}.*", "")
+    return [f"hasteward.{home.replace('*', module)}" for home in homes.split()]
+
+
+class Finder:
+    """Imports old names. As the last of the finders, it is asked only for modules that are gone."""
+
+    def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
+        """The spec of an old module or package."""
+        top, _dot, old = name.partition(".")
+        if top != "hasteward":
+            return None
+        if any(key.startswith(f"{old}.") for key in MOVED):
+            return ModuleSpec(name, None, is_package=True)
+        homes = homes_of(old)
+        if homes and all(map(_exists, homes)):
+            return ModuleSpec(name, self, loader_state=homes)  # type: ignore[arg-type]  # no load_module
+        return None
+
+    def create_module(self, _spec: ModuleSpec) -> None:
+        """Let Python create an empty module."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Replace it by the new module, or fill it with the names of several."""
+        first, *others = map(importlib.import_module, getattr(module.__spec__, "loader_state", ()))
+        if not others:
+            sys.modules[module.__name__] = first
+            return
+        for home in (*reversed(others), first):
+            vars(module).update({key: value for key, value in vars(home).items() if not key.startswith("__")})
+
+
+def _exists(module: str) -> bool:
+    from importlib.util import find_spec
+
+    return find_spec(module) is not None

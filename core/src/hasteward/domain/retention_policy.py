@@ -1,0 +1,56 @@
+"""How many backups to keep, and durations as restic writes them."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+
+from hasteward.domain.errors import InvalidInput
+
+#: a duration as in restic: ``1y5m7d2h``
+SPAN = r"(\d+[ymdh])*"
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """How many backups to keep: the last ones, and one for each of the last days, weeks, months and years.
+    `within` keeps all that are at most that much older than the newest. At least `min_backups` proven ones
+    are kept in any case.
+    """
+
+    last: int = 7
+    daily: int = 30
+    weekly: int = 12
+    monthly: int = 24
+    yearly: int = 0
+    within: str = ""
+    min_backups: int = 1
+
+    def __post_init__(self) -> None:
+        if not re.fullmatch(SPAN, self.within):
+            raise InvalidInput(
+                f"{self.within!r} is not a duration",
+                hint="use years, months, days and hours, as in 1y5m7d2h",
+                code="retention.within",
+            )
+        counts = (self.last, self.daily, self.weekly, self.monthly, self.yearly)
+        if max(counts) <= 0 and not re.search("[1-9]", self.within):
+            raise InvalidInput(
+                "the retention policy keeps nothing: every value is 0",
+                hint="set at least one --keep option",
+                code="retention.empty",
+            )
+
+
+def before(moment: datetime, span: str) -> datetime:
+    """The time `span` before `moment`. A day that the month does not have becomes one of the next month, as
+    in restic.
+    """
+    try:
+        length = {unit: int(number) for number, unit in re.findall(r"(\d+)([ymdh])", span)}
+        months = moment.year * 12 + moment.month - 1 - 12 * length.get("y", 0) - length.get("m", 0)
+        days = timedelta(days=moment.day - 1 - length.get("d", 0), hours=-length.get("h", 0))
+        return moment.replace(year=months // 12, month=months % 12 + 1, day=1) + days
+    except (ValueError, OverflowError):  # before the year 1
+        return datetime.min.replace(tzinfo=UTC)

@@ -1,0 +1,299 @@
+"""Back up a cluster: the engine dumps into a snapshot that exists only after it was proven.
+
+Order: open the repository, approve the plan and take the Lease, prove every section, save the manifest, and
+only then let restic save the data snapshot. If the process is killed earlier, there is no data snapshot.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from hasteward import __version__
+from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, SourceLost, Unproven
+from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
+from hasteward.domain.identity import from_tag, to_tag
+from hasteward.domain.manifest import Manifest, covers
+from hasteward.domain.reading import why_not
+from hasteward.domain.records import known_damage
+from hasteward.domain.shrink import has_shrunk, usual_size
+from hasteward.domain.snapshot import (
+    PROOF,
+    Snapshot,
+    SnapshotFilter,
+    SnapshotTags,
+    SnapshotType,
+    data_path,
+    entries,
+    manifest_path,
+)
+from hasteward.domain.tags import NO_DATA, selection_of, selection_tag
+from hasteward.pipelines.catalog import encode
+from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.owner import identifiers, identify
+from hasteward.plugins import Engine
+from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext
+from hasteward.ports.repository import Repository, Saved, SaveStream
+
+_PROGRESS_SECONDS = 0.2
+#: how often a dump begins again because its member has left the cluster
+_RESTARTS = 2
+
+
+@dataclass(frozen=True, slots=True)
+class BackupOptions:
+    """`type` is ``backup`` or ``diverged``; for the latter, `instance` is the ordinal of the member.
+
+    `source` is the member to dump for a backup of the whole cluster; None lets the engine choose.
+    """
+
+    type: SnapshotType = SnapshotType.BACKUP
+    instance: int | None = None
+    reason: str = ""
+    source: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class BackupResult:
+    """The result of a backup. Sizes are in bytes; `added` is the new data in the repository before
+    compression.
+
+    `shrunk_from` is the usual size if this dump is much smaller, otherwise None.
+    """
+
+    snapshot: str
+    manifest: str
+    path: str
+    member: str
+    size: int
+    added: int
+    sections: int
+    seconds: float
+    dry_run: bool = False
+    shrunk_from: int | None = None
+
+
+class _Sink:
+    """Starts both snapshots with the first byte, so that a dry run starts none. Reports progress.
+
+    The manifest is written last, but restic needs half a second to open the repository, so it starts now as
+    well. If that restic exits during the dump, the dump stops at once instead of hours later. Neither
+    snapshot exists before its commit.
+    """
+
+    def __init__(self, context: EngineContext, begin: Callable[[], tuple[SaveStream, SaveStream]]) -> None:
+        self._context = context
+        self._begin = begin
+        self._shown = 0.0
+        self._streams: tuple[SaveStream, SaveStream] | None = None
+        self.position = 0
+
+    @property
+    def streams(self) -> tuple[SaveStream, SaveStream]:
+        """The stream of the data and that of the manifest."""
+        if self._streams is None:
+            self._streams = self._begin()
+        return self._streams
+
+    def write(self, data: bytes | memoryview) -> None:
+        self.streams[0].write(data)
+        self.position += len(data)
+        now = self._context.clock.monotonic()
+        if now - self._shown >= _PROGRESS_SECONDS:
+            self._shown = now
+            self.streams[1].write(b"")
+            self._context.reporter.emit(Progress("dump", self.position))
+
+
+def backup(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+) -> BackupResult:
+    """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
+    engine.require(Capability.DUMP)
+    found = identify(engine, context, cluster)
+    info = repository.open()
+    context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
+    with contextlib.ExitStack() as stack:
+        leased = leased_on_approval(context, cluster, stack)
+        identity = found.identifiers if found else {}
+        empty = found is not None and found.empty
+        result = save_dump(engine, leased, cluster, repository, options, identity=identity, empty=empty)
+    if found and not identity and not result.dry_run:
+        text = f"the snapshot does not identify its cluster: {why_not(found.data)}"
+        context.reporter.emit(Warned("backup.unidentified", text))
+    return result
+
+
+def save_dump(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+    *,
+    identity: Mapping[str, str] | None = None,
+    empty: bool = False,
+) -> BackupResult:
+    """Save the dump, for a caller that holds the Lease and has an approved plan.
+
+    `identity` are the cluster's identifiers, if the caller has read them already. `empty` means that its
+    server holds no user data.
+    """
+    layout = engine.layout(context.options)
+    path = data_path(cluster, layout.file, options.instance)
+    tags = SnapshotTags(
+        engine=cluster.engine,
+        cluster=cluster.name,
+        namespace=cluster.namespace,
+        type=options.type,
+        job=context.run.job,
+        run=context.run.id,
+        format=layout.format,
+        proof=PROOF,
+        reason=options.reason,
+        identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
+        selection=selection_tag(layout.selection),
+        data=NO_DATA if empty else "",
+    )
+    spec = engine.require(Capability.DUMP)
+    member = options.source if options.instance is None else options.instance
+
+    def produce(sink: DumpSink) -> DumpProof:
+        return spec.dump(context=context, cluster=cluster, sink=sink, options=DumpOptions(member))
+
+    for _ in range(_RESTARTS if member is None else 0):
+        try:
+            return save(context, repository, path, tags, produce)
+        except SourceLost as error:
+            context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
+    return save(context, repository, path, tags, produce)
+
+
+def save(
+    context: EngineContext,
+    repository: Repository,
+    path: str,
+    tags: SnapshotTags,
+    produce: Callable[[DumpSink], DumpProof],
+    *,
+    time: datetime | None = None,
+) -> BackupResult:
+    """Save what `produce` writes as a snapshot at `path`, which exists only if all of it was proven.
+
+    Its time is the start of the run, or `time` if the data is older.
+    """
+    time = time or context.run.started
+    tags = replace(tags, zone=tags.zone or context.run.zone)
+    begun = context.clock.monotonic()
+    with contextlib.ExitStack() as stack:
+        stall = context.tuning.stall_seconds
+
+        def begin() -> tuple[SaveStream, SaveStream]:
+            other = replace(tags, type=SnapshotType.MANIFEST)
+            data = repository.save(path, tags, time, stall_seconds=stall)
+            proving = repository.save(manifest_path(path), other, time, stall_seconds=stall)
+            return stack.enter_context(data), stack.enter_context(proving)
+
+        repository.prefetch("snapshots")
+        sink = _Sink(context, begin)
+        proof = produce(sink)
+        if proof.planned_only:
+            return BackupResult("", "", path, proof.member, 0, 0, 0, 0.0, dry_run=True)
+        if sink.position == 0 or not covers(proof.sections, sink.position):
+            raise Unproven("the sections that were proven do not cover what was written", code="proof.gap")
+        data, proving = sink.streams
+        data.end()
+        context.reporter.emit(Progress("dump", sink.position, sink.position))
+        context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
+        proving.write(encode(_manifest(context, tags, path, proof)))
+        proving.end()
+        manifest = proving.commit()
+        saved = data.commit()
+        context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
+        seconds = context.clock.monotonic() - begun
+        listed = _listed(context, repository)
+        shrunk_from = _shrunk_from(context, listed, tags, path, saved)
+        _warn_of_damage(context, listed)
+    return BackupResult(
+        snapshot=saved.snapshot_id,
+        manifest=manifest.snapshot_id,
+        path=path,
+        member=proof.member,
+        size=saved.size,
+        added=saved.added,
+        sections=len(proof.sections),
+        seconds=round(seconds, 3),
+        shrunk_from=shrunk_from,
+    )
+
+
+def _listed(context: EngineContext, repository: Repository) -> Sequence[Snapshot]:
+    """The snapshots. The backup is saved, so a failure to list them is only a warning."""
+    try:
+        return repository.snapshots()
+    except HastewardError as error:
+        text = f"the size could not be compared with earlier backups: {error.message}"
+        context.reporter.emit(Warned("backup.not_compared", text))
+        return ()
+
+
+def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
+    """Restic does not store data again that it believes to have, even if that is damaged."""
+    damage = known_damage(listed)
+    if damage and damage.packs:
+        text = (
+            f"a check has found damage in the repository on {damage.found:%Y-%m-%d}, and this snapshot"
+            " may need the damaged data too: `hasteward check` tells"
+        )
+        context.reporter.emit(Warned("repository.damaged", text))
+
+
+def _shrunk_from(
+    context: EngineContext, listed: Sequence[Snapshot], tags: SnapshotTags, path: str, saved: Saved
+) -> int | None:
+    """The usual size of its series, if the new dump is much smaller. The snapshot is kept: it is complete,
+    only suspicious.
+    """
+    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
+    alike = [one for one in entries(listed) if one.snapshot.tags.selection == tags.selection]
+    usual = usual_size(alike, wanted, saved.snapshot_id, from_tag(tags.identity))
+    if not has_shrunk(saved.size, usual):
+        return None
+    text = (
+        f"the dump has {saved.size} bytes, but {usual} are usual for {path}; if this is not expected,"
+        " check the database before older backups are removed"
+    )
+    context.reporter.emit(Warned("backup.shrunk", text))
+    return usual
+
+
+def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: DumpProof) -> Manifest:
+    return Manifest(
+        run=tags.run,
+        job=tags.job,
+        engine=tags.engine,
+        namespace=tags.namespace,
+        cluster=tags.cluster,
+        type=tags.type,
+        path=path,
+        format=tags.format,
+        size=sum(section.length for section in proof.sections),
+        sections=proof.sections,
+        member=proof.member,
+        server_version=proof.server_version,
+        started=context.run.started.isoformat(timespec="seconds"),
+        finished=context.clock.now().isoformat(timespec="seconds"),
+        tool_version=__version__,
+        catalog=proof.catalog,
+        identity=from_tag(tags.identity),
+        selection=selection_of(tags.selection),
+        zone=tags.zone,
+    )

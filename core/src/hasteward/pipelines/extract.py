@@ -1,0 +1,159 @@
+"""Turn the captured files of a member into a dump, which can be restored and exported like any other.
+
+The engine starts a scratch server on the files and dumps it. The dump is saved with the job and the time of
+the capture, because its data is not newer than that. It is made only once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+
+from hasteward.domain.capability import Capability, DumpLayout, Supported
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.events import Event, PhaseStarted, StepDone
+from hasteward.domain.snapshot import (
+    PROOF,
+    Snapshot,
+    SnapshotEntry,
+    SnapshotFilter,
+    SnapshotTags,
+    SnapshotType,
+    data_path,
+    newest_proven,
+)
+from hasteward.pipelines.backup import save
+from hasteward.pipelines.catalog import Choose, backups, find, manifest_of
+from hasteward.pipelines.sections import StoredSections
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.repository import Repository
+
+#: the `reason` tag of a dump that was made from a capture
+REASON = "extract"
+
+
+def wanted_snapshot(layout: DumpLayout, cluster: ClusterRef, instance: int | None) -> SnapshotFilter:
+    """Matches the dumps of the cluster, or of one member."""
+    kind = SnapshotType.BACKUP if instance is None else SnapshotType.DIVERGED
+    return SnapshotFilter(
+        engine=cluster.engine,
+        namespace=cluster.namespace,
+        cluster=cluster.name,
+        type=kind,
+        path=data_path(cluster, layout.file, instance),
+        selection=layout.selection,
+    )
+
+
+def wanted_snapshots(
+    engine: Engine, layout: DumpLayout, cluster: ClusterRef, instance: int | None
+) -> tuple[SnapshotFilter, ...]:
+    """The same, but for a member also its captures. They come before its last dump, which may be older."""
+    dump = wanted_snapshot(layout, cluster, instance)
+    able = isinstance(engine.info.capability(Capability.EXTRACT), Supported)
+    if instance is None or engine.info.capture is None or not able:
+        return (dump,)
+    return replace(dump, reason=REASON), wanted_snapshot(engine.info.capture, cluster, instance), dump
+
+
+def choose(
+    engine: Engine,
+    repository: Repository,
+    reference: str,
+    layout: DumpLayout,
+    *,
+    cluster: ClusterRef,
+    instance: int | None,
+    chosen: Choose | None = None,
+    tell: Callable[[Event], None] = lambda _: None,
+) -> SnapshotEntry:
+    """The snapshot that `reference` means (see `catalog.find`): a dump, or a capture that can be turned into
+    one.
+
+    Raises InvalidInput if the newest data of a member is a capture, and the engine cannot turn it into a
+    dump.
+    """
+    wanted = wanted_snapshots(engine, layout, cluster, instance)
+    files = engine.info.capture
+    among = partial(find, repository, reference, chosen=chosen, selections=engine.info.selections, tell=tell)
+    if files is None or instance is None or len(wanted) > 1:
+        return among(*wanted)
+    entry = among(*wanted, wanted_snapshot(files, cluster, instance))
+    if not is_capture(engine, entry):
+        return entry
+    found = entry.snapshot
+    where = f"-e {cluster.engine} -c {cluster.name} -n {cluster.namespace} -i {instance}"
+    raise InvalidInput(
+        f"snapshot {found.short_id} holds the captured files of member {instance} ({found.path}),"
+        f" but engine {engine.info.name} cannot turn them into a dump",
+        hint=f"hasteward export {where} --snapshot {found.short_id} --raw -o {files.file}",
+        code="snapshot.files",
+    )
+
+
+def is_capture(engine: Engine, entry: SnapshotEntry) -> bool:
+    """Whether the snapshot is a capture that `extract` must turn into a dump.
+
+    The path is checked too, because an engine may use the same format for both.
+    """
+    capture, snapshot = engine.info.capture, entry.snapshot
+    if capture is None or snapshot.tags.format != capture.format:
+        return False
+    of_member = snapshot.path.rpartition("/")[2].partition("-")[2]
+    return snapshot.tags.type == SnapshotType.DIVERGED and of_member == capture.file != engine.info.dump_file
+
+
+def extract(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, repository: Repository, entry: SnapshotEntry
+) -> SnapshotEntry | None:
+    """The proven dump of a capture; made now if there is none. None if the plan was not approved."""
+    spec = engine.require(Capability.EXTRACT)
+    layout = engine.layout(context.options)
+    capture = entry.snapshot
+    ordinal = int(capture.path.rpartition("/")[2].partition("-")[0])
+    wanted = replace(wanted_snapshot(layout, cluster, ordinal), reason=REASON)
+    made = [
+        one
+        for one in backups(repository, wanted)
+        if one.snapshot.tags.job == capture.tags.job
+        and one.snapshot.tags.format == layout.format
+        and not one.damaged
+    ]
+    found = newest_proven(made, wanted)
+    if found is not None:
+        text = f"snapshot {found.snapshot.short_id} is the dump of capture {capture.short_id}"
+        context.reporter.emit(StepDone("extract", text))
+        return found
+    manifest = manifest_of(repository, entry)
+    source = StoredSections(context, repository, capture, lambda: manifest)
+    context.reporter.emit(
+        PhaseStarted("extract", f"making a dump of the files in capture {capture.short_id}")
+    )
+    tags = SnapshotTags(
+        engine=cluster.engine,
+        cluster=cluster.name,
+        namespace=cluster.namespace,
+        type=SnapshotType.DIVERGED,
+        job=capture.tags.job,
+        run=context.run.id,
+        format=layout.format,
+        proof=PROOF,
+        reason=REASON,
+        identity=capture.tags.identity,
+        zone=capture.tags.zone,
+    )
+    result = save(
+        context,
+        repository,
+        wanted.path,
+        tags,
+        lambda sink: spec.extract(context=context, cluster=cluster, source=source, sink=sink),
+        time=capture.time,
+    )
+    if result.dry_run:
+        return None
+    dump = Snapshot(result.snapshot, capture.time, wanted.path, tags, tree="", size=result.size)
+    return SnapshotEntry(dump, proven=True, manifest_id=result.manifest)

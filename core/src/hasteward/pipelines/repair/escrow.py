@@ -1,0 +1,141 @@
+"""Backups that a repair makes before it changes anything: of the whole cluster, and of the data that only one
+member has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field, replace
+
+from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, Refused
+from hasteward.domain.events import PhaseStarted, Warned
+from hasteward.domain.identity import to_tag
+from hasteward.domain.plan import Plan, Step
+from hasteward.domain.repair import Target
+from hasteward.domain.snapshot import PROOF, SnapshotTags, SnapshotType, data_path
+from hasteward.pipelines.backup import BackupOptions, BackupResult, save, save_dump
+from hasteward.pipelines.owner import identifiers
+from hasteward.plugins import Engine
+from hasteward.ports.context import DumpProof, DumpSink, EngineContext
+from hasteward.ports.repository import Repository
+
+
+def _approved(plan: Plan) -> bool:
+    """The user has confirmed the repair's plan, which includes the escrow."""
+    del plan
+    return True
+
+
+@dataclass(frozen=True, slots=True)
+class Escrowed:
+    """A proven snapshot of a repair. `member` is the one whose own data it holds, empty for the cluster's."""
+
+    snapshot: str
+    member: str
+
+
+@dataclass(slots=True)
+class Escrow:
+    """Saves snapshots with the repair's job tag. `snapshots` are the proven ones, oldest first."""
+
+    engine: Engine
+    context: EngineContext
+    cluster: ClusterRef
+    repository: Repository | None
+    snapshots: list[Escrowed] = field(default_factory=list)
+    identity: dict[str, str] | None = None
+    #: the last capture of a member's data
+    saved: BackupResult | None = None
+    _opened: bool = field(default=False, init=False)
+
+    def require(self) -> Repository:
+        """The repository, opened. Raises Refused if none was given."""
+        if self.repository is None:
+            raise Refused(
+                "this repair must capture data first, but no repository was given",
+                hint="omit --no-escrow and set --backups-path",
+                code="escrow.no_repository",
+            )
+        if not self._opened:
+            self.repository.open()
+            self._opened = True
+        return self.repository
+
+    def cluster_dump(self, source: int | None = None) -> None:
+        """Back up the whole cluster. If it has diverged, `source` is the member whose branch is kept."""
+        self.context.reporter.emit(PhaseStarted("escrow", f"backing up {self.cluster} before the repair"))
+        self._dump(BackupOptions(reason="escrow", source=source))
+
+    def diverged_dump(self, target: Target) -> None:
+        """Dump the target while its server still answers. A failure is only a warning, because its files are
+        captured later.
+        """
+        self.context.reporter.emit(
+            PhaseStarted("escrow", f"dumping {target.member} before it is overwritten")
+        )
+        try:
+            self._dump(BackupOptions(SnapshotType.DIVERGED, target.ordinal, reason="escrow"), target.member)
+        except HastewardError as error:
+            text = f"{target.member} could not be dumped ({error.message}); its files are captured instead"
+            self.context.reporter.emit(Warned("escrow.no_dump", text))
+
+    def _dump(self, options: BackupOptions, member: str = "") -> None:
+        context = replace(self.context, approve=_approved)
+        saved = save_dump(
+            self.engine, context, self.cluster, self.require(), options, identity=self._identity()
+        )
+        self.snapshots.append(Escrowed(saved.snapshot, member))
+
+    def _identity(self) -> dict[str, str]:
+        """The cluster's identifiers, read once, because fewer servers may answer later in the repair."""
+        if self.identity is None:
+            self.identity = identifiers(self.engine, self.context, self.cluster)
+        return self.identity
+
+    def save(
+        self, ordinal: int, file: str, dump_format: str, produce: Callable[[DumpSink], DumpProof]
+    ) -> str:
+        """Implements `Captures`."""
+        tags = SnapshotTags(
+            engine=self.cluster.engine,
+            cluster=self.cluster.name,
+            namespace=self.cluster.namespace,
+            type=SnapshotType.DIVERGED,
+            job=self.context.run.job,
+            run=self.context.run.id,
+            format=dump_format,
+            proof=PROOF,
+            reason="escrow",
+            identity=to_tag(self._identity()),
+        )
+        saved = save(self.context, self.require(), data_path(self.cluster, file, ordinal), tags, produce)
+        self.saved = saved
+        self.snapshots.append(Escrowed(saved.snapshot, saved.member))
+        return saved.snapshot
+
+
+def steps(
+    engine: Engine,
+    cluster: ClusterRef,
+    targets: tuple[Target, ...],
+    *,
+    wanted: bool,
+    silent: Collection[str] = (),
+) -> tuple[Step, ...]:
+    """The steps of the escrow, for the plan. Raises Refused if an escrow is required, but the engine cannot
+    dump. The servers of `silent` members are known not to answer.
+    """
+    if not wanted or not any(target.remediation.overwrites for target in targets):
+        return ()
+    if not isinstance(engine.info.capability(Capability.DUMP), Supported):
+        raise Refused(
+            f"engine {engine.info.name} cannot dump, so nothing can be saved before the repair",
+            hint="--no-escrow repairs without a backup",
+            code="escrow.unsupported",
+        )
+    whole = Step(f"back up {cluster.namespace}/{cluster.name} as escrow (type=backup, reason=escrow)")
+    dumped = [one.member for one in targets if one.capture and one.member not in silent]
+    own = [Step(f"dump {member} while it still answers (type=diverged)") for member in dumped]
+    return (whole, *own)

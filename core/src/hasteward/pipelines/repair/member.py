@@ -1,0 +1,40 @@
+"""Save the data of one member: a dump, or its files if its server is down."""
+
+from __future__ import annotations
+
+import contextlib
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import RunFailed
+from hasteward.domain.events import Warned
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.repository import Repository
+
+#: the code of an engine's error if the requested member does not answer
+_UNREAD = "dump.member_unread"
+
+
+def save_member(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+) -> BackupResult:
+    """The same as `backup`, but if the member `options.instance` is down, its files are captured instead."""
+    try:
+        return backup(engine, context, cluster, repository, options)
+    except RunFailed as error:
+        if options.instance is None or engine.captures is None or error.code != _UNREAD:
+            raise
+        text = f"{error.message}; its files are captured instead"
+        context.reporter.emit(Warned("backup.files_instead", text))
+    with contextlib.ExitStack() as stack:
+        leased = leased_on_approval(context, cluster, stack)
+        captures = Escrow(engine, leased, cluster, repository)
+        engine.captures.capture(context=leased, cluster=cluster, captures=captures, instance=options.instance)
+    return captures.saved or BackupResult("", "", "", "", 0, 0, 0, 0.0, dry_run=True)

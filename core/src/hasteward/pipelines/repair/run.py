@@ -1,0 +1,453 @@
+"""Repair: triage, gates, plan, escrow, and then one treatment after the other, all in one journal.
+
+If the run is killed, the cluster is unchanged, or repaired, or has a journal. With a journal, the next
+`repair` finishes the treatments that cannot be undone, undoes the others, and plans anew. `hasteward undo`
+only undoes, if no treatment has passed its point of no return.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
+from hasteward.domain.events import StepDone, Warned
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.repair import (
+    CAPTURE,
+    HOLD,
+    RepairPlan,
+    RepairRequest,
+    Target,
+    words,
+)
+from hasteward.domain.report import Authority, Health, Remediation, TriageReport
+from hasteward.kit.helperpod import end_helper, left_helpers
+from hasteward.kit.journal import StoredJournal, unfinished
+from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.repair import escrow
+from hasteward.pipelines.repair.decision import Refusal, Rule
+from hasteward.pipelines.repair.escrow import Escrowed
+from hasteward.pipelines.repair.executor import (
+    EarlierRun,
+    RepairRun,
+    close_journal,
+    finish_earlier_run,
+    leftover_plan,
+    postponed_steps,
+    report_unfinished,
+    reread_journal,
+    treat,
+    treat_member,
+    undo_all,
+)
+from hasteward.pipelines.repair.feasible import feasible
+from hasteward.pipelines.repair.gates import all_recovering, decide
+from hasteward.pipelines.repair.needs import try_needs
+from hasteward.pipelines.repair.stopped import (
+    Stopped,
+    continuation,
+    describe_stop,
+    members_stopped,
+    plan_harmless_stop,
+    plan_stop,
+    releases,
+)
+from hasteward.pipelines.triage import triage_once, triage_started
+from hasteward.plugins import Engine
+from hasteward.ports.context import Approve, Depth, EngineContext
+from hasteward.ports.repository import Repository
+
+#: how long a run waits for members that it has started or disconnected itself
+_RECOVERY_SECONDS = 60.0
+_PAUSE_SECONDS = 3.0
+
+
+@dataclass(frozen=True, slots=True)
+class RepairResult:
+    """The result of a repair. `before` and `after` are the reports; `after` is None if nothing was done.
+
+    `settled` is the id of a dead run whose treatments were finished or undone first. `saved` describes
+    each of the `snapshots`.
+    """
+
+    before: TriageReport | None
+    after: TriageReport | None
+    treated: tuple[Target, ...] = ()
+    skipped: tuple[str, ...] = ()
+    waiting: tuple[str, ...] = ()
+    snapshots: tuple[str, ...] = ()
+    settled: str = ""
+    dry_run: bool = False
+    saved: tuple[Escrowed, ...] = ()
+
+    @property
+    def well(self) -> bool:
+        """Whether the last triage found the cluster healthy; also True if there was none."""
+        last = self.after or self.before
+        return last is None or last.healthy
+
+
+def _treated(
+    result: RepairResult, after: TriageReport, targets: tuple[Target, ...], saved: list[Escrowed]
+) -> RepairResult:
+    snapshots = tuple(one.snapshot for one in saved)
+    return replace(result, after=after, treated=targets, snapshots=snapshots, saved=tuple(saved))
+
+
+def repair(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository | None,
+    request: RepairRequest,
+) -> RepairResult:
+    """Repair `cluster`. Without a `repository`, a repair that has to save something is refused.
+
+    If an engine supports `plan` but not `heal`, its plan is shown, and the run fails once the plan is
+    approved.
+    """
+    for capability in (Capability.TRIAGE, Capability.PLAN):
+        engine.require(capability)
+    context = replace(context, depth=max(context.depth, Depth.DEEP))
+    run = RepairRun(engine, context, cluster, repository, request)
+    left = unfinished(context, cluster)
+    if left is None:
+        if repository is not None:  # its errors come before a long triage, but never hold up a resumption
+            run.escrow.require()
+        return _repair_stopped(run)
+    settled = finish_earlier_run(run, left)
+    if not settled.agreed:
+        return RepairResult(None, None, dry_run=True)
+    # a new run: the Lease is released, and the cluster may be identified now that more servers answer
+    result = _repair_rest(RepairRun(engine, context, cluster, repository, request), settled)
+    saved = (*run.escrow.snapshots, *result.saved)
+    return replace(result, settled=left.run, snapshots=tuple(one.snapshot for one in saved), saved=saved)
+
+
+def _repair_rest(run: RepairRun, settled: EarlierRun) -> RepairResult:
+    """Repair what is left after the treatments of a dead run were finished or undone."""
+    instance = run.request.instance
+    if instance is not None and instance in {one.ordinal for one in settled.treated}:
+        # the requested member was treated just now, and must not be treated twice
+        after = _triage(run) if settled.journal is None else _finish_postponed(run, settled.journal)
+        return RepairResult(None, after, treated=settled.treated, dry_run=after is None)
+    if settled.journal is None:
+        return _repair_stopped(run, settled=True)
+    return _plan_and_run(run, settled.journal, settled=True)
+
+
+def _triage(run: RepairRun) -> TriageReport:
+    return triage_once(run.engine, run.context, run.cluster)
+
+
+def _recovered(run: RepairRun, report: TriageReport) -> TriageReport:
+    """Repeat the triage while all unhealthy members are recovering, for at most `_RECOVERY_SECONDS`.
+
+    A member that was started a moment ago is never treated. If this run has started it, the run also waits
+    for the outcome; otherwise the command that finishes a repair would have to be typed twice.
+    """
+    clock = run.context.clock
+    deadline = clock.monotonic() + _RECOVERY_SECONDS
+    while all_recovering(report) and clock.monotonic() < deadline:
+        first = next(one for one in report.assessments if one.remediation is Remediation.WAIT)
+        run.context.reporter.emit(StepDone("triage", f"waiting for {first.member}: {first.reason}"))
+        clock.sleep(_PAUSE_SECONDS)
+        report = _triage(run)
+    return report
+
+
+def _triage_started(run: RepairRun, enough: Callable[[TriageReport], bool] = lambda _: False) -> TriageReport:
+    return _recovered(run, triage_started(run.engine, run.context, run.cluster, enough))
+
+
+def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
+    """First triage the members whose data can be read only while they are stopped. Without ``--deep=stop``,
+    they are stopped only if nobody would notice it.
+    """
+    context = run.context
+    asked = context.depth is Depth.STOP
+
+    def harmless(report: TriageReport) -> bool:
+        quietly = plan_harmless_stop(run.engine, context, run.cluster, report, quiet=True)
+        return bool(quietly.treatments)
+
+    before = _triage_started(run, harmless) if settled else _triage(run)
+    plan = (plan_stop if asked else plan_harmless_stop)(run.engine, context, run.cluster, before)
+    if not plan.treatments:
+        return _plan_and_run(run, None, seen=before)
+    try_needs(context, run.cluster, plan)
+    last = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
+    with contextlib.ExitStack() as stack:
+        run.under(leased_on_approval(context, run.cluster, stack))
+        if not run.context.approve(describe_stop(run.cluster, plan, last)):
+            return RepairResult(before, None, dry_run=True)
+        with members_stopped(run, plan) as held:
+            result = _start_stopped(run, held, context.approve, harmless=plan.harmless)
+        if result is not None:
+            return result
+    run.under(context)
+    return _plan_and_run(run, None, seen=_triage_started(run))
+
+
+def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless: bool) -> RepairResult | None:
+    """If no member serves, start the cluster from one of the stopped members: started again, they could not
+    be read any more. None if there is no need for that.
+    """
+    seen = held.report
+    records = held.journal.records
+    # `harmless`: they would not serve if they were started again, so nothing more can be found out
+    unclear = seen.authority is Authority.UNDETERMINABLE and not harmless and not seen.illegible
+    if seen.primaries or unclear or len(records) > 1:
+        return None
+    decision = decide(seen, run.request)
+    if isinstance(decision, Refusal):
+        decision = feasible(run.engine, run.context, seen, decision)
+        hints = (_with_stop(line, harmless=harmless) for line in decision.hint.splitlines())
+        raise refused(replace(decision, hint="\n".join(hints)))
+    starts = {Remediation.BOOTSTRAP, Remediation.PROMOTE}
+    if [target.remediation in starts for target in decision.targets] != [True]:
+        return None
+    plan = _plan(run, seen, decision.targets)
+    result = RepairResult(seen, None, skipped=decision.skipped, waiting=decision.waiting)
+    last = tuple(Step(act.text, act.reversal) for act in releases(records[0]))
+    if not approve(words(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=last)):
+        return replace(result, dry_run=True)
+    held.continued = True
+    held.journal.set((continuation(records[0], plan.treatments[0]),))
+    treat_member(run, held.journal, 0)
+    after = _conclude(run, held.journal)
+    return _treated(result, after, decision.targets, run.escrow.snapshots)
+
+
+def _with_stop(hint: str, *, harmless: bool) -> str:
+    """The command, for members that can be read only while they are stopped."""
+    if "hasteward " not in hint or (harmless and "hasteward repair " in hint):
+        return hint
+    return f"{hint.removesuffix(' --deep')} --deep=stop"
+
+
+def _plan_and_run(
+    run: RepairRun, carried: StoredJournal | None, *, settled: bool = False, seen: TriageReport | None = None
+) -> RepairResult:
+    """`carried` is the journal of an earlier run that has postponed acts. `seen` is a current report, if
+    there is one.
+    """
+    with contextlib.ExitStack() as stack:
+        run.under(leased_on_approval(run.context, run.cluster, stack))
+        before = seen or (_triage_started(run) if settled else _triage(run))
+        decision = decide(before, run.request)
+        if isinstance(decision, Refusal):
+            raise refused(feasible(run.engine, run.context, before, decision))
+        result = RepairResult(before, None, skipped=decision.skipped, waiting=decision.waiting)
+        left = left_helpers(run.context, run.cluster)
+        if not decision.targets and carried is None:
+            return result if _offer_cleanup(run.context, run.cluster, left) else replace(result, dry_run=True)
+        plan = _plan(run, before, decision.targets)
+        first = escrow.steps(
+            run.engine, run.cluster, decision.targets, wanted=run.request.escrow, silent=_silent(before)
+        )
+        plan = replace(plan, waits=(*plan.waits, *decision.waiting))
+        title = f"repair {run.cluster.namespace}/{run.cluster.name}"
+        if not run.context.approve(words(title, plan, before=first, after=postponed_steps(carried))):
+            return replace(result, dry_run=True)
+        run.engine.require(Capability.HEAL)
+        _delete_helpers(run.context, run.cluster, left)
+        _save_escrow(run, before, decision.targets, wanted=bool(first))
+        after = _execute(run, plan, carried)
+    return _treated(result, after, decision.targets, run.escrow.snapshots)
+
+
+def _finish_postponed(run: RepairRun, carried: StoredJournal) -> TriageReport | None:
+    """Execute the acts that an earlier run postponed; None if the plan was not approved."""
+    with contextlib.ExitStack() as stack:
+        run.under(leased_on_approval(run.context, run.cluster, stack))
+        if not run.context.approve(Plan(f"finish what run {carried.run} began", postponed_steps(carried))):
+            return None
+        return _execute(run, RepairPlan(()), carried)
+
+
+def _execute(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> TriageReport:
+    """Execute the treatments, triage again, and close the journal."""
+    return _conclude(run, treat(run, plan, carried))
+
+
+def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
+    """Triage again, and close the journal."""
+    try:
+        after = _triage(run)
+        if any(record.target.remediation is Remediation.RELIEF for record in journal.records):
+            after = _recovered(run, after)  # no act of a relief waits for the other members to reconnect
+        close_journal(run, journal)
+    except (HastewardError, KeyboardInterrupt) as error:
+        report_unfinished(run, "all members have been treated, but the journal still exists", error)
+        raise
+    return after
+
+
+def _plan(run: RepairRun, before: TriageReport, targets: tuple[Target, ...]) -> RepairPlan:
+    if not targets:
+        return RepairPlan(())
+    plan = run.engine.require(Capability.PLAN).plan(
+        context=run.context, cluster=run.cluster, report=before, targets=targets
+    )
+    _check_plan(plan, targets)
+    if run.request.escrow and any(map(_may_save, targets)):
+        run.escrow.require()
+    try_needs(run.context, run.cluster, plan)
+    return plan
+
+
+def _may_save(target: Target) -> bool:
+    """A relief may save what it deletes."""
+    changes = target.remediation.overwrites or target.remediation is Remediation.RELIEF
+    return changes or target.capture or bool(target.captures)
+
+
+def _offer_cleanup(context: EngineContext, cluster: ClusterRef, left: list[str]) -> bool:
+    """Delete the helper pods of dead runs if the user agrees; True if none are left."""
+    if not left:
+        return True
+    title = f"clean up after dead runs on {cluster.namespace}/{cluster.name}"
+    if not context.approve(Plan(title, _cleanup_steps(left))):
+        return False
+    _delete_helpers(context, cluster, left)
+    return True
+
+
+def _cleanup_steps(left: list[str]) -> tuple[Step, ...]:
+    return tuple(
+        Step(f"delete helper pod {name}, which another run left", Reversal.READ_ONLY) for name in left
+    )
+
+
+def _delete_helpers(context: EngineContext, cluster: ClusterRef, left: list[str]) -> None:
+    """A triage that runs at the same time may lose its helper pod. It then reports what it could not read."""
+    for name in left:
+        end_helper(context, cluster.namespace, name)
+        context.reporter.emit(StepDone("helper", f"deleted helper pod {name}, which another run left"))
+
+
+def refused(refusal: Refusal) -> HastewardError:
+    """The refusal as an error."""
+    kind = InvalidInput if refusal.rule is Rule.UNKNOWN_MEMBER else Refused
+    return kind(refusal.message, hint=refusal.hint, code=f"gate.{refusal.rule}")
+
+
+def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
+    """Check that the engine's plan treats exactly the targets, and captures data before it is lost."""
+    if tuple(treatment.target for treatment in plan.treatments) != targets:
+        raise RunFailed(
+            "the engine's plan does not treat the members that passed the gates", code="plan.other"
+        )
+    for treatment in plan.treatments:
+        acts = treatment.acts
+        losses = [
+            place
+            for place, act in enumerate(acts)
+            if act.reversal is Reversal.FORWARD_ONLY and act.kind != HOLD
+        ]
+        captured = {act.member for act in acts[: losses[0] if losses else None] if act.kind == CAPTURE}
+        target = treatment.target
+        wanted = {target.member} if target.capture else set[str]()
+        missing = sorted((wanted | set(target.captures)) - captured)
+        if missing:
+            raise RunFailed(
+                f"the engine's plan would overwrite {', '.join(missing)} before its branch is captured",
+                code="plan.no_capture",
+            )
+
+
+def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ...], *, wanted: bool) -> None:
+    if not wanted:
+        if not run.request.escrow:
+            run.context.reporter.emit(
+                Warned("escrow.none", "no backup is made before the repair (--no-escrow)")
+            )
+        return
+    try:
+        run.escrow.cluster_dump(_backup_source(report, targets))
+    except Refused as error:
+        # a cluster without data needs no backup if all that is overwritten is captured
+        captured = all(one.capture for one in targets if one.remediation.overwrites)
+        if not captured:
+            error.hint = f"{error.hint}\n--no-escrow repairs without a backup of the cluster".lstrip()
+        if not captured or error.code != "dump.empty":
+            raise
+        run.context.reporter.emit(Warned("escrow.none", f"no backup is made first: {error.message}"))
+    for target in targets:
+        if target.capture and target.member not in _silent(report):
+            run.escrow.diverged_dump(target)
+
+
+def _silent(report: TriageReport) -> set[str]:
+    """The members of which only the files could be read."""
+    return {one.member for one in report.assessments if one.health is Health.DOWN} & set(report.illegible)
+
+
+def _backup_source(report: TriageReport, targets: tuple[Target, ...]) -> int | None:
+    """The member to back up if the cluster has diverged, or may have: one whose branch the user keeps."""
+    if report.authority is not Authority.DIVERGED and not report.illegible:
+        return None
+    given_up = {target.member for target in targets}
+    kept = [name for name in report.donors if name not in given_up]
+    return next((one.ordinal for one in report.assessments if one.member in kept), None)
+
+
+@dataclass(frozen=True, slots=True)
+class UndoResult:
+    """`run` is the run that was undone, `undone` describes its acts; both are empty if there was nothing to
+    undo.
+
+    `kept` names where the data is that was live until then. `unseen` is the reason if it could not be
+    determined whether there is a restore to undo.
+    """
+
+    run: str
+    undone: tuple[str, ...]
+    kept: tuple[str, ...] = ()
+    dry_run: bool = False
+    unseen: Refused | None = field(default=None, compare=False)
+
+
+def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "") -> UndoResult:
+    """Undo the acts of an unfinished repair of `cluster`. If `run` is given, it must be that repair's id.
+
+    Raises Refused if a forward-only act has begun, with the command that finishes the repair.
+    """
+    engine.require(Capability.HEAL)
+    journal = unfinished(context, cluster)
+    if journal is None:
+        with contextlib.ExitStack() as stack:
+            leased = leased_on_approval(context, cluster, stack)
+            done = _offer_cleanup(leased, cluster, left_helpers(leased, cluster))
+        return UndoResult("", (), dry_run=not done)
+    if run and run != journal.run:
+        raise InvalidInput(
+            f"the unfinished repair of {cluster} belongs to run {journal.run}, not to {run}",
+            hint=f"hasteward undo {journal.run} {cluster.flags}",
+            code="undo.other_run",
+        )
+    barrier = journal.point_of_no_return
+    if barrier is not None:
+        raise Refused(
+            f"cannot undo any more: {barrier.act.text} has begun, and it is forward-only",
+            hint=f"hasteward repair {cluster.flags}",
+            code="undo.forward_only",
+        )
+    plan = leftover_plan(cluster, journal, only_back=True)
+    left = left_helpers(context, cluster)
+    plan = replace(plan, steps=(*_cleanup_steps(left), *plan.steps))
+    undoing = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
+    with contextlib.ExitStack() as stack:
+        undoing.under(leased_on_approval(context, cluster, stack))
+        if not undoing.context.approve(plan):
+            return UndoResult(journal.run, (), dry_run=True)
+        journal = reread_journal(undoing, journal)
+        _delete_helpers(undoing.context, cluster, left)
+        undo_all(undoing, journal)
+        journal.remove()
+    return UndoResult(journal.run, tuple(step.text for step in plan.steps))

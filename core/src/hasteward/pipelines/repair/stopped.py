@@ -1,0 +1,189 @@
+"""Triage, including ``--deep=stop``: members are stopped so that their data can be read, and
+started again.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, Refused, RunFailed
+from hasteward.domain.events import StepDone, Warned
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
+from hasteward.domain.report import Authority, TriageReport
+from hasteward.kit.journal import StoredJournal, start
+from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.repair.executor import RepairRun, heal, new_record, undo_all
+from hasteward.pipelines.repair.needs import try_needs
+from hasteward.pipelines.triage import triage_once, triage_started
+from hasteward.plugins import Engine
+from hasteward.ports.context import Depth, Direction, EngineContext
+
+
+@dataclass(frozen=True, slots=True)
+class OfflineTriage:
+    """The report, and whether the user agreed to stop the members."""
+
+    report: TriageReport
+    agreed: bool = True
+
+
+def triage(engine: Engine, context: EngineContext, cluster: ClusterRef) -> TriageReport:
+    """The engine's report on `cluster`; at `Depth.STOP`, that of `triage_stopped`."""
+    report = triage_once(engine, context, cluster)
+    if context.depth < Depth.STOP:
+        return report
+    return triage_stopped(engine, context, cluster, report).report
+
+
+def triage_stopped(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport
+) -> OfflineTriage:
+    """Stop the members whose data can be read only then, read it, and start them again.
+
+    Returns the report that is made afterwards; what the members' data showed is emitted as an event. If the
+    run is killed, a journal is left, and `hasteward undo` starts the members again.
+    """
+    plan = plan_stop(engine, context, cluster, before)
+    if not plan.treatments:
+        return OfflineTriage(before)
+    try_needs(context, cluster, plan)
+    with contextlib.ExitStack() as stack:
+        run = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
+        run.under(leased_on_approval(context, cluster, stack))
+        if not run.context.approve(describe_stop(cluster, plan)):
+            return OfflineTriage(before, agreed=False)
+        with members_stopped(run, plan):
+            pass
+    return OfflineTriage(triage_started(engine, context, cluster))
+
+
+def plan_harmless_stop(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport, *, quiet: bool = False
+) -> RepairPlan:
+    """The engine's plan if it is needed and nobody would notice it; otherwise an empty one."""
+    if engine.stops is None or before.primaries or before.authority is not Authority.UNDETERMINABLE:
+        return RepairPlan(())
+    plan = plan_stop(engine, context, cluster, before, quiet=quiet)
+    return plan if plan.harmless else RepairPlan(())
+
+
+def plan_stop(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport, *, quiet: bool = False
+) -> RepairPlan:
+    """The engine's plan, which must be reversible. If it has none, an empty plan and, unless `quiet`, a
+    warning.
+    """
+    spec = engine.stops
+    if spec is None:
+        context.reporter.emit(
+            Warned(
+                "triage.no_stop", f"engine {engine.info.name} cannot stop members; this is a --deep triage"
+            )
+        )
+        return RepairPlan(())
+    try:
+        plan = spec.plan_stop(context=context, cluster=cluster, report=before)
+    except Refused as error:
+        if not quiet:
+            context.reporter.emit(Warned("triage.not_stopped", f"no member is stopped: {error.message}"))
+        return RepairPlan(())
+    for treatment in plan.treatments:
+        if any(act.reversal is Reversal.FORWARD_ONLY for act in treatment.acts):
+            raise RunFailed(
+                f"the engine would stop {treatment.target.member} in a way that cannot be undone",
+                code="plan.forward_only",
+            )
+    return plan
+
+
+def _members(plan: RepairPlan) -> str:
+    if plan.harmless:
+        return "all members"
+    return ", ".join(treatment.target.member for treatment in plan.treatments)
+
+
+def describe_stop(cluster: ClusterRef, plan: RepairPlan, last: str = "undo all of this") -> Plan:
+    """The plan to confirm. It undoes everything itself, unless the `last` step says something else."""
+    acts = [act for treatment in plan.treatments for act in treatment.acts]
+    steps = [Step(act.text, act.reversal) for act in acts]
+    members = _members(plan)
+    return Plan(
+        f"stop {members} of {cluster.namespace}/{cluster.name} to read their data",
+        (*steps, Step(f"read {members}"), Step(last)),
+        notes=(*(f"{one.target.member}: {one.target.reason}" for one in plan.treatments), *plan.notes),
+    )
+
+
+@dataclass(slots=True)
+class Stopped:
+    """The members are stopped, and `report` is what their data shows.
+
+    If the caller sets `continued`, nothing is undone, and the caller has to close the journal.
+    """
+
+    journal: StoredJournal
+    report: TriageReport
+    continued: bool = False
+
+
+@contextlib.contextmanager
+def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[Stopped]:
+    """Stop the members and triage. Afterwards everything is undone, unless `Stopped.continued` is set."""
+    records = tuple(new_record(run, treatment) for treatment in plan.treatments)
+    journal = start(run.context, run.cluster, records)
+    held = None
+    try:
+        for place in range(len(journal.records)):
+            heal(run, journal.treatment(place), Direction.FORWARD)
+        # the report also mentions our own fence; only the authority matters here
+        report = triage_once(run.engine, run.context, run.cluster)
+        were = "were" if plan.harmless else "was"
+        text = f"while {_members(plan)} {were} stopped: {report.authority_reason}"
+        run.context.reporter.emit(StepDone("triage", text))
+        held = Stopped(journal, report)
+        yield held
+    finally:
+        if held is None or not held.continued:
+            undo_all(run, journal)
+            _remove_journal(run, journal)
+
+
+def releases(stopped: Record) -> tuple[Act, ...]:
+    """The acts that undo what stopped the members. An act's argument ``release`` is the text for that."""
+    done = [entry.act for entry in stopped.entries if entry.act.reversal is Reversal.REVERSIBLE]
+    return tuple(
+        Act(
+            f"release-{act.id}",
+            RELEASE,
+            act.member,
+            act.args.get("release") or f"undo: {act.text}",
+            Reversal.READ_ONLY,
+            {"of": act.id},
+        )
+        for act in reversed(done)
+    )
+
+
+def continuation(stopped: Record, treatment: Treatment) -> Record:
+    """A treatment that was planned while the members were stopped. What stopped them is undone at its end."""
+    acts = (*treatment.acts, *releases(stopped))
+    return replace(
+        stopped,
+        target=treatment.target,
+        preconditions={**stopped.preconditions, **treatment.preconditions},
+        entries=(*stopped.entries, *map(Entry, acts)),
+    )
+
+
+def _remove_journal(run: RepairRun, journal: StoredJournal) -> None:
+    """Remove the journal. If that fails, say how, because it blocks every repair."""
+    try:
+        journal.remove()
+    except (HastewardError, KeyboardInterrupt):
+        text = f"the journal still exists; remove it with: hasteward undo {run.cluster.flags}"
+        run.context.reporter.emit(Warned("undo.unfinished", text))
+        raise

@@ -1,0 +1,98 @@
+"""Undo an unfinished repair, or else the last restore."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import replace
+
+from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import Refused
+from hasteward.domain.events import Warned
+from hasteward.domain.plan import Plan
+from hasteward.kit.journal import unfinished
+from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.repair.run import UndoResult
+from hasteward.pipelines.repair.run import undo as undo_repair
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.kubernetes import ApiForbidden
+
+
+def capabilities(engine: Engine) -> tuple[Capability, ...]:
+    """The capabilities that an undo can use; empty if the engine supports neither repair nor undoing a
+    restore.
+    """
+    heals = isinstance(engine.info.capability(Capability.HEAL), Supported)
+    found = [Capability.HEAL] if heals else []
+    return (*found, Capability.RESTORE) if engine.puts_back is not None else tuple(found)
+
+
+def needed(engine: Engine, context: EngineContext, cluster: ClusterRef) -> tuple[Capability, ...]:
+    """The capabilities that this undo needs. If no repair is unfinished, the right to restore
+    is sufficient.
+    """
+    able = capabilities(engine)
+    if able != (Capability.HEAL, Capability.RESTORE):
+        return able
+    if context.via is not None:  # a repair needs a cluster for its journal
+        return (Capability.RESTORE,)
+    return (Capability.HEAL,) if _repair_unfinished(context, cluster) else (Capability.RESTORE,)
+
+
+def _repair_unfinished(context: EngineContext, cluster: ClusterRef) -> bool:
+    """Whether there is a journal. Without the right to read journals, we cannot have written one."""
+    try:
+        return unfinished(context, cluster) is not None
+    except ApiForbidden:
+        return False
+    except Refused:  # there is a journal, but it cannot be read
+        return True
+
+
+def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "") -> UndoResult:
+    """Undo `run`; without it, an unfinished repair, or if there is none, the last restore."""
+    wanted = capabilities(engine) or (Capability.HEAL,)
+    for capability in wanted:
+        engine.require(capability)
+    spec = engine.puts_back
+    if Capability.HEAL in wanted and (context.via is None or spec is None):
+        result = _repair(engine, context, cluster, run)
+        if result.run:
+            return result
+    if spec is None:
+        return UndoResult("", ())
+    asked: list[Plan] = []
+
+    def approve(plan: Plan) -> bool:
+        asked.append(plan)
+        return context.approve(plan)
+
+    try:
+        with contextlib.ExitStack() as stack:
+            leased = leased_on_approval(replace(context, approve=approve), cluster, stack)
+            back = spec.put_back(context=leased, cluster=cluster, run=run)
+    except Refused as error:
+        if run or asked or Capability.HEAL not in wanted or error.code.startswith("undo."):
+            raise
+        # after a repair that left nothing, a refusal of the gates of a restore would be confusing
+        text = f"no repair is unfinished; cannot tell whether there is a restore to undo: {error.message}"
+        context.reporter.emit(Warned("undo.not_seen", text))
+        return UndoResult("", (), unseen=error)
+    return UndoResult(back.run, back.undone, back.kept, dry_run=back.planned_only)
+
+
+def _repair(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str) -> UndoResult:
+    """Undo an unfinished repair. If we may not look for one, but the engine can undo restores, assume there
+    is none.
+    """
+    may_miss = engine.puts_back is not None and not _repair_unfinished(context, cluster)
+    try:
+        return undo_repair(engine, context, cluster, run)
+    except ApiForbidden as error:
+        if not may_miss:
+            raise
+        if not run:
+            text = f"cannot tell whether a repair is unfinished or has left helper pods: {error.message}"
+            context.reporter.emit(Warned("undo.no_repair_seen", text))
+        return UndoResult("", ())

@@ -1,0 +1,2 @@
+from real_restic import *  # noqa: F403  fixtures
+from toy_cli import *  # noqa: F403  fixtures

@@ -1,0 +1,79 @@
+"""What a copy has to bring, and in which order."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from itertools import count
+
+import pytest
+
+from hasteward.builtin.copy.rules import lacking
+from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, manifest_path
+from hasteward.domain.verdict import subject
+
+WHEN = datetime(2026, 3, 1, tzinfo=UTC)
+ALL = SnapshotFilter()
+numbers = count()
+
+
+def backup(cluster: str, day: int, kind: str = "backup", *, verified: bool = False) -> list[Snapshot]:
+    """The manifest, the data, and the verdict of a drill."""
+    path, run, time = f"db/{cluster}/dump.sql", f"{cluster}{day}{kind}", WHEN + timedelta(days=day)
+    tags = SnapshotTags("cnpg", cluster, "db", kind, run=run, proof=PROOF)
+    manifest = Snapshot("", time, manifest_path(path), replace(tags, type="manifest"), f"m{run}")
+    data = Snapshot("", time, path, tags, f"d{run}")
+    about = replace(tags, type="verdict", subject=subject(data.tree, manifest.tree), verdict="verified")
+    verdict = Snapshot("", time + timedelta(hours=1), f"{path}.verdict.json", about, f"v{run}")
+    return [replace(one, id=str(next(numbers))) for one in (manifest, data, *([verdict] if verified else []))]
+
+
+def copies(snapshots: list[Snapshot]) -> list[Snapshot]:
+    return [replace(one, id=f"copy of {one.id}") for one in snapshots]
+
+
+def kinds(source: list[Snapshot], target: list[Snapshot]) -> list[list[str]]:
+    return [[part.tags.type for part in lack.parts] for lack in lacking(source, target, ALL)[0]]
+
+
+def test_the_newest_comes_first_and_of_each_the_data_last() -> None:
+    source = [*backup("pg", 1), *backup("pg", 2, verified=True)]
+
+    assert kinds(source, []) == [["manifest", "verdict", "backup"], ["manifest", "backup"]]
+
+
+def test_what_is_there_is_not_copied_again() -> None:
+    source = [*backup("pg", 1, verified=True), *backup("pg", 2)]
+
+    assert lacking(source, copies(source), ALL) == ([], 2)
+
+
+@pytest.mark.parametrize("gone", ["manifest", "verdict", "backup"])
+def test_what_a_killed_run_or_a_later_drill_has_left_to_do_is_done(gone: str) -> None:
+    source = backup("pg", 1, verified=True)
+
+    assert kinds(source, [one for one in copies(source) if one.tags.type != gone]) == [[gone]]
+
+
+def test_only_what_is_wanted_is_copied() -> None:
+    source = [*backup("pg", 1), *backup("pg", 9), *backup("wiki", 9), *backup("pg", 9, "diverged")]
+
+    found, there = lacking(source, [], SnapshotFilter(cluster="pg", type="backup"), WHEN + timedelta(days=5))
+
+    assert [part.path for lack in found for part in lack.parts] == [
+        "db/pg/dump.sql.manifest.json",
+        "db/pg/dump.sql",
+    ]
+    assert there == 0
+
+
+def test_a_backup_without_a_manifest_is_copied_as_it_is() -> None:
+    _, data = backup("pg", 1)
+
+    assert kinds([data], []) == [["backup"]]
+
+
+def test_a_backup_of_the_very_moment_that_is_named_is_copied() -> None:
+    _, data = source = backup("pg", 1)
+
+    assert [lack.backup for lack in lacking(source, [], ALL, since=data.time)[0]] == [data]

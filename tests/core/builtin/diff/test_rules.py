@@ -1,0 +1,37 @@
+from __future__ import annotations
+
+from typing import Any
+
+from hasteward.builtin.diff.rules import Change, changes, recorded, sections
+from hasteward.domain.manifest import Manifest, Section
+
+
+def _manifest(**catalog: Any) -> Manifest:
+    return Manifest(
+        run="r", job="j", engine="toy", namespace="db", cluster="box", type="backup", path="p", format="f",
+        size=7, sections=(Section("database", "app", 0, 7, "sha256", ""),), member="", server_version="",
+        started="", finished="", tool_version="", catalog=catalog,
+    )  # fmt: skip
+
+
+def test_the_greatest_changes_come_first_and_what_is_equal_is_left_out() -> None:
+    before = {("app", "a"): 1, ("app", "b"): 50, ("app", "gone"): 9}
+    after = {("app", "a"): 1, ("app", "b"): 10, ("app", "new"): 20}
+
+    found = changes(before, after)
+    assert found == (
+        Change("app", "b", 50, 10),
+        Change("app", "new", None, 20),
+        Change("app", "gone", 9, None),
+    )
+    assert [one.by for one in found] == [-40, 20, -9]
+
+
+def test_what_an_engine_records_of_its_databases_is_found_under_its_own_word_for_them() -> None:
+    there = _manifest(
+        schemas={"app": {"sizes": {"t": 5}, "counts": None}, "odd": "text"}, excluded=["x"], flavour="y"
+    )
+
+    assert sections(there) == {("", "database:app"): 7}
+    assert recorded(there, "sizes") == {("app", "t"): 5}
+    assert recorded(there, "counts") == {}

@@ -1,0 +1,291 @@
+"""Tasks as Kubernetes Jobs: their manifest, their outcome, and their history."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+
+from hasteward.app.summary import Summary, text_of
+from hasteward.builtin.operator.job_body import JobSettings, resources_for
+from hasteward.builtin.operator.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.task_records import HistoryLimits
+from hasteward.builtin.operator.tasks import Kind, Outcome, Task
+from hasteward.builtin.policies.kinds import REPOSITORIES
+from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import ExitCode
+from hasteward.plugins import load
+from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.kubernetes import PODS, Json
+from hasteward.testing.entry import FakeEntryPoint
+from hasteward.testing.kubernetes import FakeKubernetes
+from hasteward.testing.toy.engine import ToyEngine
+
+NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
+BOX = ClusterRef("toy", "db", "box")
+FOUND, POLICY = FoundCluster(BOX), ClusterPolicy("default")
+BACKUP = Task(Kind.BACKUP, NOON, BOX, "near")
+SETTINGS = JobSettings("steward", "hasteward:1", history=HistoryLimits(succeeded=2, failed=1))
+STARTED, ENDED = "2026-03-01T12:00:01Z", "2026-03-01T12:00:09Z"
+
+
+@pytest.fixture
+def api() -> FakeKubernetes:
+    return FakeKubernetes()
+
+
+@pytest.fixture
+def runner(api: FakeKubernetes) -> JobRunner:
+    return runner_of(api)
+
+
+def runner_of(api: FakeKubernetes, settings: JobSettings = SETTINGS) -> JobRunner:
+    return JobRunner(api, Requests(load([FakeEntryPoint("toy", ToyEngine())])), settings)
+
+
+def job(api: FakeKubernetes, task: Task) -> Json:
+    return api.get(JOBS, "steward", task.name)
+
+
+def container(body: Json) -> Json:
+    (found,) = body["spec"]["template"]["spec"]["containers"]
+    return dict(found)
+
+
+def end(api: FakeKubernetes, task: Task, kind: str = "Complete", reason: str = "", **terminated: Any) -> None:
+    """End the pod of a Job, then the Job."""
+    if terminated:
+        state = {"terminated": {"finishedAt": ENDED, **terminated}}
+        meta = {"name": f"{task.name}-x", "namespace": "steward", "labels": {"job-name": task.name}}
+        api.add(PODS, {"metadata": meta, "status": {"containerStatuses": [{"state": state}]}})
+    row = {"type": kind, "status": "True", "reason": reason, "lastTransitionTime": ENDED}
+    status: dict[str, Any] = {"startTime": STARTED, "conditions": [row | {"message": "backoff limit"}]}
+    api.add(JOBS, job(api, task) | {"status": status})
+
+
+def summary_text(task: Task, status: ExitCode = ExitCode.OK, **more: Any) -> str:
+    begun = datetime.fromisoformat(STARTED)
+    return text_of(Summary(str(task.kind), "r", status, begun, datetime.fromisoformat(ENDED), **more))
+
+
+def test_a_task_is_started_once_by_all_replicas(api: FakeKubernetes, runner: JobRunner) -> None:
+    assert runner.start(BACKUP, FOUND, POLICY)
+    assert not runner.start(BACKUP, FOUND, POLICY)
+    assert not runner_of(api).start(BACKUP, FOUND, POLICY)
+
+    assert api.writes == [f"create jobs {BACKUP.name}"]
+    assert runner_of(api).tasks() == {BACKUP: None}
+
+
+@pytest.mark.parametrize(
+    "task",
+    [
+        BACKUP,
+        Task(Kind.COPY, NOON + timedelta(seconds=3.5), BOX, "near", "far"),
+        Task(Kind.CHECK, NOON, None, "near"),
+    ],
+)
+def test_the_task_is_read_back_from_its_job(task: Task, api: FakeKubernetes, runner: JobRunner) -> None:
+    runner.start(task, FOUND if task.cluster else None, POLICY if task.cluster else None)
+
+    assert list(runner_of(api).tasks()) == [task]
+
+
+def test_a_job_runs_the_command_under_the_restricted_standard(api: FakeKubernetes, runner: JobRunner) -> None:
+    runner.start(BACKUP, FOUND, POLICY)
+
+    body = job(api, BACKUP)
+    pod, run = body["spec"]["template"]["spec"], container(body)
+    assert [*run["command"], *run["args"]] == [
+        "hasteward",
+        "backup",
+        "--engine=toy",
+        "--namespace=db",
+        "--cluster=box",
+        "--backups-path=kubernetes:near",
+    ]
+    assert pod["restartPolicy"] == "Never"
+    assert pod["securityContext"]["runAsNonRoot"] is True
+    assert pod["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
+    assert run["securityContext"] == {
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": True,
+        "capabilities": {"drop": ["ALL"]},
+    }
+    assert body["metadata"]["labels"] == {
+        "app.kubernetes.io/name": "hasteward",
+        "app.kubernetes.io/managed-by": "hasteward",
+        "clinic.hasteward.prplanit.com/kind": "backup",
+    }
+
+
+def test_a_job_uses_the_image_and_the_nodes_of_the_operator(api: FakeKubernetes) -> None:
+    tolerations = [{"key": "backups", "operator": "Exists"}]
+    own = {
+        "containers": [{"image": "registry.example.com/hasteward@sha256:ab"}],
+        "nodeSelector": {"disk": "big"},
+        "tolerations": tolerations,
+        "imagePullSecrets": [{"name": "registry"}],
+    }
+    settings = JobSettings("steward", "", resources=resources_for("2Gi")).like({"spec": own})
+
+    runner_of(api, settings).start(BACKUP, FOUND, POLICY)
+
+    pod = job(api, BACKUP)["spec"]["template"]["spec"]
+    assert {name: pod[name] for name in own if name != "containers"} == {
+        name: value for name, value in own.items() if name != "containers"
+    }
+    run = container(job(api, BACKUP))
+    assert run["image"] == "registry.example.com/hasteward@sha256:ab"
+    assert run["resources"] == {"requests": {"cpu": "100m", "memory": "2Gi"}, "limits": {"memory": "2Gi"}}
+
+
+def test_arguments_are_escaped_for_the_kubelet(api: FakeKubernetes, runner: JobRunner) -> None:
+    odd = Task(Kind.CHECK, NOON, None, "$(HOME)")
+
+    runner.start(odd, None, None)
+
+    assert container(job(api, odd))["args"] == ["check", "--backups-path=kubernetes:$$(HOME)"]
+
+
+def test_the_claims_of_both_repositories_are_mounted_at_their_paths(
+    api: FakeKubernetes, runner: JobRunner
+) -> None:
+    for name, more in {"near": {"volumeClaim": "backups"}, "far": {}}.items():
+        restic = {"repository": f"/srv/{name}", "passwordSecretRef": {"name": "p", "namespace": "n"}}
+        api.add(REPOSITORIES, {"metadata": {"name": name}, "spec": {"restic": {**restic, **more}}})
+    copy = Task(Kind.COPY, NOON, BOX, "near", "far")
+
+    runner.start(copy, FOUND, POLICY)
+
+    body = job(api, copy)
+    claims = [one["persistentVolumeClaim"] for one in body["spec"]["template"]["spec"]["volumes"][1:]]
+    assert claims == [{"claimName": "backups"}]
+    assert [one["mountPath"] for one in container(body)["volumeMounts"]] == ["/tmp", "/srv/near"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "again"),
+    [
+        (Kind.BACKUP, [1, 22, 75, 130, 137, 143]),
+        (Kind.REPAIR, [75, 130, 137, 143]),
+        (Kind.CHECK, [75, 130, 137, 143]),
+    ],
+)
+def test_a_job_is_only_retried_after_errors_that_may_be_temporary(
+    kind: Kind, again: list[int], api: FakeKubernetes, runner: JobRunner
+) -> None:
+    task = Task(kind, NOON, None if kind is Kind.CHECK else BOX, "near")
+    runner.start(task, FOUND, POLICY)
+
+    spec = job(api, task)["spec"]
+    drained, final = spec["podFailurePolicy"]["rules"]
+    assert (drained["action"], final["action"], spec["backoffLimit"]) == ("Ignore", "FailJob", 3)
+    assert final["onExitCodes"] == {"containerName": "hasteward", "operator": "NotIn", "values": again}
+
+
+@pytest.mark.parametrize(
+    ("ending", "expected"),
+    [
+        (
+            {"message": summary_text(BACKUP, facts={"size": 7}), "exitCode": 0},
+            {"status": ExitCode.OK, "facts": {"size": 7}},
+        ),
+        ({}, {"status": ExitCode.OK}),
+        (
+            {
+                "kind": "Failed",
+                "reason": "PodFailurePolicy",
+                "exitCode": 21,
+                "message": summary_text(BACKUP, ExitCode.REFUSED, error="gate.x", message="no"),
+            },
+            {"status": ExitCode.REFUSED, "error": "gate.x", "message": "no"},
+        ),
+        (
+            {"kind": "Failed", "reason": "BackoffLimitExceeded"},
+            {"status": None, "error": "job.killed", "message": "backoff limit"},
+        ),
+        (
+            {"kind": "Failed", "message": "last line of a log", "exitCode": 137, "reason": ""},
+            {"status": None, "error": "job.killed", "message": "backoff limit: last line of a log"},
+        ),
+        (
+            {"kind": "Failed", "reason": "DeadlineExceeded"},
+            {
+                "status": None,
+                "error": "job.deadline",
+                "message": "the Job has exceeded its deadline of 86400 s",
+            },
+        ),
+    ],
+)
+def test_the_outcome_comes_from_the_summary_or_the_status_of_the_job(
+    ending: dict[str, Any], expected: dict[str, Any], api: FakeKubernetes, runner: JobRunner
+) -> None:
+    runner.start(BACKUP, FOUND, POLICY)
+    end(api, BACKUP, **ending)
+
+    begun, ended = datetime.fromisoformat(STARTED), datetime.fromisoformat(ENDED)
+    assert runner.tasks() == {BACKUP: Outcome(begun=begun, ended=ended, **expected)}
+
+
+def test_a_published_outcome_is_known_without_the_pod_and_after_a_restart(
+    api: FakeKubernetes, runner: JobRunner
+) -> None:
+    runner.start(BACKUP, FOUND, POLICY)
+    end(api, BACKUP, message=summary_text(BACKUP, facts={"snapshot": "ab"}))
+    before = runner.tasks()
+
+    runner.mark_published(BACKUP)
+    api.remove(PODS, "steward", f"{BACKUP.name}-x")
+
+    assert runner.tasks() == runner_of(api).tasks() == before
+    known = [*before.values(), *runner.tasks().values(), *runner_of(api).tasks().values()]
+    assert [one and one.published for one in known] == [False, True, True]
+    assert next(iter(before.values())).facts == {"snapshot": "ab"}  # type: ignore[union-attr]
+
+
+def test_the_history_keeps_the_newest_of_each_schedule(api: FakeKubernetes, runner: JobRunner) -> None:
+    days = [Task(Kind.BACKUP, NOON + timedelta(days=day), BOX, "near") for day in range(7)]
+    other = Task(Kind.BACKUP, NOON, BOX, "far")
+    for task in (*days, other):
+        runner.start(task, FOUND, POLICY)
+        if task is not days[6]:
+            end(api, task, "Failed" if task in {days[0], days[1], days[5]} else "Complete", exitCode=0)
+        runner.tasks()
+        runner.mark_published(task)
+
+    # two successful ones, a failed one, the running one, and that of the other schedule
+    assert set(runner.tasks()) == {days[3], days[4], days[5], days[6], other}
+
+
+def test_the_newest_job_is_never_removed(api: FakeKubernetes) -> None:
+    runner = runner_of(api, JobSettings("steward", "hasteward:1", history=HistoryLimits(0, 0)))
+    for day in range(3):
+        task = Task(Kind.BACKUP, NOON + timedelta(days=day), BOX, "near")
+        runner.start(task, FOUND, POLICY)
+        end(api, task, exitCode=0)
+        runner.tasks()
+        runner.mark_published(task)
+
+    assert list(runner.tasks()) == [task]
+
+
+def test_jobs_that_others_have_created_or_changed_are_ignored(api: FakeKubernetes, runner: JobRunner) -> None:
+    runner.start(BACKUP, FOUND, POLICY)
+    body = job(api, BACKUP)
+    odd: list[dict[str, Any]] = [
+        {"annotations": {}},
+        {"annotations": None},
+        {"labels": body["metadata"]["labels"] | {"clinic.hasteward.prplanit.com/kind": "party"}},
+        {"annotations": body["metadata"]["annotations"] | {"clinic.hasteward.prplanit.com/cluster": "x"}},
+        {"annotations": body["metadata"]["annotations"] | {"clinic.hasteward.prplanit.com/due": "noon"}},
+        {},
+    ]
+    for number, change in enumerate(odd):
+        api.add(JOBS, body | {"metadata": body["metadata"] | {"name": f"odd-{number}"} | change})
+
+    assert runner.tasks() == {BACKUP: None}

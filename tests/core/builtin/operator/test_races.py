@@ -1,0 +1,270 @@
+"""Two replicas that both act as the leader start every due task exactly once.
+
+Each can act between any two requests of the other. Requests fail, or are executed and their response is lost,
+and replicas are killed during a step and replaced.
+"""
+
+from __future__ import annotations
+
+import random
+import threading
+from collections import Counter
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+
+from hasteward.app.execution import Execution
+from hasteward.app.world import World
+from hasteward.builtin.operator.announcer import Announcer
+from hasteward.builtin.operator.changes import Changes
+from hasteward.builtin.operator.clusters import Clusters
+from hasteward.builtin.operator.controller import Controller
+from hasteward.builtin.operator.events import Events
+from hasteward.builtin.operator.job_body import JobSettings
+from hasteward.builtin.operator.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.repositories import Repositories
+from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.triage_pool import TriagePool
+from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.policies.rules import PREFIX
+from hasteward.domain.errors import HastewardError
+from hasteward.plugins import load
+from hasteward.ports.kubernetes import ApiUnavailable, Resource
+from hasteward.ports.request import Confirmation
+from hasteward.testing.clock import VirtualClock
+from hasteward.testing.entry import FakeEntryPoint
+from hasteward.testing.reporter import RecordingReporter
+from hasteward.testing.toy import ToyWorld
+from hasteward.testing.toy.engine import BOXES
+from hasteward.testing.toy.world import CLUSTER
+
+START = datetime(2026, 3, 1, 12, tzinfo=UTC)
+SPEC = {
+    "backupSchedule": "*/10 * * * *",
+    "triageSchedule": "",
+    "pruneSchedule": "25 * * * *",
+    "checkSchedule": "15 * * * *",
+    "repositories": ["near", "far"],
+    "copyTo": ["third"],
+}
+#: how many runs of each kind are due within the race
+DUE = {"backup": 6, "copy": 3, "prune": 3, "check": 3}
+NAMESPACE = "hasteward"
+
+
+class Killed(BaseException):
+    """The replica dies immediately, as after ``kill -9``."""
+
+
+class Line:
+    """The connection of a replica to the API server."""
+
+    def __init__(self, race: Race) -> None:
+        self._race = race
+
+    def __getattr__(self, name: str) -> Any:
+        act = getattr(self._race.api, name)
+
+        def call(*where: Any, **more: Any) -> Any:
+            self._race.meanwhile()
+            answer = act(*where, **more)
+            if name in {"create", "patch", "delete"} and self._race.happens(0.03):
+                raise ApiUnavailable("the response was lost")
+            return answer
+
+        return call
+
+
+class Race:
+    """A cluster with a policy for 39 minutes. `seed` determines everything that happens."""
+
+    def __init__(self, seed: int) -> None:
+        self.dice = random.Random(seed)  # noqa: S311  not a secret
+        self.toy = ToyWorld()
+        self.api = self.toy.kubernetes
+        self.clock = VirtualClock(START)
+        self.quiet, self.thread = True, threading.get_ident()
+        for name in ("near", "far", "third"):
+            secret = {"name": "restic", "namespace": "db"}
+            spec = {"restic": {"repository": f"/srv/{name}", "passwordSecretRef": secret}}
+            self.api.add(REPOSITORIES, {"metadata": {"name": name}, "spec": spec})
+        self.api.add(POLICIES, {"metadata": {"name": "default"}, "spec": SPEC})
+        named = {"metadata": {"annotations": {f"{PREFIX}policy": "default"}}}
+        self.api.patch(BOXES, CLUSTER.namespace, CLUSTER.name, named)
+        self.acting = 0
+        self.replicas = [self.replica(), self.replica()]
+
+    def replica(self) -> tuple[Controller, Changes]:
+        entries = [FakeEntryPoint("toy", self.toy.toy)]
+        line: Any = Line(self)
+        world = World(entry_points=lambda: entries, kubernetes=lambda _: line, clock=lambda: self.clock)
+        requests, metrics, changes = Requests(load(entries)), Metrics(self.clock), Changes()
+        events = Events(line, self.clock, "one")
+        announcer = Announcer(line, requests, events, metrics, RecordingReporter(), at_once=1)
+        controller = Controller(
+            clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),
+            runner=JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1")),
+            triages=TriageSchedule(line, TriagePool(world, 0, changes.wake.set), announcer),
+            repositories=Repositories(line, line, metrics),
+            announcer=announcer,
+            clock=self.clock,
+            changes=changes,
+            limit=10,
+            leading=lambda: True,
+            task_resource=JOBS,
+        )
+        return controller, changes
+
+    def happens(self, chance: float) -> bool:
+        # only in this thread, because the order of events in others cannot be repeated
+        return not self.quiet and threading.get_ident() == self.thread and self.dice.random() < chance
+
+    def meanwhile(self) -> None:
+        """What happens before a request is executed."""
+        if self.happens(0.01):
+            raise Killed
+        if self.happens(0.02):
+            raise ApiUnavailable("too many requests")
+        if self.happens(0.1) and self.acting < 2:
+            self.step(self.dice.randrange(2))
+
+    def step(self, number: int) -> None:
+        controller, changes = self.replicas[number]
+        if self.happens(0.8):
+            changes.mark(JOBS)
+        self.acting += 1
+        try:
+            controller.step()
+        except HastewardError:
+            pass
+        except Killed:
+            self.replicas[number] = self.replica()
+        finally:
+            self.acting -= 1
+
+    def end_jobs(self) -> None:
+        """End some of the running Jobs."""
+        now = f"{self.clock.now():%Y-%m-%dT%H:%M:%SZ}"
+        end = {"type": "Complete", "status": "True", "lastTransitionTime": now}
+        for body in self.api.list(JOBS, NAMESPACE):
+            if "status" not in body and self.happens(0.6):
+                self.api.add(JOBS, body | {"status": {"startTime": now, "conditions": [end]}})
+
+    def run(self) -> list[str]:
+        """Return the names of all tasks that were started."""
+        for number in range(2):
+            self.step(number)
+        self.quiet = False
+        while self.clock.now() < START + timedelta(minutes=39):
+            self.clock.sleep(self.dice.uniform(5, 55))
+            self.end_jobs()
+            self.step(self.dice.randrange(2))
+        return sorted(line.removeprefix("create jobs ") for line in self.api.writes if "create jobs " in line)
+
+
+class Chaos(Race):
+    """The same after an hour in which the clock, the API server and the objects were disturbed."""
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.refuses = False
+        self.declared = self.api.get(BOXES, CLUSTER.namespace, CLUSTER.name)
+
+    def meanwhile(self) -> None:
+        """While `refuses` is set, every request fails."""
+        if self.refuses:
+            raise ApiUnavailable("too many requests")
+        super().meanwhile()
+
+    def disturb(self) -> None:
+        """A random disturbance."""
+        minutes = self.dice.choice((-300, -60, -1, 1, 60, 300))
+        match self.dice.randrange(6):
+            case 0:
+                self.clock.step(minutes * 60)
+            case 1:
+                self.refuses = not self.refuses
+            case 2:
+                spec = self.dice.choice(
+                    ({"backupSchedule": 7}, {"backupSchedule": "soon"}, None, {"mode": []})
+                )
+                self.change(POLICIES, {"metadata": {"name": "default"}, "spec": spec})
+            case 3:
+                if (POLICIES.title, "", "default") in self.api.objects:
+                    self.api.remove(POLICIES, "", "default")
+                    self.mark(POLICIES)
+            case 4:
+                texts = {f"{PREFIX}backup-schedule": "\N{BELL}", f"{PREFIX}managed-since": "yesterday"}
+                named = self.declared["metadata"] | {"annotations": {f"{PREFIX}policy": "default", **texts}}
+                self.change(BOXES, self.declared | {"metadata": named})
+            case _:
+                if (BOXES.title, CLUSTER.namespace, CLUSTER.name) in self.api.objects:
+                    self.api.remove(BOXES, CLUSTER.namespace, CLUSTER.name)
+                    self.mark(BOXES)
+
+    def change(self, resource: Resource, body: Any) -> None:
+        self.api.add(resource, body)
+        self.mark(resource)
+
+    def mark(self, resource: Resource) -> None:
+        for _, changes in self.replicas:
+            changes.mark(resource)
+
+    def pass_time(self, minutes: int) -> None:
+        end = self.clock.monotonic() + 60 * minutes
+        while self.clock.monotonic() < end:
+            self.clock.sleep(self.dice.uniform(5, 55))
+            self.end_jobs()
+            self.step(self.dice.randrange(2))
+
+    def run(self) -> list[str]:
+        """Return the names of the backups that were started after the disturbances."""
+        self.quiet = False
+        for _ in range(12):
+            self.disturb()
+            self.pass_time(5)
+        self.refuses = False
+        self.change(BOXES, self.declared)
+        self.change(POLICIES, {"metadata": {"name": "default"}, "spec": SPEC})
+        self.pass_time(12)
+        before = len(self.api.writes)
+        self.pass_time(20)
+        return [line for line in self.api.writes[before:] if line.startswith("create jobs backup")]
+
+
+def recoveries(seeds: range) -> None:
+    for seed in seeds:
+        begun = Chaos(seed).run()
+        series = Counter(name.rpartition("-")[0] for name in begun)
+        assert len(series) == 2, (seed, begun)
+        assert set(series.values()) <= {1, 2, 3}, (seed, begun)
+
+
+def races(seeds: range) -> None:
+    for seed in seeds:
+        begun = [name for name in Race(seed).run() if not name.startswith("stats")]
+        assert Counter(name.partition("-")[0] for name in begun) == DUE, (seed, begun)
+        assert len(set(begun)) == len(begun), (seed, begun)
+
+
+def test_two_leaders_start_every_task_once() -> None:
+    races(range(6))
+
+
+def test_after_an_hour_of_disturbances_backups_are_made_again() -> None:
+    recoveries(range(3))
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+def test_a_thousand_races() -> None:
+    races(range(6, 1020))
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+def test_a_hundred_hours_of_disturbances() -> None:
+    recoveries(range(5, 105))

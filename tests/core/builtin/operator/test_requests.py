@@ -1,0 +1,169 @@
+"""The request of a task is the same as that of its command."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+
+from hasteward.app.world import World
+from hasteward.builtin.operator.requests import Requests, confirmation
+from hasteward.builtin.operator.tasks import Kind, Task
+from hasteward.builtin.policies.kinds import REPOSITORIES
+from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.cli import parser
+from hasteward.cli.answer import Answer
+from hasteward.cli.repositories import named_repository
+from hasteward.cli.session import Session
+from hasteward.cli.verb import settings_of
+from hasteward.config.resolve import resolve
+from hasteward.domain.capability import EngineInfo
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import ExitCode
+from hasteward.domain.option import Kind as OptionKind
+from hasteward.domain.option import OptionSpec
+from hasteward.hookspecs import hookimpl
+from hasteward.plugins import Plugins, load
+from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward.testing.entry import FakeEntryPoint
+from hasteward.testing.kubernetes import FakeKubernetes
+from hasteward.testing.toy.engine import ToyEngine
+
+NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
+BOX = ClusterRef("toy", "db", "box")
+POLICY = ClusterPolicy("default", verify_namespace="drills", heal_seconds=900, delete_seconds=450)
+ODD = "--yes; $(reboot) 'é\n"
+
+
+class Opted(ToyEngine):
+    """An engine with an option of each kind."""
+
+    @hookimpl
+    def info(self) -> EngineInfo:
+        return replace(super().info(), ignores=frozenset({"delete_timeout"}))
+
+    @hookimpl
+    def options(self) -> tuple[OptionSpec, ...]:
+        return (
+            OptionSpec("box_color", "Its colour.", default="red"),
+            OptionSpec("box_key", "Opens it.", secret=True),
+            OptionSpec("box_open", "Is it?", OptionKind.BOOLEAN, default=False),
+            OptionSpec("box_things", "What is in it.", OptionKind.LIST),
+            OptionSpec("box_wrap", "How to wrap it.", OptionKind.COMMAND),
+        )
+
+
+class Asked(Session):
+    """Saves the request instead of executing it."""
+
+    request: Any = None
+
+    def perform(
+        self, request: Any, human: Callable[[Any, Any], Iterable[str]], *, to_stderr: bool = False
+    ) -> Answer:
+        self.request = request
+        return Answer(None, human, ExitCode.OK)
+
+
+@pytest.fixture
+def plugins() -> Plugins:
+    return load([FakeEntryPoint("toy", Opted())])
+
+
+def typed(command: tuple[str, ...], plugins: Plugins) -> Asked:
+    """Parse a command, and return the session with its request."""
+    invocation = parser.parse(list(command[1:]), lambda: plugins)
+    assert isinstance(invocation, parser.Invocation)
+    settings = resolve(
+        settings_of(invocation.verb),
+        invocation.given,
+        {"RESTIC_PASSWORD": "x"},
+        invocation.known,
+        invocation.engines,
+    )
+    world = World(
+        entry_points=lambda: [FakeEntryPoint("toy", Opted())],
+        kubernetes=lambda _: declaring("near", "far"),
+        namespace_of=lambda _: "",
+    )
+    session = Asked(invocation.command, settings, arguments=invocation.arguments, world=world)
+    invocation.verb.run(session)
+    return session
+
+
+def declaring(*names: str) -> FakeKubernetes:
+    """An API server with these BackupRepositories."""
+    api = FakeKubernetes()
+    for name in names:
+        secret = {"name": name, "namespace": "vault"}
+        spec = {"restic": {"repository": f"/mnt/{name}", "passwordSecretRef": secret}}
+        api.add(REPOSITORIES, {"metadata": {"name": name}, "spec": spec})
+    return api
+
+
+def _comparable(request: Any) -> Any:
+    """Remove what may differ: the flags for messages, and engine options from the environment."""
+    if getattr(request, "by_policy", None):
+        request = replace(request, by_policy=True)
+    cluster = getattr(request, "cluster", None)
+    if isinstance(cluster, ClusterRequest):
+        request = replace(request, cluster=replace(cluster, flags=()))
+    return replace(request, flags=None) if hasattr(request, "flags") else request
+
+
+@pytest.mark.parametrize(
+    "task",
+    [
+        Task(Kind.BACKUP, NOON, BOX, "near"),
+        Task(Kind.NATIVE, NOON, BOX),
+        Task(Kind.REPAIR, NOON, BOX, "near"),
+        Task(Kind.REPAIR, NOON, BOX),
+        Task(Kind.VERIFY, NOON, BOX, "near"),
+        Task(Kind.COPY, NOON, BOX, "near", "far"),
+        Task(Kind.COPY, NOON, None, "near", "far"),
+        Task(Kind.CHECK, NOON, None, "near"),
+        Task(Kind.PRUNE, NOON, None, "near"),
+    ],
+    ids=lambda task: task.name,
+)
+def test_the_command_and_the_task_have_the_same_request(task: Task, plugins: Plugins) -> None:
+    requests = Requests(plugins, {"toy": {"box_color": "green"}}, namespace="db")
+    options = {"box_open": True, "box_things": (ODD, "b"), "box_wrap": ("wrap", "twice over")}
+    found = FoundCluster(BOX, options=options) if task.cluster else None
+    policy = POLICY if task.cluster else None
+
+    session = typed(requests.command(task, found, policy), plugins)
+
+    def repository(name: str) -> RepositoryRequest:
+        return named_repository(session, f"kubernetes:{name}")
+
+    asked: Any = requests.request(task, found, policy, repository)
+    if policy and task.kind is not Kind.COPY:
+        # a Job gets the time zone by TZ, not by a flag
+        assert asked.cluster.time_zone == policy.time_zone
+        asked = replace(asked, cluster=replace(asked.cluster, time_zone=""))
+    assert _comparable(asked) == _comparable(session.request)
+    assert confirmation(task) == replace(session.execution.confirmation, ask=confirmation(task).ask)
+
+
+def test_a_command_has_no_default_values_and_no_secrets(plugins: Plugins) -> None:
+    requests = Requests(plugins, {"toy": {"box_key": "sesame"}})
+    found = FoundCluster(BOX, options={"box_color": "red", "box_things": ("a",)})
+
+    command = requests.command(Task(Kind.BACKUP, NOON, BOX, "near"), found, POLICY)
+
+    assert command == (
+        "hasteward",
+        "backup",
+        "--engine=toy",
+        "--namespace=db",
+        "--cluster=box",
+        "--box-things=a",
+        "--heal-timeout=900",
+        "--backups-path=kubernetes:near",
+    )
+    assert requests.cluster(found, POLICY).options["box_key"] == "sesame"

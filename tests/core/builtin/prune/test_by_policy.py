@@ -1,0 +1,101 @@
+"""`hasteward prune --by-policy`: each cluster by its own retention."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from hasteward import ClusterRef, FoundCluster, Known, Unread
+from hasteward.builtin.policies.kinds import POLICIES
+from hasteward.builtin.policies.rules import PREFIX
+from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags
+from hasteward.ports.discovery import ClusterObject
+from hasteward.ports.kubernetes import Resource
+
+BOXES = Resource("toys.example.com", "v1", "boxes")
+NOTHING_ELSE = {"keepDaily": 0, "keepWeekly": 0, "keepMonthly": 0}
+
+
+def found(name: str, **annotations: str) -> FoundCluster:
+    said = {PREFIX + key.replace("_", "-"): value for key, value in annotations.items()}
+    return FoundCluster(ClusterRef("toy", "db", name), ClusterObject(BOXES, "db", name, annotations=said))
+
+
+@pytest.fixture
+def store(cli: Any) -> Any:
+    """Four daily backups of each of these clusters; two policies keep one and three."""
+    now = cli.world.clock().now()
+    for name, last in (("one", 1), ("three", 3)):
+        spec = {"retention": {"keepLast": last, **NOTHING_ELSE}}
+        cli.kubernetes.add(POLICIES, {"metadata": {"name": name}, "spec": spec})
+    clusters = {
+        "few": {"policy": "one"},
+        "more": {"policy": "three"},
+        "own": {"policy": "one", "retention_keep_last": "2"},
+        "free": {},
+        "off": {"policy": "one", "suspend": "true"},
+        "lost": {"policy": "gone"},
+    }
+    cli.toy.clusters = Known(tuple(found(name, **said) for name, said in clusters.items()), "the shelf")
+    for name in (*clusters, "deleted"):
+        for day in range(4):
+            tags = SnapshotTags("toy", name, "db", "backup", run=f"{name}{day}", proof=PROOF)
+            path = f"db/{name}/dump"
+            one = Snapshot(f"{name}-{day}", now - timedelta(days=day), path, tags, f"tree {name}{day}")
+            cli.repository.listed.append(one)
+    return cli
+
+
+def prune(cli: Any, *more: str) -> Any:
+    return cli("prune", "--backups-path", "/nowhere/store", "--by-policy", *more)
+
+
+def test_each_cluster_keeps_what_its_policy_and_its_annotations_say(store: Any) -> None:
+    done = prune(store, "--dry-run", "-o", "json")
+
+    kept: dict[str, int] = {}
+    for one in done.data["kept"]:
+        kept[one["cluster"]] = kept.get(one["cluster"], 0) + 1
+    assert kept == {"few": 1, "more": 3, "own": 2}
+    assert len(done.data["removed"]) == 3 + 1 + 2
+    assert done.data["leftAlone"] == [f"toy/db/{name}" for name in ("deleted", "free", "lost", "off")]
+    assert any("is not an existing BackupPolicy" in one["message"] for one in done.envelope["warnings"])
+
+
+def test_the_plan_has_a_line_for_each_and_needs_no_yes(store: Any) -> None:
+    steps = [
+        step["text"]
+        for line in prune(store, "--dry-run", "--output", "jsonl").lines
+        if line["type"] == "plan"
+        for step in line["plan"]["steps"]
+    ]
+
+    assert steps == [
+        "toy/db/few: remove 3 snapshots, keep 1",
+        "toy/db/more: remove 1 snapshot, keep 3",
+        "toy/db/own: remove 2 snapshots, keep 2",
+        "delete the data that no snapshot needs any more",
+    ]
+
+
+def test_who_cannot_be_read_is_left_alone(store: Any) -> None:
+    store.toy.clusters = Unread("a time-out")
+
+    done = prune(store)
+
+    assert done.code == 4
+    assert "no cluster and its policy could be read: a time-out" in done.err
+
+
+def test_a_cluster_without_a_policy_is_refused_by_name(store: Any) -> None:
+    done = prune(store, "-n", "db", "-c", "free")
+
+    assert (done.code, "no policy applies to toy/db/free" in done.err) == (3, True)
+
+
+def test_a_keep_option_beside_it_is_an_error(store: Any) -> None:
+    done = prune(store, "--keep-last", "3")
+
+    assert (done.code, "--by-policy and --keep-last exclude each other" in done.err) == (3, True)

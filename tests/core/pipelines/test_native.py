@@ -1,0 +1,80 @@
+"""A backup that the operator makes is asked for under the Lease, or under a lock of this machine."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from hasteward import hookimpl
+from hasteward.domain.errors import Refused
+from hasteward.domain.plan import Plan
+from hasteward.pipelines.native import native_backup
+from hasteward.ports.context import EngineContext, NativeOutcome
+from hasteward.ports.host import HostRef
+from hasteward.ports.kubernetes import LEASES
+from hasteward.testing import ToyEngine, ToyWorld
+
+
+def leases(world: ToyWorld) -> list[str]:
+    return [name for title, _, name in world.kubernetes.objects if title == LEASES.title]
+
+
+def test_it_runs_under_the_lease_and_says_how_long_it_took(world: ToyWorld) -> None:
+    result = native_backup(world.engine, world.context(), world.cluster)
+
+    times = ("2026-01-02T03:04:06Z", "2026-01-02T03:04:13Z")
+    told = NativeOutcome(f"box-{1:016x}", "shelf", "box-1", *times, {"shelf": "the upper one"})
+    assert (result.outcome, result.seconds) == (told, 7.0)
+    assert leases(world) == ["hasteward-toy-box"]
+
+
+def test_a_dry_run_takes_no_lease(world: ToyWorld) -> None:
+    world.approval.answer = False
+    before = world.picture()
+
+    result = native_backup(world.engine, world.context(), world.cluster)
+
+    assert result.outcome.planned_only
+    assert world.picture() == before
+
+
+class Hasty(ToyEngine):
+    """Does not ask whether the plan is agreed to."""
+
+    @hookimpl
+    def native(self, context: EngineContext, cluster: Any) -> NativeOutcome:
+        context.check_lease()
+        return NativeOutcome("never", "made")
+
+
+def test_an_engine_that_did_not_ask_has_no_lease() -> None:
+    world = ToyWorld(engine=Hasty())
+
+    with pytest.raises(Refused) as refused:
+        native_backup(world.engine, world.context(), world.cluster)
+
+    assert (refused.value.code, leases(world)) == ("lease.none", [])
+
+
+class Local(ToyEngine):
+    """Has a program of the host that takes its time."""
+
+    locked: frozenset[HostRef] = frozenset()
+
+    @hookimpl
+    def native(self, context: EngineContext, cluster: Any) -> NativeOutcome:
+        assert context.approve(Plan("back it up", ()))
+        context.check_lease()
+        self.locked = frozenset(context.host.locked)  # type: ignore[attr-defined]
+        return NativeOutcome("backup-1", "program")
+
+
+def test_without_a_cluster_the_machine_is_locked_until_it_is_over() -> None:
+    engine = Local()
+    world = ToyWorld(engine=engine).on_a_host()
+
+    assert native_backup(world.engine, world.context(), world.cluster).outcome.name == "backup-1"
+    assert world.host is not None
+    assert (engine.locked, world.host.locked) == ({world.host.place}, set())
+    assert leases(world) == []

@@ -1,0 +1,169 @@
+"""The real `main`, on the toy cluster of `hasteward.testing`."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from hasteward import CommandSpec, hookimpl
+from hasteward.app.front import Access, RepositoryRequest, World
+from hasteward.app.world import Secret
+from hasteward.cli.main import main
+from hasteward.domain.events import Progress, Warned
+from hasteward.domain.reading import Known
+from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
+from hasteward.testing import FakeKubernetes, FakeRepository, ToyEngine, ToyWorld, VirtualClock
+from hasteward.testing.toy.engine import HEAD
+from hasteward.testing.toy.servers import END
+
+DUMP = HEAD + b"row\n" * 3000 + END
+
+
+class Extra:
+    """A plugin that brings a command; its target is this very file's `extra`."""
+
+    @hookimpl
+    def commands(self) -> tuple[CommandSpec, ...]:
+        return (CommandSpec("extra", "Something more.", "toy_commands:extra"),)
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    name: str
+    group: str
+    what: Any
+
+    @property
+    def value(self) -> str:
+        return f"{self.name}_module"
+
+    def load(self) -> Any:
+        if isinstance(self.what, Exception):
+            raise self.what
+        return self.what
+
+
+@dataclass(slots=True)
+class Done:
+    """What a run of `main` left behind."""
+
+    code: int
+    out: str
+    err: str
+
+    @property
+    def envelope(self) -> dict[str, Any]:
+        document: dict[str, Any] = json.loads(self.out)
+        return document
+
+    @property
+    def data(self) -> dict[str, Any]:
+        data: dict[str, Any] = self.envelope["data"]
+        return data
+
+    @property
+    def lines(self) -> list[dict[str, Any]]:
+        return [json.loads(line) for line in self.out.splitlines()]
+
+
+class Cli:
+    """Runs `main` on the cluster ``toy/db/box``. `discover` finds only the clusters in `toy.clusters`."""
+
+    def __init__(self, capture: pytest.CaptureFixture[str]) -> None:
+        self.capture = capture
+        self.toy = ToyEngine()
+        self.machine = ToyWorld(rows=DUMP.removeprefix(HEAD), engine=self.toy)
+        self.repository = self.machine.repository
+        self.kubernetes = self.machine.kubernetes
+        self.toy.clusters, self.toy.checked = Known((), "the shelf"), ()
+        half, whole = Progress("dump", 10, 20), Progress("dump", 20, 20)
+        self.toy.events = (Warned("toy.worn", "the toy is worn"), half, whole)
+        self.entries = [Entry("toy", ENGINE_GROUP, self.toy), Entry("extra", PLUGIN_GROUP, Extra())]
+        self.secrets: list[Secret] = []
+        self.server = "v1.31.4"
+        self.connected = 0
+        self.accesses: list[Access] = []
+        self.asked: list[RepositoryRequest] = []
+        self.clock: Callable[[], VirtualClock] = VirtualClock
+
+    def _kubernetes(self, access: Access) -> FakeKubernetes:
+        self.connected += 1
+        self.accesses.append(access)
+        return self.kubernetes
+
+    def _repository(self, request: RepositoryRequest, secret: Secret) -> FakeRepository:
+        self.asked.append(request)
+        self.secrets.append(secret)
+        return self.repository
+
+    @property
+    def world(self) -> World:
+        return World(
+            entry_points=lambda: list(self.entries),
+            kubernetes=self._kubernetes,
+            repository=self._repository,
+            server_version=lambda _: self.server,
+            namespace_of=lambda _: "",
+            clock=self.clock,
+        )
+
+    def __call__(self, *argv: str) -> Done:
+        found = self.toy.clusters
+        for one in found.value if isinstance(found, Known) else ():
+            self.machine.add(one.cluster)
+        self.capture.readouterr()
+        code = main(argv, self.world)
+        out, err = self.capture.readouterr()
+        return Done(code, out, err)
+
+
+CLUSTER = ("-e", "toy", "-n", "db", "-c", "box")
+STORE = ("--backups-path", "/nowhere/store")
+
+
+@pytest.fixture(autouse=True, scope="session")
+def signals_as_in_a_terminal() -> None:
+    """Jobs that a shell starts in the background ignore some, and so would the runs that are tested."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)
+
+
+@pytest.fixture
+def clean_environment(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    for name in list(os.environ):
+        if name.startswith(("HASTEWARD", "RESTIC", "XDG_", "KUBE")) or name == "NO_COLOR":
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("RESTIC_PASSWORD", "open sesame")
+
+
+@pytest.fixture
+def cli(capsys: pytest.CaptureFixture[str], clean_environment: None) -> Cli:
+    return Cli(capsys)
+
+
+@pytest.fixture
+def where() -> Sequence[str]:
+    return CLUSTER
+
+
+@pytest.fixture
+def there() -> Sequence[str]:
+    return (*CLUSTER, *STORE)
+
+
+@pytest.fixture
+def store() -> Sequence[str]:
+    return STORE
+
+
+@pytest.fixture
+def dump_bytes() -> bytes:
+    return DUMP
