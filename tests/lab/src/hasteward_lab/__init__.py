@@ -1,1 +1,1 @@
-"""A cluster in a box."""
+"""A local test cluster: an emulated Kubernetes API that runs real database servers."""

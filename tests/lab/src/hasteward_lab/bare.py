@@ -1,4 +1,4 @@
-"""No database at all: a node, and whatever pods a test makes."""
+"""A lab without a database: only nodes, and the pods that a test creates."""
 
 from __future__ import annotations
 
@@ -20,28 +20,28 @@ Object = dict[str, Any]
 
 
 class Bare:
-    """As many nodes as members were asked for, and nobody who looks after anything."""
+    """One node for each requested member, and no operator."""
 
     def __init__(self, lab: LabConfig, store: Store, _kubelet: Kubelet, _volumes: Volumes) -> None:
         self._lab = lab
         self._store = store
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """Nothing may be asked of it."""
+        """No control endpoints."""
         return {}
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """Nobody has a say in writes."""
+        """No admission webhooks."""
         return {}
 
     async def create(self, say: Say) -> None:
-        """The nodes."""
+        """Create the nodes."""
         add_nodes(self._store, self._lab.members)
         say("no database: its pods are yours to make")
 
     async def settled(self) -> None:
-        """Nothing is left to happen."""
+        """Return at once: there is nothing to wait for."""
 
     async def follow(self) -> None:
-        """There is nothing to look after."""
+        """Block forever: there is nothing to reconcile."""
         await asyncio.Event().wait()

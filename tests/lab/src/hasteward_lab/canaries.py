@@ -1,4 +1,4 @@
-"""Looks for canaries, unique values that stand for secrets: in processes while they run, and in files."""
+"""Searches running processes and files for canaries: unique values that stand in for secrets."""
 
 from __future__ import annotations
 
@@ -10,28 +10,28 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-#: what a hasteward of ours is started as; between fork and exec its children still look like it
+#: Identifies hasteward by its command line, which its children share between fork and exec.
 OURS = b"hasteward.cli.main"
 _EVERY_SECONDS = 0.015
-#: so many looks are taken at every round, later ones now and then
-_YOUNG = 10
-#: programs by which the lab lets a command into a pod: they have its environment a moment before it is there
-_DOORS = {"nsenter", "bwrap"}
+#: A process is scanned in each of its first so many rounds, then once in so many.
+_EARLY_SCANS = 10
+#: Programs that enter a pod for the lab; they have the pod's environment just before they enter.
+_POD_ENTRY_PROGRAMS = {"nsenter", "bwrap"}
 
 
 def processes() -> set[str]:
-    """The numbers of all that run."""
+    """The PIDs of all running processes."""
     with os.scandir("/proc") as found:
         return {entry.name for entry in found if entry.name.isdigit()}
 
 
 @dataclass(slots=True)
 class Watch:
-    """Reads arguments and environment of every process that comes to exist, again and again.
+    """Repeatedly scans the arguments and environment of every new process.
 
-    A hasteward may have in its environment what it was given there. `allowed` are further environments, as
-    (name of the program, name of the canary). `of_pods` are canaries that the database's own containers have
-    in their environment, and so whatever runs in them.
+    hasteward's own environment may hold the canaries it was given. `allowed` lists further exceptions as
+    (program, canary name). `of_pods` are the canaries in the environment of the database's containers, which
+    every process in them inherits.
     """
 
     canaries: Mapping[str, str]
@@ -59,17 +59,17 @@ class Watch:
         while not self._stop.wait(_EVERY_SECONDS):
             for pid in processes() - before:
                 looks[pid] = looks.get(pid, 0) + 1
-                # one that is young may still become another program
-                if looks[pid] <= _YOUNG or looks[pid] % _YOUNG == 0:
+                # A new process may still exec another program.
+                if looks[pid] <= _EARLY_SCANS or looks[pid] % _EARLY_SCANS == 0:
                     self.look_at(pid)
 
     def look_at(self, pid: str) -> None:
-        """Look at one process, if it is still there."""
+        """Scan one process, if it still exists."""
         try:
             argv = Path("/proc", pid, "cmdline").read_bytes()
             environment = Path("/proc", pid, "environ").read_bytes()
-            in_pod = _world(pid) != _world("self")
-            # while it becomes another program, the two are not of one and the same; there are more looks
+            in_pod = _pid_namespace(pid) != _pid_namespace("self")
+            # During an exec, argv and environment may belong to different programs; a later scan retries.
             if not argv or argv != Path("/proc", pid, "cmdline").read_bytes():
                 return
         except OSError:
@@ -82,22 +82,22 @@ class Watch:
                 self.hits.add(f"{name} in the arguments of {program}")
             if value.encode() not in environment or OURS in words or (program, name) in self.allowed:
                 continue
-            if not (name in self.of_pods and (in_pod or program in _DOORS)):
+            if not (name in self.of_pods and (in_pod or program in _POD_ENTRY_PROGRAMS)):
                 self.hits.add(f"{name} in the environment of {program}")
 
 
-def _world(pid: str) -> str:
-    """The process numbers that it sees: a pod has its own."""
+def _pid_namespace(pid: str) -> str:
+    """The PID namespace of a process; each pod has its own."""
     return str(Path("/proc", pid, "ns", "pid").readlink())
 
 
 def in_text(canaries: Mapping[str, str], text: str, where: str) -> list[str]:
-    """Which canaries a text holds."""
+    """The canaries that occur in a text."""
     return [f"{name} in {where}" for name, value in canaries.items() if value in text]
 
 
 def in_files(canaries: Mapping[str, str], folder: Path, given: Iterable[Path]) -> list[str]:
-    """Which files below `folder` hold a canary, apart from those that were given to us with it."""
+    """The files under `folder` that contain a canary, except those in `given`."""
     left = set(given)
     found = []
     for path in folder.rglob("*"):

@@ -1,4 +1,4 @@
-"""`hasteward lab`: the lab by hand."""
+"""The `hasteward lab` command."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def _parser() -> argparse.ArgumentParser:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run one command; 0 is good, 1 failed, 2 misused, 4 this machine lacks something."""
+    """Run one command. Exit codes: 0 success, 1 failure, 2 usage error, 4 missing prerequisite."""
     try:
         arguments = _parser().parse_args(sys.argv[1:] if argv is None else argv)
     except SystemExit as end:

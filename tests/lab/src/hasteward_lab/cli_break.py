@@ -11,7 +11,7 @@ from hasteward_lab.lab import Lab
 
 
 def add_parser(parser: argparse.ArgumentParser) -> None:
-    """Give `break` its actions."""
+    """Add a subcommand for each action."""
     actions = parser.add_subparsers(dest="action", required=True, metavar="ACTION")
     for each in ACTIONS:
         text = f"{each.text} (undo: {each.undo})" if each.undo else each.text
@@ -36,7 +36,7 @@ def _add(parser: argparse.ArgumentParser, argument: Argument) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Do one action and tell what came of it."""
+    """Run one action and print its result."""
     chosen = action(arguments.action)
     result = chosen.call(Lab.attach(arguments.name), _given(chosen, arguments))
     undo = f"; undo: hasteward lab break --name {arguments.name} {chosen.undo}" if chosen.undo else ""

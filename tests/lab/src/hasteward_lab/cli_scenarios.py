@@ -17,7 +17,7 @@ _DIFFERENT = 1
 
 
 def add_parser(parser: argparse.ArgumentParser) -> None:
-    """Give `scenarios` its arguments."""
+    """Add the arguments of `scenarios`."""
     parser.add_argument("scenario", nargs="?", help="tell this one; without: list all")
     parser.add_argument(
         "--check", action="store_true", help="compare the running lab with what the scenario expects"
@@ -25,7 +25,7 @@ def add_parser(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """List the scenarios, tell one, or check a lab against one."""
+    """List the scenarios, describe one, or check a lab against one."""
     from hasteward_lab.scenarios import load
 
     if arguments.check:
@@ -43,7 +43,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def up(scenario: str, name: str, say: Callable[[str], None]) -> Lab:
-    """Start a lab in a broken state and tell what to look at; a failing step leaves the lab for a look."""
+    """Start a lab and bring it into a scenario. If a step fails, the lab is kept for inspection."""
     from hasteward_lab.scenarios import load, run
 
     wanted = load.scenario(scenario)

@@ -1,4 +1,4 @@
-"""The lab's own small client: its endpoints, and an exec that needs no other library."""
+"""A minimal client for the lab: API calls, control endpoints and exec."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Client:
         self._tls = ssl.create_default_context(cafile=str(state.ca))
 
     def call(self, method: str, path: str, body: Any = None, *, token: str | None = None) -> Any:
-        """One call of the API; LabError with the server's words when it refuses."""
+        """Call the API; raises LabError with the server's message on an error status."""
         headers = {"Authorization": f"Bearer {token or self._config.tokens['admin']}"}
         data = None if body is None else json.dumps(body).encode()
         if data is not None:
@@ -53,7 +53,7 @@ class Client:
             raise LabError(f"lab {self._config.name!r} does not answer: {error}") from None
 
     def lab(self, method: str, action: str, body: Any = None) -> Any:
-        """One call of the lab's own endpoints."""
+        """Call a control endpoint."""
         return self.call(method, f"/lab/{action}", body, token=self._config.lab_token)
 
     def exec(
@@ -73,7 +73,7 @@ class Client:
         identity: str = "admin",
         container: str = "",
     ) -> AsyncIterator[aiohttp.ClientWebSocketResponse]:
-        """The bare WebSocket of an exec: messages begin with their channel's byte."""
+        """Open the raw WebSocket of an exec; each message starts with its channel byte."""
         import aiohttp
 
         query = [("command", part) for part in argv] + [("stdout", "true"), ("stderr", "true")]
@@ -120,7 +120,7 @@ class Client:
 
 
 async def _closed(sockets: list[socket.socket]) -> None:
-    """Wait till the loop has let go of the sockets: it may end right after this, and would complain."""
+    """Wait until the event loop has closed the sockets; otherwise it warns if it ends right after."""
     for attempt in range(200):
         left = [each for each in sockets if each.fileno() >= 0]
         if not left:

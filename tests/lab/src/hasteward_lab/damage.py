@@ -1,4 +1,4 @@
-"""What can become of the frames of one exec, as a pure function: tests on fakes and on the lab share it."""
+"""Damage to the frames of an exec, as a pure function shared by the lab and the tests that use fakes."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ class Frame:
 
 
 def damaged(frames: Sequence[Frame], channel: Channel, damage: str, place: str = "middle") -> list[Frame]:
-    """The same frames with one accident.
+    """Return the frames with one fault applied.
 
-    `frames` are a whole exec: output, one status, one close. The accident strikes the `place` frame of
-    `channel`; a process that was silent on stderr is given something to say there first.
+    `frames` is a complete exec: output, one status, one close. The fault hits the frame of `channel` at
+    `place`. If that channel is stderr and has no frame, one is added first.
     """
     whole = list(frames)
     if channel == "stderr" and not any(frame.channel == "stderr" for frame in whole):
@@ -46,7 +46,7 @@ def damaged(frames: Sequence[Frame], channel: Channel, damage: str, place: str =
 def _accident(
     before: list[Frame], struck: Frame, after: list[Frame], damage: str, place: str
 ) -> Sequence[Frame]:
-    """What is told from the frame before the one that is struck to the end."""
+    """Assemble the damaged sequence from the frames before, at and after the fault."""
     channel = struck.channel
     told: Sequence[Frame]
     match damage:
@@ -58,21 +58,21 @@ def _accident(
         case "duplicate":
             told = [*before, struck, struck, *after]
         case "missing":
-            # a close that never comes is a connection that ends without one
+            # A missing close frame means that the connection is cut.
             told = [*before, *(after or [Frame("close", b"", "cut")])]
         case "early":
             told = [struck, *before, *after]
         case "late":
             told = [*before, *(after[:1] or [Frame("close", b"", "stall")]), struck, *after[1:]]
         case "false":
-            told = [*before, *_lie(struck)]
+            told = [*before, *_false_end(struck)]
         case _:
             raise ValueError(f"unknown damage: {damage!r}")
     return told
 
 
-def _lie(struck: Frame) -> list[Frame]:
-    """How a runtime that was restarted ends a stream: Success, whatever was lost; or it only closes."""
+def _false_end(struck: Frame) -> list[Frame]:
+    """End the stream as a restarted runtime does: with Success despite lost data, or with a bare close."""
     close = Frame("close", NORMAL_CLOSE)
     if struck.channel == "close":
         return [close]

@@ -1,4 +1,4 @@
-"""Faults a test asks for: which call they hit, how often, and what then goes wrong."""
+"""Injectable API faults: which calls they match, how often they fire, and their effect."""
 
 from __future__ import annotations
 
@@ -53,10 +53,10 @@ class Call:
 
 @dataclass(frozen=True)
 class Fault:
-    """One thing that goes wrong.
+    """An injected fault.
 
-    The empty matchers match everything, but a `resource` without a `subresource` does not mean its
-    subresources, as in a Role; `*` means all of them. `nth` counts the matching calls from 1; 0 hits all.
+    Empty matchers match everything. As in a Role, a `resource` without a `subresource` does not match its
+    subresources; `*` matches all of them. `nth` counts the matching calls from 1; 0 hits all.
 
     - `cut`: the TCP connection is reset after `after` bytes of `stream` of an exec.
     - `stall`: no byte of `stream` moves any more after `after` bytes; the connection stays.
@@ -65,15 +65,14 @@ class Fault:
     - `no-status`: all data comes, then `seconds` of silence and close 1000 without a status.
     - `flip`: one bit of the byte at offset `after` of `stream` is wrong.
     - `orphan`: as `cut`, and the process stays for ever, waiting on its open stdin (kubelet killed).
-    - `frames`: the `place` frame of `stream` (or its close) meets with `damage`: see `hasteward_lab.damage`;
-      all output is kept until the process has ended, then told. Of stdin it is the byte at `after` that is
-      sent twice (`duplicate`), is lost (`missing`), or after which the connection ends (`cut`) or the
-      server says Success (`false`).
-    - `exit`: instead of the program that begins with `command` one runs that writes `after` bytes and
-      ends with `code`; with the `damage` false the server calls that a Success.
+    - `frames`: the `place` frame of `stream` (or its close) suffers `damage` (see `hasteward_lab.damage`);
+      output is buffered until the process exits. On stdin, the byte at `after` is sent twice (`duplicate`)
+      or lost (`missing`), or is followed by a disconnect (`cut`) or a Success status (`false`).
+    - `exit`: the program that starts with `command` is replaced by one that writes `after` bytes and
+      exits with `code`; with `damage` set to `false`, the server reports Success anyway.
     - `http`: the call is answered with `code` (an exec: instead of the upgrade).
     - `delay`: the call waits `seconds` first.
-    - `forbid`: the user has no right to it: 403, and access reviews say so too.
+    - `forbid`: the call gets 403, and access reviews deny it too.
     - `watch-drop`: a watch loses its connection after `after` events and `seconds`; with `nth` 0 the
       watches that are already open as well.
     - `watch-blackhole`: no event comes any more after `after` of them, for `seconds` (0: for ever).
@@ -118,7 +117,7 @@ class Fault:
         return asdict(self)
 
     def matches(self, call: Call) -> bool:
-        """Say whether this fault is about such a call."""
+        """Whether the fault applies to this call."""
         if (self.kind in STREAM_KINDS or self.command) and call.subresource != "exec":
             return False
         pairs = (
@@ -140,7 +139,7 @@ class Fault:
 
 
 class FaultTable:
-    """The faults in force, and how often each was met."""
+    """The active faults, and how many calls each has matched."""
 
     def __init__(self) -> None:
         self._faults: list[Fault] = []
@@ -148,37 +147,37 @@ class FaultTable:
         self._told: list[Callable[[Fault], None]] = []
 
     def add(self, fault: Fault) -> None:
-        """Put a fault in force."""
+        """Activate a fault."""
         self._faults.append(fault)
         self._met.append(0)
         for listener in list(self._told):
             listener(fault)
 
     def tell(self, listener: Callable[[Fault], None]) -> None:
-        """Call a function with every fault to come."""
+        """Register a listener for faults that are added later."""
         self._told.append(listener)
 
     def forget(self, listener: Callable[[Fault], None]) -> None:
-        """Tell it no more."""
+        """Unregister a listener."""
         if listener in self._told:
             self._told.remove(listener)
 
     def unschedulable(self, pod: str) -> bool:
-        """Say whether a pod of this name is to find no node."""
+        """Whether a fault makes this pod unschedulable."""
         return any(fault.kind == "unschedulable" and pod.startswith(fault.name) for fault in self._faults)
 
     def clear(self) -> None:
-        """End all faults; streams that stall already go on stalling."""
+        """Remove all faults; streams that already stall stay stalled."""
         self._faults.clear()
         self._met.clear()
 
     def listing(self) -> list[dict[str, Any]]:
-        """The faults in force and how often each was met."""
+        """The active faults, with their match counts in `met`."""
         pairs = zip(self._faults, self._met, strict=True)
         return [{**fault.to_json(), "met": met} for fault, met in pairs]
 
     def take(self, call: Call, *kinds: Kind) -> Fault | None:
-        """Count the call on every fault about it, and return the first one that strikes now."""
+        """Count the call on every matching fault, and return the first one that fires."""
         struck: Fault | None = None
         for index, fault in enumerate(self._faults):
             if fault.kind not in kinds or not fault.matches(call):
@@ -189,5 +188,5 @@ class FaultTable:
         return struck
 
     def forbids(self, call: Call) -> bool:
-        """Say whether the user lacks the right, without counting."""
+        """Whether a `forbid` fault matches the call; the match is not counted."""
         return any(fault.kind == "forbid" and fault.matches(call) for fault in self._faults)

@@ -18,7 +18,7 @@ CERTIFICATE = "certificate"
 
 
 def user(identity: str, namespace: str) -> User:
-    """Who the API takes an identity for."""
+    """The API user of an identity."""
     from hasteward_lab.api.auth.identity import User, service_account
 
     if identity == "admin":

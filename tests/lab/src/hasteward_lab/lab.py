@@ -1,4 +1,4 @@
-"""The lab as tests use it."""
+"""`Lab`: the API that tests use to start and control a lab."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from hasteward_lab.state import LabError, LabImage, StateDir, state_dir
 
 
 class Lab:
-    """A running lab. `with Lab.up() as lab:` ends it, and it ends with the process that started it."""
+    """A running lab. It stops at the end of `with Lab.up() as lab:`, or when its parent process exits."""
 
     def __init__(self, state: StateDir, lifeline: int = -1) -> None:
         config = state.load_config()
@@ -57,9 +57,10 @@ class Lab:
     ) -> Self:
         """Start a lab; with `keep` it outlives this process.
 
-        `level` is the operator's minor version to behave as; `spec` is laid over the Cluster's spec; `part`
-        is the database (see `hasteward_lab.parts`); `images` are what your own pods run. `beside` are more
-        parts and the number of their members, each with a cluster of the part's name in the same namespace.
+        `level` is the operator's minor version to emulate; `spec` is merged into the Cluster's spec; `part`
+        is the database (see `hasteward_lab.parts`); `images` are custom images for your own pods. `beside`
+        maps further parts to their number of members; each gets a cluster named after the part, in the same
+        namespace.
         """
         state = state_dir(name or f"t{secrets.token_hex(4)}")
         wish = launch.Wish(
@@ -103,7 +104,7 @@ class Lab:
         self.down()
 
     def down(self) -> None:
-        """End the lab; nothing is left."""
+        """Stop the lab and remove all its state."""
         launch.down(self.state)
         if self._lifeline >= 0:
             os.close(self._lifeline)
@@ -116,7 +117,7 @@ class Lab:
 
     @property
     def primary(self) -> str:
-        """The current primary, as the Cluster's status tells it."""
+        """The current primary according to the Cluster's status."""
         return str(self.cluster_object()["status"]["currentPrimary"])
 
     def get(self, plural: str) -> list[dict[str, Any]]:
@@ -138,7 +139,7 @@ class Lab:
 
     @property
     def cluster_path(self) -> str:
-        """Where the object is that stands for the cluster."""
+        """The API path of the cluster's object."""
         group, version, plural = kind(self.part).kind
         return f"/apis/{group}/{version}/namespaces/{self.namespace}/{plural}/{self.cluster}"
 
@@ -169,7 +170,7 @@ class Lab:
         self._hand("stop", pod)
 
     def shut_down(self, pod: str) -> None:
-        """End a pod's server politely, and hold its container down until `start`."""
+        """Stop a pod's server gracefully, and keep its container down until `start`."""
         self._hand("stop", pod, gentle=True)
 
     def start(self, pod: str) -> None:
@@ -203,7 +204,7 @@ class Lab:
         return {f"{self.cluster}-{number}" for number in range(first, first + config.members)}
 
     def wait(self, condition: Callable[[], bool], timeout: float = 30.0) -> None:
-        """Wait till a condition holds; LabError when it never does."""
+        """Wait until a condition holds; LabError on timeout."""
         deadline = time.monotonic() + timeout
         while not condition():
             if time.monotonic() > deadline:
@@ -215,7 +216,7 @@ class Lab:
         self.client.lab("POST", "operator", {"up": False})
 
     def operator_idle(self) -> None:
-        """Let the operator reconcile nothing while its webhooks answer, as when it is not the leader."""
+        """Pause reconciliation but keep the webhooks answering, as when the operator is not the leader."""
         self.client.lab("POST", "operator", {"up": False, "webhooks": True})
 
     def operator_up(self) -> None:
@@ -223,7 +224,7 @@ class Lab:
         self.client.lab("POST", "operator", {"up": True})
 
     def promote(self, pod: str) -> None:
-        """Ask for a switchover as `kubectl cnpg promote` does: the status, and no look at any lag."""
+        """Request a switchover as `kubectl cnpg promote` does: by writing the status, ignoring lag."""
         hand.promote(self, pod)
 
     def restart(self, pod: str = "") -> None:
@@ -235,11 +236,11 @@ class Lab:
         hand.fence(self, pod)
 
     def unfence(self, pod: str) -> None:
-        """End the fence of an instance, or every fence with `*`."""
+        """Unfence an instance, or all of them with `*`."""
         hand.unfence(self, pod)
 
     def annotate(self, **annotations: str | None) -> None:
-        """Set annotations of the Cluster, `cnpg.io/` in front of each name; None takes one away."""
+        """Set annotations of the Cluster, prefixing each name with `cnpg.io/`; None removes one."""
         hand.annotate(self, {f"cnpg.io/{name}": value for name, value in annotations.items()})
 
     def processes(self, pod: str) -> list[str]:
@@ -248,20 +249,23 @@ class Lab:
         return rows
 
     def fill(self, pod: str, leave_bytes: int) -> int:
-        """Fill a pod's volume up to so many bytes and return what is free; negative empties it again."""
+        """Fill a pod's volume until `leave_bytes` are free; negative removes the filler.
+
+        Returns the free bytes.
+        """
         return int(self._hand("fill", pod, leave=leave_bytes)["free"])
 
     def add_fault(self, kind: str, **fields: Any) -> None:
-        """Put a fault in force: see `hasteward_lab.faults.Fault`."""
+        """Inject a fault: see `hasteward_lab.faults.Fault`."""
         fault = Fault.from_json({"kind": kind, **fields})
         self.client.lab("POST", "faults", fault.to_json())
 
     def clear_faults(self) -> None:
-        """End all faults."""
+        """Remove all faults."""
         self.client.lab("DELETE", "faults")
 
     def faults(self) -> list[dict[str, Any]]:
-        """The faults in force, each with how often it was met."""
+        """The active faults, with their match counts in `met`."""
         rows: list[dict[str, Any]] = self.client.lab("GET", "faults")
         return rows
 
@@ -271,7 +275,7 @@ class Lab:
         return rows
 
     def clear_audit(self) -> None:
-        """Forget the calls so far."""
+        """Clear the audit log."""
         self.client.lab("DELETE", "audit")
 
     def objects(self) -> dict[str, dict[str, Any]]:
@@ -287,7 +291,7 @@ class Lab:
         self.client.lab("POST", "compact", {})
 
     def restart_api(self, seconds: float = 1.0) -> None:
-        """Restart the API server: every connection is lost, and nobody is answered for so long."""
+        """Restart the API server: all connections drop, and it is unavailable for `seconds`."""
         self.client.lab("POST", "restart", {"seconds": seconds})
         time.sleep(0.1)
 

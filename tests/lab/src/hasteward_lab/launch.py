@@ -1,4 +1,4 @@
-"""Starts and ends the supervisor of a lab from outside its world."""
+"""Starts and stops a lab's supervisor from outside its namespaces."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _ENDS_WITHIN = 10.0
 
 @dataclass(frozen=True)
 class Wish:
-    """What the caller wants a lab to be."""
+    """The requested configuration of a lab."""
 
     members: int = 3
     namespace: str = "db"
@@ -113,7 +113,7 @@ def _start(state: StateDir, listening: int, lifeline: int, say: Say) -> None:
             )
     finally:
         os.close(writing)
-    # The lab outlives this process on purpose; `down` finds it by number and start time.
+    # The lab outlives this process on purpose; `down` finds it by PID and start time.
     process.returncode = 0
     state.save_process(Process(process.pid, start_time(process.pid) or ""))
     with os.fdopen(reading, encoding="utf-8") as lines:
@@ -129,7 +129,7 @@ def _start(state: StateDir, listening: int, lifeline: int, say: Say) -> None:
 
 
 def down(state: StateDir) -> None:
-    """End a lab: no process, no mount and no file of it is left, in whatever state it was."""
+    """Stop a lab in any state, leaving no process, mount or file behind."""
     process = state.load_process()
     if process and process.alive():
         _end(process)
@@ -140,7 +140,7 @@ def down(state: StateDir) -> None:
 
 
 def _end(process: Process) -> None:
-    """Kill the world's first process and wait till the kernel has buried all others."""
+    """Kill PID 1 of the lab's namespace, and wait until the kernel has killed the rest."""
     path = Path(f"/proc/{process.pid}/task/{process.pid}/children")
     with contextlib.suppress(OSError):
         for child in map(int, path.read_text(encoding="ascii").split()):

@@ -1,4 +1,4 @@
-"""The nodes of a lab: names, for all pods share this machine."""
+"""The nodes of a lab. They are only names: all pods run on this machine."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def add_nodes(store: Store, count: int) -> None:
-    """`node-1` and so on, those that are not there yet."""
+    """Create `node-1` to `node-<count>`, unless they exist."""
     for number in range(1, count + 1):
         name = f"node-{number}"
         if store.find(NODES, "", name) is None:

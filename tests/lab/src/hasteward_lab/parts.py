@@ -1,4 +1,4 @@
-"""The databases a lab can hold, by name. Each is a part: it stands a cluster up and is its operator."""
+"""The databases that a lab can run. Each is a "part", which creates a cluster and emulates its operator."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 Say = Callable[[str], None]
-# Takes the object and what it was before; ApiError when the write may not be.
+# Called with the new and the old object; raises ApiError to reject the write.
 Webhook = Callable[[Object, Object | None], None]
 
 
@@ -27,26 +27,26 @@ class Part(Protocol):
     """One database cluster of a lab."""
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """What a test may ask of it, by path below `/lab/`."""
+        """Its control endpoints, by path under `/lab/`."""
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """Who has a say before an object of a kind is written."""
+        """Its admission webhooks, by resource."""
 
     async def create(self, say: Say) -> None:
-        """Stand the whole cluster up; returns when every member is ready."""
+        """Create the cluster; returns when every member is ready."""
 
     async def settled(self) -> None:
-        """Wait till nothing is left to happen by itself."""
+        """Wait until the cluster has reached a steady state."""
 
     async def follow(self) -> None:
-        """Be the operator till the lab ends."""
+        """Run the operator until the lab stops."""
 
 
 @dataclass(frozen=True)
 class Kind:
-    """A part before it is made: `target` is `module:class`, `first` the number of the first member's pod.
+    """Describes a part: `target` is `module:class`, `first` the ordinal of the first member's pod.
 
-    `cluster` and `level` are what it is called, and whose behaviour it has, when nobody says.
+    `cluster` and `level` are the default cluster name and operator version.
     """
 
     target: str
@@ -67,20 +67,20 @@ PARTS = {
         "26.6",
         ("k8s.mariadb.com", "v1alpha1", "mariadbs"),
     ),
-    # pods of a test's own: what an engine is tried on whose database no part stands up
+    # No database: for engines whose tests create their own pods.
     "bare": Kind("hasteward_lab.bare:Bare", 0, "bare", kind=("apps", "v1", "statefulsets")),
 }
 
 
 def kind(name: str) -> Kind:
-    """The part of this name; LabError with the names there are."""
+    """Look up a part; LabError lists the available ones."""
     if name not in PARTS:
         raise LabError(f"the lab has no part {name!r}; it has {', '.join(sorted(PARTS))}")
     return PARTS[name]
 
 
 def make(config: LabConfig, store: Store, kubelet: Kubelet, volumes: Volumes) -> Part:
-    """The part that the lab was asked for, with those beside it."""
+    """Instantiate the configured part, together with those in `beside`."""
 
     def one(config: LabConfig) -> Part:
         module, _, name = kind(config.part).target.partition(":")

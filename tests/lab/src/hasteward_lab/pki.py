@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-#: of every certificate, as the operators' own
+#: certificate lifetime, the same as the operators use
 LIFE = dt.timedelta(days=90)
 
 
@@ -50,7 +50,7 @@ def _pem(key: ec.EllipticCurvePrivateKey) -> bytes:
 
 
 class Authority:
-    """Signs server and client certificates that live as long as a lab can."""
+    """A certificate authority for server and client certificates."""
 
     def __init__(self, common_name: str) -> None:
         self._key = ec.generate_private_key(ec.SECP256R1())
@@ -86,9 +86,9 @@ class Authority:
         *,
         peer: bool = False,
     ) -> Pair:
-        """Sign a certificate; with names it is a server's, without a client's, in these groups (O).
+        """Sign a server certificate if `names` are given, else a client certificate with `groups` as O.
 
-        That of a `peer` is for both ends of a connection.
+        A `peer` certificate is valid for both uses.
         """
         key = ec.generate_private_key(ec.SECP256R1())
         both = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]

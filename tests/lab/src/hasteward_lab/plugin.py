@@ -10,7 +10,7 @@ class LabPlugin(PluginSpec):
 
     @hookimpl
     def commands(self) -> tuple[CommandSpec, ...]:
-        """The command, as data."""
+        """Declare the command without importing it."""
         text = "A cluster in a box: the Kubernetes API emulated, the databases real."
         return (CommandSpec("lab", text, "hasteward_lab.cli:main"),)
 

@@ -25,11 +25,11 @@ _PACKAGES = {
     "wsrep_sst_rsync": "mariadb-server (or run tools/setup)",
 }
 _SBIN = "/usr/local/sbin:/usr/sbin:/sbin"
-_WORLD = ("--user", "--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child")
+_NAMESPACES = ("--user", "--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child")
 
 
 class MissingError(LabError):
-    """This machine lacks something the lab stands on; the message names it."""
+    """A prerequisite of the lab is missing; the message names it."""
 
 
 def find(program: str) -> str:
@@ -41,12 +41,12 @@ def find(program: str) -> str:
 
 
 def unshare() -> list[str]:
-    """The command that opens a lab's own little world."""
-    return [find("unshare"), *_WORLD, "--mount-proc"]
+    """The command that creates a lab's namespaces."""
+    return [find("unshare"), *_NAMESPACES, "--mount-proc"]
 
 
 def check() -> None:
-    """Make sure the lab can stand here; MissingError names the first thing that is missing."""
+    """Check the lab's prerequisites; MissingError names the first one that is missing."""
     for program in ("bwrap", "ip", "unshare", "nsenter", "mount", "setsid"):
         find(program)
     tried = subprocess.run([*unshare(), "true"], capture_output=True, text=True, check=False, timeout=30)
@@ -55,7 +55,7 @@ def check() -> None:
 
 
 def _namespaces_message(said: str) -> str:
-    # Debian's and Ubuntu's own switches first: they are what usually stands in the way.
+    # Check Debian's and Ubuntu's sysctls first: they are the usual cause.
     switches = (
         ("kernel.unprivileged_userns_clone", "0", "1"),
         ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
@@ -78,7 +78,7 @@ def openbao_bin() -> str:
 
 
 def galera_scripts() -> str:
-    """The folder of the scripts of Galera's state transfers; MissingError when something they need is not."""
+    """The directory of Galera's SST scripts; MissingError if one of their dependencies is missing."""
     for program in ("mariadbd", "mariadb-backup", "rsync", "socat"):
         find(program)
     if not Path("/usr/lib/galera/libgalera_smm.so").exists():
@@ -101,7 +101,7 @@ def postgres_bin(chosen: str | None) -> str:
 
 
 def _of_major(major: str) -> str:
-    """Debian's folder of that version, or one that HASTEWARD_POSTGRES names: builds from elsewhere."""
+    """Find a PostgreSQL major version in Debian's directory or in those listed in HASTEWARD_POSTGRES."""
     named = filter(None, os.environ.get("HASTEWARD_POSTGRES", "").split(":"))
     for folder in (Path(f"/usr/lib/postgresql/{major}/bin"), *map(Path, named)):
         if (folder / "initdb").exists() and _version(folder) == major:

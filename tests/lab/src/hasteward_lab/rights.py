@@ -1,4 +1,4 @@
-"""The rights a role is granted, and those the audit log saw used: they are to be the same set."""
+"""Compares the permissions that a role grants with those that the audit log shows as used."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-# Everybody who is logged in may ask these; no role of ours grants them.
+# Every authenticated user may create these; our roles need not grant them.
 _FREE = {"selfsubjectaccessreviews", "selfsubjectrulesreviews", "selfsubjectreviews"}
 _STREAMS = {"pods/exec", "pods/attach", "pods/portforward"}
 
@@ -69,6 +69,6 @@ def used(audit: Iterable[Mapping[str, Any]], role: str) -> frozenset[Right]:
 
 
 def compare(audit: Iterable[Mapping[str, Any]], folder: Path, role: str) -> Difference:
-    """Hold the audit log of a whole suite against a shipped role, in both directions."""
+    """Compare the audit log of a test suite with a shipped role, in both directions."""
     have, need = granted(folder, role), used(audit, role)
     return Difference(need - have, have - need)

@@ -14,9 +14,7 @@ Object = dict[str, Any]
 
 
 class Several:
-    """The first part is the lab's own. What may be asked of another one has its name in front:
-    `mariadb/operator`.
-    """
+    """Combines several parts. The control endpoints of all but the first are prefixed: `mariadb/operator`."""
 
     def __init__(self, first: Part, others: Mapping[str, Part]) -> None:
         self._first = first
@@ -24,7 +22,7 @@ class Several:
         self._all = (first, *others.values())
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """What may be asked of each."""
+        """The control endpoints of all parts."""
         named = {
             f"{name}/{path}": act
             for name, part in self._others.items()
@@ -33,19 +31,19 @@ class Several:
         return named | self._first.endpoints()
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """Everybody's."""
+        """The admission webhooks of all parts."""
         return {kind: webhook for part in self._all for kind, webhook in part.webhooks().items()}
 
     async def create(self, say: Say) -> None:
-        """One after the other."""
+        """Create the clusters one after the other."""
         for part in self._all:
             await part.create(say)
 
     async def settled(self) -> None:
-        """Till nothing is left to happen to any."""
+        """Wait until every cluster has reached a steady state."""
         for part in self._all:
             await part.settled()
 
     async def follow(self) -> None:
-        """Be the operator of all."""
+        """Run all operators."""
         await asyncio.gather(*(part.follow() for part in self._all))

@@ -19,10 +19,10 @@ class LabError(Exception):
 
 @dataclass(frozen=True)
 class LabImage:
-    """An image of your own: what runs in a pod that names it, and no command.
+    """A custom image; `command` runs in pods that use it and specify no command.
 
-    `name` is the last part of what the pod says, without its tag. `folders` are of this machine: they are in
-    the pod too, read-only, and their programs come first. What is in /usr is there anyway.
+    `name` is the last component of the image reference, without its tag. `folders` are host directories,
+    mounted read-only and put first on PATH. /usr is always mounted.
     """
 
     name: str
@@ -32,7 +32,7 @@ class LabImage:
 
 @dataclass(frozen=True)
 class LabConfig:
-    """All that one lab was asked to be; written by the launcher, read by the supervisor."""
+    """The configuration of one lab; written by the launcher, read by the supervisor."""
 
     name: str
     namespace: str
@@ -54,7 +54,7 @@ class LabConfig:
 
 @dataclass(frozen=True)
 class Process:
-    """A process of this machine, told apart from a later one with the same number by its start time."""
+    """A host process, identified by PID and start time so that PID reuse is detected."""
 
     pid: int
     started: str
@@ -91,7 +91,7 @@ class StateDir:
 
     @property
     def log(self) -> Path:
-        """What the supervisor had to say."""
+        """The supervisor's log."""
         return self.root / "supervisor.log"
 
     @property
@@ -127,11 +127,11 @@ class StateDir:
         return path
 
     def save_config(self, config: LabConfig) -> None:
-        """Keep what this lab was asked to be."""
+        """Save the lab's configuration."""
         self.write("config.json", json.dumps(asdict(config), indent=1))
 
     def load_config(self) -> LabConfig:
-        """Read back what this lab was asked to be."""
+        """Load the lab's configuration."""
         try:
             data: dict[str, Any] = json.loads((self.root / "config.json").read_bytes())
         except FileNotFoundError:
@@ -141,11 +141,11 @@ class StateDir:
         return LabConfig(**data, images=images)
 
     def save_process(self, process: Process) -> None:
-        """Keep which process holds this lab."""
+        """Save the identity of the supervisor process."""
         self.write("process.json", json.dumps(asdict(process)))
 
     def load_process(self) -> Process | None:
-        """Read which process holds this lab; None when it never came that far."""
+        """Load the identity of the supervisor process; None if it was never started."""
         try:
             return Process(**json.loads((self.root / "process.json").read_bytes()))
         except (OSError, ValueError, TypeError):
@@ -167,7 +167,7 @@ def home() -> Path:
 
 
 def state_dir(name: str) -> StateDir:
-    """The folder of the lab of this name, there or not."""
+    """The folder of the named lab, whether or not it exists."""
     if not _NAME.fullmatch(name):
         raise LabError(f"{name!r} is no name for a lab: lower-case letters, digits and '-', at most 32")
     return StateDir(home() / name)

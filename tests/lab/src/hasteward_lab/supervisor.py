@@ -1,6 +1,6 @@
-"""The process that holds a lab: the API server and the kubelet, in a world of their own.
+"""The process that runs a lab: the API server and the kubelet, in their own Linux namespaces.
 
-It runs as the first process of its own PID namespace: whatever ends it, everything ends with it.
+It is PID 1 of its PID namespace, so all of the lab's processes die with it.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from typing import Any
 
 from hasteward_lab.state import LabConfig, StateDir
 
-# A real server promises a pod's token for an hour and takes it for a year.
+# A real server issues a pod's token for an hour but accepts it for a year.
 _YEAR = 365 * 86400
 
 
 def _reap_for(child: int) -> None:
-    """Be PID 1: bury every orphan, and end when the supervisor proper ends."""
+    """Act as PID 1: reap orphans, and exit when the supervisor child exits."""
     signal.signal(signal.SIGTERM, lambda *_: os.kill(child, signal.SIGTERM))
     while True:
         try:
@@ -35,7 +35,7 @@ def _reap_for(child: int) -> None:
             os._exit(os.waitstatus_to_exitcode(status) & 0xFF)
 
 
-def _own_world(state: StateDir) -> None:
+def _mount_private(state: StateDir) -> None:
     """Mount what must vanish with this process."""
     from hasteward_lab.kubelet.network import run
 
@@ -44,7 +44,7 @@ def _own_world(state: StateDir) -> None:
 
 
 class _Progress:
-    """Lines to whoever started the lab, who may have stopped listening."""
+    """Writes progress lines to the launcher, which may have stopped reading."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -91,7 +91,7 @@ async def _serve(state: StateDir, config: LabConfig, listening: int, progress: _
     context.extra.update(chaos.endpoints())
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(state.root / "api.crt", state.root / "api.key")
-    # A client certificate of the lab's own authority is one way to say who one is.
+    # Accept client certificates signed by the lab's CA.
     tls.load_verify_locations(state.ca)
     tls.verify_mode = ssl.CERT_OPTIONAL
     ControlPlane(store, kubelet, volumes, context.faults, config.time_scale).start()
@@ -99,7 +99,7 @@ async def _serve(state: StateDir, config: LabConfig, listening: int, progress: _
     await runner.setup()
     context.extra["restart"] = outage.endpoint(context, runner)
     await web.SockSite(runner, socket.socket(fileno=listening), ssl_context=tls).start()
-    # As pods reach it, by the Service `kubernetes`.
+    # Listen at the address of the Service `kubernetes`, for pods.
     await web.TCPSite(runner, GATEWAY, 443, ssl_context=tls).start()
     progress.say("the API answers")
     cluster = parts.make(config, store, kubelet, volumes)
@@ -121,7 +121,7 @@ async def _lifeline(descriptor: int, state: StateDir) -> None:
     gone = asyncio.Event()
     loop.add_reader(descriptor, gone.set)
     await gone.wait()
-    # What is mounted cannot be removed; the pods end with this process a moment later.
+    # Unmount first, or the folder cannot be removed; the pods die with this process.
     run("umount", "--lazy", str(state.world))
     state.remove()
     os._exit(0)
@@ -138,7 +138,7 @@ async def _run(state: StateDir, listening: int, progress: _Progress, lifeline: i
 
 
 def main(argv: list[str]) -> int:
-    """Hold a lab: STATE-FOLDER LISTENING-FD PROGRESS-FD LIFELINE-FD (-1 for none)."""
+    """Run a lab: STATE-FOLDER LISTENING-FD PROGRESS-FD LIFELINE-FD (-1 for none)."""
     state = StateDir(Path(argv[0]))
     listening, progress_fd, lifeline = (int(text) for text in argv[1:4])
     child = os.fork()
@@ -148,7 +148,7 @@ def main(argv: list[str]) -> int:
         _reap_for(child)
     progress = _Progress(progress_fd)
     try:
-        _own_world(state)
+        _mount_private(state)
         # Many short-lived objects, few cycles: collect rarely.
         gc.set_threshold(50_000)
         asyncio.run(_run(state, listening, progress, lifeline))

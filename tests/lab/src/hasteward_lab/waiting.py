@@ -1,4 +1,4 @@
-"""Waiting for the kernel to say so: a pipe that can be read, a process that has ended. Nothing polls."""
+"""Waits for pipes and process exits without polling."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ async def ready(descriptor: int, *, write: bool) -> None:
 
 
 async def ended(process: subprocess.Popen[bytes]) -> None:
-    """Wait till a process has ended, and bury it; any number may wait for the same one."""
+    """Wait for a process to exit and reap it; several tasks may wait for the same process."""
     if process.poll() is not None:
         return
     descriptor = os.pidfd_open(process.pid)

@@ -1,4 +1,4 @@
-"""Waiting for news without losing one's end."""
+"""Waits for an event with a timeout, without swallowing cancellation."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ import asyncio
 
 
 async def woken(event: asyncio.Event, seconds: float | None) -> bool:
-    """Whether the event came in time. None waits for ever.
+    """Whether the event was set within `seconds`; None waits forever.
 
-    `asyncio.wait_for` of Python 3.11 forgets that it was cancelled when the event comes at that very moment:
-    a loop around it then runs on, and whoever awaits its end does so for ever.
+    Python 3.11's `asyncio.wait_for` swallows a cancellation that coincides with the event, so a loop around
+    it would never stop.
     """
     try:
         async with asyncio.timeout(seconds):

@@ -1,4 +1,4 @@
-"""What the server makes of a stream when a fault of the kind `frames` strikes it."""
+"""Damages an exec stream for a fault of kind `frames`."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _TRAILER = re.compile(rb"[0-9a-f]{16,} \S+ +\d+ +\w+\n\Z")
 
 
 async def accident(process: subprocess.Popen[bytes], fault: Fault) -> list[Frame]:
-    """Keep all output until the process has ended; the frames to tell, with their accident."""
+    """Buffer all output until the process exits; return its frames with the fault's damage applied."""
     err, out = await asyncio.gather(asyncio.to_thread(_all_of, process.stderr), _output(process))
     status = json.dumps(exit_status(await asyncio.to_thread(process.wait))).encode()
     whole = [*_pieces("stderr", err), *_pieces("stdout", out)]
@@ -33,7 +33,7 @@ async def accident(process: subprocess.Popen[bytes], fault: Fault) -> list[Frame
 
 
 async def _output(process: subprocess.Popen[bytes]) -> bytes:
-    """All of stdout. After its trailer a wrapper waits until the reader closes its input, and that is us."""
+    """Read all of stdout. The wrapper waits for EOF on stdin after its trailer, so close stdin then."""
     out = bytearray()
     while process.stdout and (data := await asyncio.to_thread(os.read, process.stdout.fileno(), 1 << 16)):
         out += data
@@ -51,14 +51,14 @@ def _pieces(channel: Channel, data: bytes) -> list[Frame]:
 
 
 def on_the_wire(frame: Frame) -> bytes:
-    """A frame as the WebSocket carries it."""
+    """Encode a frame for the WebSocket."""
     if frame.channel == "close":
         return struct.pack("!BB", 0x88, len(frame.payload)) + frame.payload
     return frames({"stdout": STDOUT, "stderr": STDERR, "status": ERROR}[frame.channel], frame.payload)
 
 
 def stdin_damage(data: bytes, keep: int, damage: str) -> bytes:
-    """What is left of input when the byte at `keep` meets with `damage`."""
+    """Apply `damage` to the input byte at offset `keep`."""
     match damage:
         case "duplicate":
             return data[: keep + 1] + data[keep:]

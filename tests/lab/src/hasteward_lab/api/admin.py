@@ -1,4 +1,4 @@
-"""The lab's own endpoints, below `/lab/`: faults, audit, and hands on the kubelet. Not Kubernetes."""
+"""The lab's control endpoints under `/lab/`: faults, the audit log, and direct access to the kubelet."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ Json = dict[str, Any]
 
 
 class Hands(Protocol):
-    """What a test may do to the pods behind the API's back."""
+    """Kubelet operations that bypass the Kubernetes API."""
 
     async def stop(self, namespace: str, pod: str, *, gentle: bool = False) -> None:
-        """Hold the container down, after a polite end or none."""
+        """Stop the container, gracefully if `gentle`, and keep it stopped."""
 
     async def start(self, namespace: str, pod: str) -> None:
         """Let the container start again."""
@@ -31,17 +31,17 @@ class Hands(Protocol):
         """The command lines of all processes in the pod."""
 
     def fill(self, namespace: str, pod: str, leave: int) -> int:
-        """Fill the volume up to `leave` bytes; negative empties it again."""
+        """Fill the volume until `leave` bytes are free; a negative value removes the filler."""
 
 
 def authorize(request: web.Request, context: ApiContext) -> None:
-    """Let only the lab's own token in."""
+    """Reject any token but the lab's control token."""
     if request.headers.get("Authorization") != f"Bearer {context.lab_token}":
         raise ApiError(401, "Unauthorized")
 
 
 async def serve(request: web.Request, context: ApiContext, hands: Hands) -> web.Response:
-    """Answer one of the lab's own calls."""
+    """Handle a request to a control endpoint."""
     authorize(request, context)
     action = request.path.removeprefix("/lab/").strip("/")
     body: Json = await request.json() if request.can_read_body else {}

@@ -1,4 +1,4 @@
-"""What the server adds to an object that comes in, and what it refuses: defaults and validation."""
+"""Admission of built-in kinds: defaulting and validation."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ PROTECTION = "kubernetes.io/pvc-protection"
 
 
 def defaulted(resource: Resource, item: Object) -> Object:
-    """Fill in what the server fills in for this kind."""
+    """Apply the API server's defaults for this kind."""
     fill = _DEFAULTS.get(resource)
     if fill:
         fill(item)
@@ -141,7 +141,7 @@ _DEFAULTS: dict[Resource, Callable[[Object], None]] = {
 
 
 def check(resource: Resource, item: Object, old: Object | None) -> None:
-    """Refuse what the server would refuse: 422 with its causes."""
+    """Validate the object; raises 422 with the causes."""
     causes = [*_names(resource, item), *(_changes(resource, old, item) if old else _new(resource, item))]
     if causes:
         raise invalid(resource.kind, resource.group, item.get("metadata", {}).get("name", ""), causes)

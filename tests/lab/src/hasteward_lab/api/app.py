@@ -25,7 +25,7 @@ _STREAMS = {"exec", "attach", "portforward"}
 
 
 def build(context: ApiContext, hands: admin.Hands) -> web.Application:
-    """The whole API as one aiohttp application."""
+    """Build the API as an aiohttp application."""
 
     async def handle(request: web.Request) -> web.StreamResponse:
         if request.path.startswith("/lab/"):
@@ -48,7 +48,7 @@ def build(context: ApiContext, hands: admin.Hands) -> web.Application:
             return web.json_response(error.body(), status=error.code, headers=headers)
 
     async def audit(request: web.Request, response: web.StreamResponse) -> None:
-        # Streams live long: what was answered is known when the answer begins.
+        # Record the status when the response starts, because a stream may stay open for long.
         record: AuditRecord | None = request.get("audit")
         if record:
             record.code = response.status
@@ -60,7 +60,7 @@ def build(context: ApiContext, hands: admin.Hands) -> web.Application:
 
 
 def _path(request: web.Request, context: ApiContext) -> web.Response:
-    """Answer a path that is no resource, to those who may have it."""
+    """Authorize and serve a non-resource URL."""
     user: User = request["user"]
     verb = {"GET": "get", "HEAD": "head", "POST": "post"}.get(request.method, request.method.lower())
     if not allows(context, Attributes(user, verb, path=request.path))[0]:
@@ -92,7 +92,7 @@ def _path(request: web.Request, context: ApiContext) -> web.Response:
 
 
 def _authorize(target: Target, call: Call, request: web.Request, context: ApiContext) -> None:
-    """403 unless the user may; a WebSocket into a pod is asked about twice, as `get` and as `create`."""
+    """Raise 403 unless the user is authorized. A WebSocket to a pod needs both `get` and `create`."""
     user: User = request["user"]
     wanted = target.attributes(user)
     allowed, reason = allows(context, wanted)
@@ -124,7 +124,7 @@ async def _serve(request: web.Request, target: Target, context: ApiContext) -> w
         await asyncio.sleep(delay.seconds)
     _authorize(target, call, request, context)
     if not target.resource.kind:
-        # only who has the right to it is told that there is no such kind
+        # Authorization comes first: an unauthorized user gets 403 even for an unknown kind.
         raise ApiError(404, "the server could not find the requested resource", details={})
     fault = context.faults.take(call, "http")
     if fault:

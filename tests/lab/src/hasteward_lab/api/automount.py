@@ -1,4 +1,4 @@
-"""The volume through which a pod reaches the API: its account's token, the authority, the namespace."""
+"""The projected service account volume of a pod: token, CA certificate and namespace."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ AUTHORITY = "kube-root-ca.crt"
 
 
 def mounted(store: Store, pod: Object) -> Object:
-    """A new pod with the volume of its account, unless the pod or the account wants none; it is not changed.
+    """Return a copy of the pod with the service account volume, unless automounting is disabled.
 
-    403 when the account is not there.
+    Raises 403 if the account does not exist.
     """
     meta, spec = pod["metadata"], pod["spec"]
     name = spec.get("serviceAccountName") or "default"
@@ -51,7 +51,7 @@ def _with(row: Object, mount: Object) -> Object:
 
 
 def sources() -> Object:
-    """What such a volume is made of."""
+    """The `projected` source of the service account volume."""
     namespace = {"apiVersion": "v1", "fieldPath": "metadata.namespace"}
     return {
         "defaultMode": 420,

@@ -11,7 +11,7 @@ Object = dict[str, Any]
 
 
 class Catalog:
-    """Follows the definitions of the store."""
+    """The served resources, kept in step with the CustomResourceDefinitions in the store."""
 
     def __init__(self, store: Store) -> None:
         self._defined: dict[str, tuple[Object, tuple[Resource, ...]]] = {}
@@ -24,12 +24,12 @@ class Catalog:
         return (*TABLE, *(resource for _, rows in self._defined.values() for resource in rows))
 
     def find(self, group: str, version: str, plural: str) -> Resource | None:
-        """The resource of that address, if it is served."""
+        """Look up a served resource by group, version and plural."""
         wanted = Resource(group, version, plural, "")
         return next((resource for resource in self.resources() if resource == wanted), None)
 
     def by_kind(self, api_version: str, kind: str) -> Resource | None:
-        """The resource whose objects call themselves so."""
+        """Look up a served resource by apiVersion and kind."""
         rows = (r for r in self.resources() if (r.api_version, r.kind) == (api_version, kind))
         return next(rows, None)
 
@@ -72,5 +72,5 @@ def _resource(spec: Object, version: Object) -> Resource:
         subresources=("scale",) if "scale" in below else (),
         categories=tuple(names.get("categories") or ()),
     )
-    # One object per resource, so that an event of the store can be told by identity.
+    # Reuse the lab's constant for this resource, because store events are matched by identity.
     return next((known for known in NAMED if known == resource), resource)

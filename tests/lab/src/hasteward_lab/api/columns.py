@@ -43,12 +43,12 @@ class Column:
 
 
 def since(begun: dt.datetime) -> str:
-    """How long ago, as kubectl says it."""
+    """The age of a timestamp, in kubectl's format."""
     return duration((dt.datetime.now(dt.UTC) - begun).total_seconds())
 
 
 def duration(seconds: float) -> str:
-    """A duration in the short form: two units where one would be coarse."""
+    """Format a duration as kubectl does, with two units where one would be too coarse."""
     whole = max(0, int(seconds))
     if whole < 120:
         return f"{whole}s"

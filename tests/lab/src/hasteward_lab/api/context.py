@@ -1,4 +1,4 @@
-"""What every part of the API server works with."""
+"""State shared by all parts of the API server."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ if TYPE_CHECKING:
 
 @dataclass
 class AuditRecord:
-    """Who did what, and how it was answered (0: not yet)."""
+    """One audit log entry; `code` is 0 until the response starts."""
 
     call: Call
     group: str = ""
     code: int = 0
 
     def to_json(self) -> dict[str, str | int]:
-        """The record as the audit endpoint tells it."""
+        """Serialize the record for the audit endpoint."""
         return {
             "user": self.call.user,
             "verb": self.call.verb,
@@ -51,11 +51,11 @@ class ApiContext:
     lab_token: str
     faults: FaultTable = field(default_factory=FaultTable)
     audit: list[AuditRecord] = field(default_factory=list)
-    # The server is being restarted: nobody is answered.
+    # True during a simulated restart: connections are aborted.
     away: bool = False
-    # More endpoints below `/lab/`, by path: they take the call's body and give the answer's.
+    # Additional endpoints under `/lab/`, by path; each maps a request body to a response body.
     extra: dict[str, Callable[[dict[str, Any]], Awaitable[Any]]] = field(default_factory=dict)
-    # Who has a say before an object of a kind is written: given the object and what it was, they may refuse.
+    # Validating webhooks by resource: called with the new and the old object, they raise to reject.
     webhooks: dict[Resource, Callable[[dict[str, Any], dict[str, Any] | None], None]] = field(
         default_factory=dict
     )

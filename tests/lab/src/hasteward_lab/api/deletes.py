@@ -18,7 +18,7 @@ Object = dict[str, Any]
 
 
 async def answer(request: web.Request, target: Target, context: ApiContext) -> web.Response:
-    """Answer a delete: the object when it lives on for a while, a Status when it is gone."""
+    """Handle a delete: returns the object while it is terminating, a Status once it is gone."""
     options = await bodies.read(request, required=False)
     query = request.query
     given = query.get("gracePeriodSeconds", options.get("gracePeriodSeconds"))
@@ -39,7 +39,7 @@ async def answer(request: web.Request, target: Target, context: ApiContext) -> w
     item = context.store.delete(
         stored, target.namespace, target.name, grace=grace, propagation=propagation, dry=dry
     )
-    # A pod is told as it is now; of all else that is gone only that it is gone.
+    # The API server returns a deleted pod itself, and a Status for other kinds.
     if target.resource == PODS or "deletionTimestamp" in item["metadata"]:
         return web.json_response(item)
     meta = item["metadata"]

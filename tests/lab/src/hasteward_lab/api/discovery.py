@@ -1,4 +1,4 @@
-"""Discovery: what kubectl and client libraries ask before they ask for anything."""
+"""The discovery endpoints."""
 
 from __future__ import annotations
 

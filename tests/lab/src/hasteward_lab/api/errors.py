@@ -1,4 +1,4 @@
-"""Errors as Kubernetes tells them: a `Status` object with a code, a reason and details."""
+"""API errors as Kubernetes `Status` objects."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ REASONS = {
 
 
 class ApiError(Exception):
-    """An answer that is not the one asked for."""
+    """An error response of the API."""
 
     def __init__(
         self, code: int, message: str, *, reason: str | None = None, details: dict[str, Any] | None = None
@@ -51,7 +51,7 @@ class ApiError(Exception):
 
 
 def not_found(resource: str, group: str, name: str) -> ApiError:
-    """The object is not there."""
+    """404 NotFound."""
     return ApiError(
         404,
         f'{qualified(resource, group)} "{name}" not found',
@@ -60,7 +60,7 @@ def not_found(resource: str, group: str, name: str) -> ApiError:
 
 
 def already_exists(resource: str, group: str, name: str) -> ApiError:
-    """An object of that name is there."""
+    """409 AlreadyExists."""
     return ApiError(
         409,
         f'{qualified(resource, group)} "{name}" already exists',
@@ -70,7 +70,7 @@ def already_exists(resource: str, group: str, name: str) -> ApiError:
 
 
 def conflict(resource: str, group: str, name: str) -> ApiError:
-    """Somebody else was faster."""
+    """409 Conflict: the resourceVersion is stale."""
     return ApiError(
         409,
         f'Operation cannot be fulfilled on {qualified(resource, group)} "{name}": the object has been '
@@ -80,12 +80,12 @@ def conflict(resource: str, group: str, name: str) -> ApiError:
 
 
 def expired(asked: int, oldest: int) -> ApiError:
-    """The watch window has moved on."""
+    """410 Gone: the resourceVersion is older than the watch history."""
     return ApiError(410, f"too old resource version: {asked} ({oldest})")
 
 
 def too_large(asked: int, current: int) -> ApiError:
-    """A version that has not happened yet."""
+    """504: the resourceVersion is newer than the store's."""
     cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
     return ApiError(
         504,
@@ -95,12 +95,12 @@ def too_large(asked: int, current: int) -> ApiError:
 
 
 def cause(field: str, message: str, reason: str = "FieldValueInvalid") -> dict[str, Any]:
-    """One thing that is wrong with an object, to be told by `invalid`."""
+    """One validation failure, for `invalid`."""
     return {"reason": reason, "message": message, "field": field}
 
 
 def invalid(kind: str, group: str, name: str, causes: list[dict[str, Any]]) -> ApiError:
-    """The object is not acceptable, for these reasons."""
+    """422 Invalid, with its causes."""
     texts = [f"{row['field']}: {row['message']}" for row in causes]
     told = texts[0] if len(texts) == 1 else "[" + ", ".join(texts) + "]"
     return ApiError(
@@ -111,18 +111,18 @@ def invalid(kind: str, group: str, name: str, causes: list[dict[str, Any]]) -> A
 
 
 def unnamed(kind: str, group: str) -> ApiError:
-    """An object without a name, and without a beginning of one."""
+    """422: the object has neither `name` nor `generateName`."""
     text = "Required value: name or generateName is required"
     return invalid(kind, group, "", [cause("metadata.name", text, "FieldValueRequired")])
 
 
 def no_path(user: str, verb: str, path: str) -> ApiError:
-    """The user has no right to a path that is no resource."""
+    """403 Forbidden for a non-resource URL."""
     return ApiError(403, f'forbidden: User "{user}" cannot {verb} path "{path}"', details={})
 
 
 def injected(code: int, resource: str, name: str) -> ApiError:
-    """An error a test asked for, worded as the server words it."""
+    """An injected error, with the real API server's message."""
     message = {
         401: "Unauthorized",
         429: "the server has received too many requests and has asked us to try again later",
@@ -140,7 +140,7 @@ def injected(code: int, resource: str, name: str) -> ApiError:
 def forbidden(
     user: str, verb: str, resource: str, group: str, *, namespace: str, name: str, reason: str = ""
 ) -> ApiError:
-    """The user has no right to do that."""
+    """403 Forbidden for a resource."""
     where = f' in the namespace "{namespace}"' if namespace else " at the cluster scope"
     base = resource.split("/", 1)[0]
     what = f'{qualified(base, group)} "{name}"' if name else qualified(base, group)

@@ -1,4 +1,4 @@
-"""Events: one store, two views (`v1` and `events.k8s.io/v1`), and how the lab's own parts write them."""
+"""Events: stored once, served as `v1` and `events.k8s.io/v1`; and a recorder for the lab's controllers."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ _NAMES = {
 
 
 def stored(resource: Resource) -> Resource:
-    """Where objects of a resource are kept."""
+    """The resource under which objects of `resource` are stored."""
     return EVENTS if resource == NEW_EVENTS else resource
 
 
 def shown(resource: Resource, item: Object) -> Object:
-    """A kept object as the asked-for resource shows it."""
+    """Convert a stored object to the requested API version."""
     if resource != NEW_EVENTS:
         return item
     return {
@@ -36,7 +36,7 @@ def shown(resource: Resource, item: Object) -> Object:
 
 
 def taken(resource: Resource, item: Object) -> Object:
-    """An object of a resource as it is kept."""
+    """Convert an incoming object to its stored form."""
     if resource != NEW_EVENTS:
         return item
     back = {new: old for old, new in _NAMES.items()}
@@ -46,7 +46,7 @@ def taken(resource: Resource, item: Object) -> Object:
 def record(
     store: Store, about: Object, kind: str, reason: str, message: str, *, component: str = "lab"
 ) -> None:
-    """Tell of something that happened to an object, `kind` Normal or Warning; a repeated event counts up."""
+    """Record an Event of `kind` Normal or Warning; a repeated event increments its count."""
     meta = about["metadata"]
     namespace = meta.get("namespace", "default")
     reference = {

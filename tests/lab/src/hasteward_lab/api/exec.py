@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from hasteward_lab.api.tunnel import Tunnel
     from hasteward_lab.faults import Call
 
-# What a real server takes, in its order of preference whatever the client's order is.
+# The real server's protocols, in its order of preference. The client's order is ignored.
 PROTOCOLS = (
     "v5.channel.k8s.io",
     "v4.channel.k8s.io",
@@ -33,21 +33,21 @@ PROTOCOLS = (
     "base64.channel.k8s.io",
 )
 _SIGNALLED = 128
-_UNASKED = "v4.channel.k8s.io"
+_DEFAULT_PROTOCOL = "v4.channel.k8s.io"
 
 
 def negotiate(offered: list[str]) -> str | None:
-    """The protocol to speak; None when none offered is known.
+    """Choose the subprotocol; None if none of those offered is supported.
 
-    A client that offers nothing is told one it did not ask for, as the real server does.
+    Like the real server, it picks a default if the client offers none.
     """
     if not offered:
-        return _UNASKED
+        return _DEFAULT_PROTOCOL
     return next((name for name in PROTOCOLS if name in offered), None)
 
 
 def container_of(pod: Object, asked: str, *more: str) -> str:
-    """The container that is meant; 400 when the pod has none of that name, in these lists too."""
+    """Resolve the container name; 400 unless it is in `containers` or in one of the lists in `more`."""
     names = [row["name"] for kind in ("containers", *more) for row in pod["spec"].get(kind) or []]
     if asked and asked not in names:
         raise ApiError(400, f"container {asked} is not valid for pod {pod['metadata']['name']}")
@@ -59,7 +59,7 @@ def _yes(request: web.Request, name: str) -> bool:
 
 
 async def serve(request: web.Request, target: Target, context: ApiContext, call: Call) -> web.StreamResponse:
-    """Answer an exec request; the response is over when the stream is."""
+    """Handle an exec request; returns when the stream has ended."""
     pod = context.store.get(PODS, target.namespace, target.name)
     container = container_of(pod, request.query.get("container", ""))
     argv = request.query.getall("command", [])
@@ -75,7 +75,7 @@ async def serve(request: web.Request, target: Target, context: ApiContext, call:
 async def _websocket(
     request: web.Request, target: Target, context: ApiContext, call: Call, container: str
 ) -> web.StreamResponse:
-    """As kubectl and the official clients do."""
+    """Exec over WebSocket, as kubectl and the official clients use it."""
     argv = request.query.getall("command")
     header = request.headers.get(hdrs.SEC_WEBSOCKET_PROTOCOL, "")
     offered = [part.strip() for part in header.split(",") if part.strip()]
@@ -85,7 +85,7 @@ async def _websocket(
     failure, process = "", None
     fault = context.faults.take(call, *STREAM_KINDS)
     if fault and fault.kind == "exit":
-        argv = _instead(argv, fault)
+        argv = _substitute(argv, fault)
     try:
         process = context.runtime.spawn(
             target.namespace,
@@ -117,10 +117,10 @@ async def _websocket(
     return socket
 
 
-def _instead(argv: list[str], fault: Fault) -> list[str]:
-    """The same command with another program at its end, that writes a little and ends with the code."""
+def _substitute(argv: list[str], fault: Fault) -> list[str]:
+    """Replace the program in `argv` with one that writes `fault.after` bytes and exits with `fault.code`."""
     starts = (index for index in range(len(argv)) if " ".join(argv[index:]).startswith(fault.command))
-    # a lab that was started in the background ignores SIGINT, so the exit follows the signal
+    # A lab started in the background ignores SIGINT, so an explicit exit follows the signal.
     signal = f"kill -{fault.code - _SIGNALLED} $$; " if fault.code > _SIGNALLED else ""
     script = f"echo the program says why >&2; head -c {fault.after} /dev/zero; {signal}exit {fault.code}"
     return [*argv[: next(starts, len(argv))], "sh", "-c", script]
@@ -129,7 +129,7 @@ def _instead(argv: list[str], fault: Fault) -> list[str]:
 async def _spdy(
     request: web.Request, target: Target, context: ApiContext, container: str
 ) -> web.StreamResponse:
-    """As kubectl did before WebSockets."""
+    """Exec over SPDY, as older kubectl versions use it."""
     offered = request.headers.getall("X-Stream-Protocol-Version", [])
     if exec_spdy.PROTOCOL not in [part.strip() for row in offered for part in row.split(",")]:
         return web.Response(status=403)

@@ -1,4 +1,4 @@
-"""`pods/exec` as kubectl spoke it before WebSockets: a SPDY stream for each pipe and one for the status."""
+"""`pods/exec` over SPDY: one stream for each pipe and one for the status."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _STREAMS_WITHIN = 10.0
 
 
 class Session:
-    """Carries one exec; no fault strikes here: they are for WebSockets."""
+    """One exec session. Faults are not injected here, only over WebSockets."""
 
     def __init__(self, tunnel: Tunnel, wanted: set[str]) -> None:
         self._tunnel = tunnel
@@ -33,12 +33,12 @@ class Session:
         self._streams: dict[str, Stream] = {}
 
     async def refuse(self, status: Object) -> None:
-        """Tell why nothing was started."""
+        """Send the status of a command that could not be started."""
         if await self._opened():
             await self._finish(status)
 
     async def run(self, process: subprocess.Popen[bytes], runtime: Runtime) -> None:
-        """Carry the streams till the process is done or the client is gone."""
+        """Relay the streams until the process exits or the client disconnects."""
         if await self._opened():
             await self._carry(process)
         _close(process.stdin)
@@ -66,7 +66,7 @@ class Session:
             await self._finish(exit_status(process.returncode))
         for task in (work, leaving):
             task.cancel()
-        # What arrived before the client left still goes in; then comes a clean end of file.
+        # Deliver the input received before the client disconnected, then a normal EOF.
         await asyncio.gather(work, leaving, feeding, return_exceptions=True)
 
     async def _output(self, process: subprocess.Popen[bytes]) -> None:

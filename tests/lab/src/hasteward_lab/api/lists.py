@@ -1,4 +1,4 @@
-"""Lists: selected, in chunks of one consistent snapshot, as objects or as a table."""
+"""List requests: selectors, pagination over a consistent snapshot, and table output."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def _key(item: Object) -> tuple[str, str]:
 
 
 def _place(token: str, query: Any, context: ApiContext) -> tuple[int, tuple[str, str]]:
-    """The version to list at, and the place after which to go on."""
+    """The resourceVersion to list at, and the key to continue after."""
     current = context.store.version
     if token:
         try:
@@ -88,7 +88,7 @@ def _place(token: str, query: Any, context: ApiContext) -> tuple[int, tuple[str,
     if how == "Exact":
         return int(asked), ("", "")
     if asked and int(asked) > current:
-        # Answered as an error of the future by the store.
+        # The store rejects a version that is too new.
         return int(asked), ("", "")
     return current, ("", "")
 

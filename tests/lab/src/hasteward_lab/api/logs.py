@@ -29,7 +29,7 @@ def _yes(request: web.Request, name: str) -> bool:
 
 
 async def serve(request: web.Request, target: Target, context: ApiContext) -> web.StreamResponse:
-    """Send the log, and with `follow` what comes after till the client leaves or the container ends."""
+    """Send the log; with `follow`, keep sending until the client disconnects or the container exits."""
     pod = context.store.get(PODS, target.namespace, target.name)
     container = container_of(pod, request.query.get("container", ""), "initContainers")
     previous = _yes(request, "previous")
@@ -45,7 +45,7 @@ async def serve(request: web.Request, target: Target, context: ApiContext) -> we
     try:
         await writer.send(last=not following)
         while following:
-            # Asked first: what is written until the end still has to be sent after it.
+            # Check before reading, so that output written just before the exit is still sent.
             following = context.runtime.writes(target.namespace, target.name, path)
             await asyncio.sleep(_POLL if following else 0)
             await writer.send(last=not following)
@@ -61,7 +61,7 @@ def _absent(pod: str, container: str, *, previous: bool) -> str:
 
 
 def _start(request: web.Request, path: Path, clock: LogClock) -> int:
-    """Where to begin: at a time, or so many lines before the end, whichever is later."""
+    """The start offset from `sinceSeconds`, `sinceTime` and `tailLines`; the latest one wins."""
     query, start = request.query, 0
     if query.get("sinceSeconds"):
         start = clock.offset(time.time() - int(query["sinceSeconds"]))
@@ -76,7 +76,7 @@ def _start(request: web.Request, path: Path, clock: LogClock) -> int:
 
 
 class _Writer:
-    """Sends a file from a position on, up to a limit; with a clock each line begins with its time."""
+    """Sends a log file from an offset, up to a byte limit; with a clock, lines get timestamps."""
 
     def __init__(
         self, request: web.Request, response: web.StreamResponse, path: Path, clock: LogClock | None
@@ -88,7 +88,7 @@ class _Writer:
         self.position = 0
 
     async def send(self, *, last: bool) -> None:
-        """Send what is there; an unfinished line with a time only at the very end."""
+        """Send new output. With timestamps, an incomplete line is held back until `last`."""
         try:
             with self._path.open("rb") as stream:
                 stream.seek(self.position)

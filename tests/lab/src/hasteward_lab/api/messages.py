@@ -1,4 +1,4 @@
-"""The channels of an exec, and what is said on them."""
+"""The channels of an exec stream and their messages."""
 
 from __future__ import annotations
 

@@ -57,7 +57,7 @@ _METADATA: Object = {
 
 
 def index(catalog: Catalog) -> Object:
-    """`/openapi/v3`: clients cache by the hash, so it follows from the content."""
+    """`/openapi/v3`. Clients cache by the hash, so it is derived from the content."""
     paths = {}
     for name, version in catalog.group_versions():
         path = f"apis/{name}/{version}" if name else f"api/{version}"

@@ -1,4 +1,4 @@
-"""`/openapi/v2` as kubectls before 1.27 ask for it: one document, in protobuf and in nothing else."""
+"""`/openapi/v2` in protobuf, for kubectl before 1.27."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from hasteward_lab.api.discovery import VERSION
 
 Object = dict[str, Any]
 
-# Asked for with an `@`, which such a kubectl cannot read in an answer.
+# kubectl requests this type with an `@`, but cannot parse that form in the response.
 CONTENT_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
 _OPEN = "x-kubernetes-preserve-unknown-fields"
-# The fields of a schema that are texts or flags, by their numbers in the protobuf form.
+# Protobuf field numbers of a schema's string fields.
 _TEXTS = {"format": 2, "title": 3, "description": 4, "pattern": 13}
 _DEFAULT, _REQUIRED, _ADDITIONAL, _TYPE, _ITEMS, _PROPERTIES, _EXTENSION = 5, 19, 21, 22, 23, 25, 31
 
 
 def document(catalog: Catalog) -> bytes:
-    """The schemas of custom resources. Of the built-in kinds such a kubectl knows more."""
+    """Encode the schemas of the custom resources; built-in kinds are left out."""
     schemas: Object = {}
     for name, version in catalog.group_versions():
         for title, schema in openapi.document(catalog, name, version)["components"]["schemas"].items():
@@ -37,7 +37,7 @@ def _schema(schema: Object) -> bytes:
     if reference:
         return _text(1, reference.replace("#/components/schemas/", "#/definitions/"))
     if schema.get(_OPEN):
-        # Nothing is known of what is in it.
+        # A schema that preserves unknown fields must not describe its content.
         closed = {"properties", "items", "additionalProperties", "type", "default"}
         schema = {key: value for key, value in schema.items() if key not in closed}
     parts = [_text(number, schema[name]) for name, number in _TEXTS.items() if name in schema]
@@ -66,7 +66,7 @@ def _named(name: str, value: bytes) -> bytes:
 
 
 def _any(value: Any) -> bytes:
-    """A value as YAML, which JSON is."""
+    """Encode a value as YAML (JSON is valid YAML)."""
     return _text(2, json.dumps(value))
 
 

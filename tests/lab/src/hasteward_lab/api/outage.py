@@ -1,4 +1,4 @@
-"""A restart of the API server: every connection is lost, and for a while nobody is answered."""
+"""Simulates an API server restart: drops all connections and refuses requests for a while."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 
-#: so that whoever asked for it is still answered
-_MOMENT = 0.05
+#: Delay before the outage, so that the request for it still gets its response.
+_DELAY = 0.05
 
 
 def endpoint(context: ApiContext, runner: web.AppRunner) -> Callable[[Json], Awaitable[Json]]:
-    """The call `/lab/restart`, with the `seconds` that the server is away."""
+    """The endpoint `/lab/restart`; `seconds` is the length of the outage."""
     under_way: set[asyncio.Task[None]] = set()
 
     async def go(seconds: float) -> None:
-        await asyncio.sleep(_MOMENT)
+        await asyncio.sleep(_DELAY)
         context.away = True
         for connection in runner.server.connections if runner.server else []:
             if connection.transport:

@@ -23,7 +23,7 @@ _READ = 64 << 10
 
 
 async def serve(request: web.Request, target: Target, context: ApiContext) -> web.StreamResponse:
-    """Answer a port-forward, of today's kubectl or of one from before WebSockets."""
+    """Handle a port-forward over WebSocket or SPDY."""
     pod = context.store.get(PODS, target.namespace, target.name)
     if pod.get("status", {}).get("phase") != "Running":
         phase = pod.get("status", {}).get("phase", "Pending")
@@ -49,7 +49,7 @@ class _Forwarding:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def run(self, each: tunnel.Tunnel) -> None:
-        """Connect till the client leaves."""
+        """Forward connections until the client disconnects."""
         while stream := await each.opened.get():
             self._opened(stream)
         for task in self._tasks:
@@ -80,7 +80,7 @@ class _Forwarding:
 
 
 async def _both_ways(data: tunnel.Stream, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Carry bytes till the pod's side has ended."""
+    """Relay bytes in both directions until the pod closes its side."""
 
     async def inwards() -> None:
         while block := await data.read():

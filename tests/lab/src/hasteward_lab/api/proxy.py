@@ -1,4 +1,4 @@
-"""`pods/proxy`: a request handed on to a port of a pod, inside the pod network."""
+"""`pods/proxy`: forwards an HTTP request to a port of a pod."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def _address(name: str) -> tuple[str, str, int]:
 
 
 async def serve(request: web.Request, target: Target, context: ApiContext) -> web.Response:
-    """Hand a request on, and its answer back; 503 when nobody answers there."""
+    """Proxy a request; 503 if the pod does not answer."""
     scheme, name, port = _address(target.name)
     pod = context.store.get(PODS, target.namespace, name)
     address = pod.get("status", {}).get("podIP")
@@ -34,7 +34,7 @@ async def serve(request: web.Request, target: Target, context: ApiContext) -> we
         raise ApiError(503, f"address not allowed: pod {name} has no address yet", details={})
     url = f"{scheme}://{address}:{port}/{target.rest}"
     headers = {key: value for key, value in request.headers.items() if key.lower() not in _DROPPED}
-    # The API server does not check whom it reaches behind a proxy path.
+    # The real API server does not verify the pod's certificate either.
     tls = ssl.create_default_context()
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
     timeout = aiohttp.ClientTimeout(total=_LIMIT)

@@ -1,4 +1,4 @@
-"""ResourceQuota, as far as it limits pods and claims: without scopes, and without a status."""
+"""ResourceQuota admission for pods and claims. Scopes and status are not emulated."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def _usage(item: Object, key: str) -> Decimal:
 
 
 def _without(spec: Object, key: str) -> str:
-    """The containers that would have to state this and do not."""
+    """The containers that lack a request or limit that the quota requires."""
     side, resource = side_and_resource(key)
     if resource not in _STATED:
         return ""

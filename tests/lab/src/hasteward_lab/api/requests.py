@@ -1,4 +1,4 @@
-"""From a path to what is asked for: the verbs and resources of the Kubernetes API."""
+"""Parses a request into its verb and resource."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _ONE_NAME = re.compile(r"^metadata\.name==?([^,!]+)$")
 
 @dataclass(frozen=True)
 class Target:
-    """A request on a resource, taken apart."""
+    """A parsed resource request."""
 
     resource: Resource
     namespace: str
@@ -29,11 +29,11 @@ class Target:
     verb: str
     # What follows the subresource: the path of a proxied request.
     rest: str = ""
-    # The name for rights and audit: a list of one named object counts as a request for it.
+    # The name for authorization and audit: a list that selects one name counts as a request for it.
     said_name: str = ""
 
     def call(self, user: str, command: str = "") -> Call:
-        """The call for audit, rights and faults."""
+        """The request as a `Call`, which the audit log and faults use."""
         return Call(
             user=user,
             verb=self.verb,
@@ -45,7 +45,7 @@ class Target:
         )
 
     def attributes(self, user: User) -> Attributes:
-        """What the user needs the right to."""
+        """The request's authorization attributes."""
         own = self.resource.plural == "namespaces"
         return Attributes(
             user,
@@ -60,7 +60,7 @@ class Target:
 
 
 def parse(request: web.Request, catalog: Catalog) -> Target | None:
-    """Take a request apart; None when its path names no resource. One that is not served has no kind."""
+    """Parse a request; None for a non-resource path. A resource that is not served gets an empty kind."""
     parts = [part for part in request.path.split("/") if part]
     if len(parts) >= 3 and parts[0] == "api":
         group, version, rest = "", parts[1], parts[2:]

@@ -1,4 +1,4 @@
-"""The resources this API serves without any CustomResourceDefinition, and the catalogue of all it serves."""
+"""The resources that the API serves without a CustomResourceDefinition being installed first."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "up
 
 @dataclass(frozen=True)
 class Resource:
-    """One kind of object, as discovery tells it. Group, version and plural are its identity."""
+    """An API resource as discovery lists it, identified by group, version and plural."""
 
     group: str
     version: str
@@ -89,7 +89,7 @@ DEPLOYMENTS = Resource(
     categories=_ALL,
 )
 JOBS = Resource("batch", "v1", "jobs", "Job", has_status=True, categories=_ALL)
-# They can be written and read, and nobody acts on them.
+# Stored only: no controller acts on them.
 CRON_JOBS = Resource(
     "batch", "v1", "cronjobs", "CronJob", short_names=("cj",), has_status=True, categories=_ALL
 )
@@ -122,7 +122,7 @@ SCHEDULED_BACKUPS = Resource(
     "postgresql.cnpg.io", "v1", "scheduledbackups", "ScheduledBackup", has_status=True
 )
 QUORUMS = Resource("postgresql.cnpg.io", "v1", "failoverquorums", "FailoverQuorum", has_status=True)
-# The operator's other kinds: they can be written and read, and nobody acts on them.
+# CloudNativePG's other kinds. Stored only: no controller acts on them.
 _OTHERS = (
     ("poolers", "Pooler"),
     ("databases", "Database"),
@@ -130,7 +130,7 @@ _OTHERS = (
     ("subscriptions", "Subscription"),
     ("imagecatalogs", "ImageCatalog"),
 )
-# The resources that come from a definition and yet have a name in the lab's own code.
+# Custom resources that the lab's code refers to by constant.
 NAMED = (
     *(CLUSTERS, BACKUPS, SCHEDULED_BACKUPS, QUORUMS),
     *(Resource("postgresql.cnpg.io", "v1", plural, kind, has_status=True) for plural, kind in _OTHERS),

@@ -27,7 +27,7 @@ async def serve(request: web.Request, target: Target, context: ApiContext) -> we
         answered = reviews.answer(target.resource, body, context, request["user"])
         return web.json_response(answered, status=201)
     if target.subresource:
-        small = await _small(request, target, context)
+        small = await _subresource(request, target, context)
         if small is not None:
             return small
     if target.verb in {"delete", "deletecollection"}:
@@ -41,8 +41,8 @@ async def serve(request: web.Request, target: Target, context: ApiContext) -> we
     return await _write(request, target, context)
 
 
-async def _small(request: web.Request, target: Target, context: ApiContext) -> web.Response | None:
-    """Answer a subresource that is no view of the object itself; None for `status`."""
+async def _subresource(request: web.Request, target: Target, context: ApiContext) -> web.Response | None:
+    """Handle the scale, token and eviction subresources; None for `status`."""
     if target.subresource == "status" and target.resource.has_status:
         return None
     if target.subresource in target.resource.subresources:

@@ -1,4 +1,4 @@
-"""What the API asks of the kubelet."""
+"""The kubelet interface that the API server uses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class ContainerNotRunningError(Exception):
-    """There is no running container to enter."""
+    """The container is not running."""
 
 
 class CommandNotFoundError(Exception):
@@ -28,7 +28,7 @@ class Runtime(Protocol):
         """Start a command in a pod with pipes for its streams."""
 
     async def dial(self, namespace: str, pod: str, port: int) -> socket.socket:
-        """Connect to a port of a pod from inside its own network; OSError when nobody answers there."""
+        """Connect to a port from inside the pod's network namespace; OSError if nothing listens."""
 
     def log_file(self, namespace: str, pod: str, *, previous: bool, container: str = "") -> Path | None:
         """The container's output so far; None when it never ran. No name means the first container."""
@@ -37,7 +37,7 @@ class Runtime(Protocol):
         """Say whether the container that writes this log still runs."""
 
     def log_clock(self, namespace: str, pod: str, log: Path) -> LogClock:
-        """When which part of a log was written."""
+        """The timestamps of a log."""
 
     def adopt(self, process: subprocess.Popen[bytes], held: list[IO[bytes]]) -> None:
-        """Take over a process whose client left: its pipes stay open and unread till it ends."""
+        """Take over a process whose client disconnected; its pipes stay open and unread until it exits."""

@@ -1,4 +1,4 @@
-"""Label and field selectors: parsed once, asked per object."""
+"""Label and field selectors, compiled to predicates."""
 
 from __future__ import annotations
 

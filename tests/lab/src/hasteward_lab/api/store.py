@@ -19,17 +19,17 @@ from hasteward_lab.api.resources import CLAIMS, PODS, QUOTAS, Resource
 Object = dict[str, Any]
 Key = tuple[str, str]
 
-# Only these end on their own: the kubelet removes a pod when its processes are gone.
+# Deleted gracefully: the kubelet removes a pod once its processes have exited.
 _GRACEFUL = {"pods"}
-# These are only marked: a controller empties them and then lets them go.
-_MARKED = {"namespaces"}
+# Only marked for deletion: a controller empties and then removes them.
+_EMPTIED_FIRST = {"namespaces"}
 _PROPAGATION = {"Orphan": "orphan", "Foreground": "foregroundDeletion"}
-# What the server says of a new object before anybody has looked at it.
-_BORN = {
+# The initial status of a new object.
+_INITIAL_STATUS = {
     "pods": {"phase": "Pending", "qosClass": "BestEffort"},
     "persistentvolumeclaims": {"phase": "Pending"},
 }
-_SERVERS = ("uid", "creationTimestamp", "resourceVersion", "generation", "deletionTimestamp")
+_SERVER_FIELDS = ("uid", "creationTimestamp", "resourceVersion", "generation", "deletionTimestamp")
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 
@@ -44,12 +44,12 @@ class Event:
 
 
 def now(later: int = 0) -> str:
-    """The time, or so many seconds later, as objects carry it."""
+    """The current time plus `later` seconds, as a Kubernetes timestamp."""
     return (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=later)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def generated() -> str:
-    """Five characters for a name, out of those that spell no words."""
+    """A random five-character suffix for `generateName`."""
     return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
@@ -84,13 +84,13 @@ class Store:
         return [copy.deepcopy(item) for (ns, _), item in rows if namespace in {None, ns}]
 
     def everything(self) -> list[tuple[Resource, Object]]:
-        """Every object there is, with its resource; not copies: to be read only."""
+        """Every object with its resource. The objects are not copies: do not modify them."""
         return [(resource, item) for resource, rows in self._objects.items() for item in rows.values()]
 
     def listing_at(self, resource: Resource, namespace: str | None, version: int) -> list[Object]:
-        """All objects of a kind as they were at a version; 410 when that is forgotten.
+        """All objects of a kind at a resourceVersion; 410 if it is too old.
 
-        Not copies: to be read only.
+        The objects are not copies: do not modify them.
         """
         if version > self._version:
             raise too_large(version, self._version)
@@ -112,7 +112,7 @@ class Store:
         return [item for (ns, _), item in sorted(rows.items()) if namespace in {None, ns}]
 
     def create(self, resource: Resource, body: Object, *, status: bool = False, dry: bool = False) -> Object:
-        """Add an object; the name may be generated, a status comes in only from the lab itself."""
+        """Add an object. Its status is kept only with `status`, which the lab's own code passes."""
         item = copy.deepcopy(body)
         meta = item.setdefault("metadata", {})
         if not meta.get("name") and meta.get("generateName"):
@@ -132,7 +132,11 @@ class Store:
             meta["generation"] = 1
         if resource.has_status and not status:
             item.pop("status", None)
-            item |= {"status": dict(_BORN[resource.plural])} if resource.plural in _BORN else {}
+            item |= (
+                {"status": dict(_INITIAL_STATUS[resource.plural])}
+                if resource.plural in _INITIAL_STATUS
+                else {}
+            )
         if resource.plural == "secrets" and "stringData" in item:
             item = _encode_secret(item)
         if not dry:
@@ -140,9 +144,9 @@ class Store:
         return copy.deepcopy(item)
 
     def update(self, resource: Resource, body: Object, *, status: bool = False, dry: bool = False) -> Object:
-        """Replace an object; 409 when the body is based on another version than the current one.
+        """Replace an object; 409 if its resourceVersion is stale.
 
-        With status only `status` is taken from the body, without it `status` stays as it was.
+        With `status` only the status is written; without it, everything else.
         """
         meta = body.get("metadata", {})
         key = (meta.get("namespace", "") if resource.namespaced else "", meta.get("name", ""))
@@ -164,7 +168,7 @@ class Store:
         self._keep_identity(resource, old, new)
         if dry or _same(new, old):
             return new if dry else copy.deepcopy(old)
-        if self._leaves(resource, new):
+        if self._removable(resource, new):
             self._commit(resource, key, old, None)
             return new
         self._commit(resource, key, old, new)
@@ -173,7 +177,7 @@ class Store:
     def modify(
         self, resource: Resource, namespace: str, name: str, change: Callable[[Object], None]
     ) -> Object | None:
-        """Change an object of the lab's own in place, status and all; None when it is gone."""
+        """Apply `change` to an object, status included; None if it is gone. For the lab's own code."""
         old = self._objects.get(resource, {}).get((namespace, name))
         if old is None:
             return None
@@ -181,7 +185,7 @@ class Store:
         change(new)
         self._keep_identity(resource, old, new)
         if new != old:
-            self._commit(resource, (namespace, name), old, None if self._leaves(resource, new) else new)
+            self._commit(resource, (namespace, name), old, None if self._removable(resource, new) else new)
         return copy.deepcopy(new)
 
     def delete(
@@ -194,7 +198,7 @@ class Store:
         propagation: str = "Background",
         dry: bool = False,
     ) -> Object:
-        """Delete an object, or mark it when somebody still has to clean up behind it."""
+        """Delete an object, or mark it as terminating if it has finalizers or a grace period."""
         old = self._find(resource, namespace, name)
         new = copy.deepcopy(old)
         meta = new["metadata"]
@@ -202,7 +206,7 @@ class Store:
         if finalizer and finalizer not in meta.get("finalizers", []):
             meta["finalizers"] = [*meta.get("finalizers", []), finalizer]
         seconds = self._grace(resource, old, grace)
-        if dry or (seconds == 0 and resource.plural not in _MARKED and not meta.get("finalizers")):
+        if dry or (seconds == 0 and resource.plural not in _EMPTIED_FIRST and not meta.get("finalizers")):
             if not dry:
                 self._commit(resource, (namespace, name), old, None)
             return new
@@ -217,7 +221,7 @@ class Store:
 
     @staticmethod
     def _grace(resource: Resource, item: Object, asked: int | None) -> int:
-        """How long an object may take to end; a pod that never got a node or is done takes no time."""
+        """The grace period in seconds; 0 for a pod that is unscheduled or has finished."""
         if resource.plural not in _GRACEFUL:
             return 0
         if not item["spec"].get("nodeName") or item.get("status", {}).get("phase") in {"Succeeded", "Failed"}:
@@ -226,15 +230,15 @@ class Store:
         return int(usual if asked is None or asked < 0 else asked)
 
     @staticmethod
-    def _leaves(resource: Resource, item: Object) -> bool:
-        """Say whether a marked object has nobody left who holds it."""
+    def _removable(resource: Resource, item: Object) -> bool:
+        """Whether a terminating object can be removed now."""
         meta = item["metadata"]
-        if "deletionTimestamp" not in meta or meta.get("finalizers") or resource.plural in _MARKED:
+        if "deletionTimestamp" not in meta or meta.get("finalizers") or resource.plural in _EMPTIED_FIRST:
             return False
         return resource.plural not in _GRACEFUL or meta.get("deletionGracePeriodSeconds") == 0
 
     def ended(self, resource: Resource, namespace: str, name: str) -> None:
-        """What held a marked object is over: it goes, unless a finalizer still holds it."""
+        """End the grace period: the object is removed unless it has finalizers."""
 
         def change(item: Object) -> None:
             item["metadata"]["deletionGracePeriodSeconds"] = 0
@@ -245,7 +249,7 @@ class Store:
             self.finish(resource, namespace, name)
 
     def finish(self, resource: Resource, namespace: str, name: str) -> None:
-        """Remove an object at last, whatever holds it; nothing happens when it is gone already."""
+        """Remove an object regardless of finalizers, if it exists."""
         old = self._objects.get(resource, {}).get((namespace, name))
         if old is not None:
             self._commit(resource, (namespace, name), old, None)
@@ -257,11 +261,11 @@ class Store:
         self._oldest = self._version
 
     def on_change(self, hook: Callable[[Event], None]) -> None:
-        """Call a function with every change, at once and in order."""
+        """Register a hook that is called synchronously with every change."""
         self._hooks.append(hook)
 
     def subscribe(self, since: int) -> tuple[list[Event], asyncio.Queue[Event]]:
-        """The changes after a version, and a queue of those to come; 410 when they are forgotten."""
+        """Return the changes after `since` and a queue of future ones; 410 if `since` is too old."""
         if since < self._oldest:
             raise expired(since, self._oldest)
         queue: asyncio.Queue[Event] = asyncio.Queue()
@@ -280,10 +284,10 @@ class Store:
 
     @staticmethod
     def _keep_identity(resource: Resource, old: Object, new: Object) -> None:
-        """What no client may change stays as it was; a changed spec is a new generation."""
+        """Restore the immutable metadata, and increment the generation if the spec changed."""
         new["apiVersion"], new["kind"] = resource.api_version, resource.kind
         meta, kept = new["metadata"], old["metadata"]
-        for field in _SERVERS:
+        for field in _SERVER_FIELDS:
             if field in kept:
                 meta[field] = kept[field]
             else:

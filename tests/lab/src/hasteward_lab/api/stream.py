@@ -1,4 +1,4 @@
-"""One exec stream: frames on one side, the pipes of a real process on the other."""
+"""Relays one exec stream between a WebSocket and the pipes of a real process."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Codec:
             await socket.send_bytes(bytes((channel,)) + data)
 
     def decode(self, data: bytes | str) -> tuple[int, bytes]:
-        """Take a client's message apart; an undecodable one has channel -1."""
+        """Split a client's message into channel and data; the channel is -1 if it cannot be decoded."""
         if not data:
             return -1, b""
         if isinstance(data, str) and not self.base64:
@@ -73,7 +73,7 @@ class Codec:
 
 
 class Session:
-    """Carries one exec from its first frame to its status."""
+    """One exec session, from the first frame to the exit status."""
 
     def __init__(
         self,
@@ -93,12 +93,12 @@ class Session:
         self._fault = fault
         self._moved = {"stdin": 0, "stdout": 0}
         self._gone = asyncio.Event()
-        # The runtime died in mid-stream: what the client is told next is no proof of anything.
+        # Set when a simulated runtime failure ends the stream early, with a status that may be false.
         self._early = asyncio.Event()
         self._loop = asyncio.get_running_loop()
 
     async def run(self) -> None:
-        """Carry the stream until the process is done or the client is gone."""
+        """Relay the stream until the process exits or the client disconnects."""
         await self._codec.send(self._socket, STDOUT, b"")
         process = self._process
         receiving = self._loop.create_task(self._receive())
@@ -110,18 +110,18 @@ class Session:
             task.cancel()
         ended_well = work.done() and work.exception() is None
         if not self._gone.is_set() and (ended_well or self._early.is_set()):
-            # aiohttp's close would not wait for the client's answer while somebody else receives.
+            # aiohttp's close() does not wait for the client's reply while another task is receiving.
             receiving.cancel()
             await asyncio.gather(receiving, return_exceptions=True)
             with contextlib.suppress(ConnectionError, TimeoutError):
                 await self._finish(ended_well and not self._early.is_set())
         work.cancel()
         await asyncio.gather(work, *leaving, watching, return_exceptions=True)
-        # What arrived before the client left still goes in; then comes a clean end of file.
+        # Deliver the input received before the client disconnected, then a normal EOF.
         await asyncio.gather(receiving, return_exceptions=True)
         pipes = [process.stdout, process.stderr]
         if self._early.is_set() or (self._fault and self._fault.kind == "orphan" and self._gone.is_set()):
-            # Kubelet or runtime are gone: nobody closes the input, so the process waits on it for ever.
+            # With the kubelet or runtime gone, stdin is never closed and the process blocks on it.
             pipes.append(process.stdin)
         else:
             _close(process.stdin)
@@ -129,11 +129,11 @@ class Session:
         self._runtime.adopt(process, held)
 
     async def _output(self) -> bool:
-        """Carry stdout and stderr to their end; True when the process is done too."""
+        """Relay stdout and stderr until EOF; True if the process has exited too."""
         fault = self._fault
         if fault and fault.kind == "frames" and fault.stream != "stdin":
             for frame in await accident(self._process, fault):
-                await self._tell(frame)
+                await self._play(frame)
             await self._gone.wait()
             return False
         pumps = [self._loop.create_task(self._pump(pipe, channel)) for pipe, channel in self._outputs()]
@@ -147,8 +147,8 @@ class Session:
         await ended(self._process)
         return True
 
-    async def _tell(self, frame: Frame) -> None:
-        """Do with one frame what it says."""
+    async def _play(self, frame: Frame) -> None:
+        """Send a frame, or cut, reset or stall the connection, as its `act` says."""
         transport = self._request.transport
         if transport is None or frame.act == "stall":
             await self._gone.wait()
@@ -166,7 +166,7 @@ class Session:
         return [(pipe, channel) for pipe, channel in pairs if pipe]
 
     async def _finish(self, complete: bool) -> None:
-        """Tell how it ended, and close."""
+        """Send the exit status and close."""
         kind = self._fault.kind if self._fault else ""
         if self._codec.has_status and not (complete and kind == "no-status"):
             lie = not complete or (kind == "exit" and self._fault and self._fault.damage == "false")
@@ -181,13 +181,13 @@ class Session:
         try:
             while data := await underway.take():
                 if channel == STDOUT:
-                    data = await self._strike("stdout", data)
+                    data = await self._damage("stdout", data)
                 await self._send(channel, data)
                 if channel == STDOUT:
-                    await self._struck("stdout")
+                    await self._fail_if_due("stdout")
         finally:
             await underway.leave()
-        # containerd carries no more input to a process that has closed one of its outputs
+        # containerd stops forwarding stdin once the process has closed one of its outputs.
         _close(self._process.stdin)
 
     async def _send(self, channel: int, data: bytes) -> None:
@@ -200,7 +200,7 @@ class Session:
             self._gone.set()
             await asyncio.Event().wait()
             return
-        # Frames go straight to the transport: one write for many of them is what makes it fast.
+        # Write straight to the transport: batching many frames in one write is much faster.
         transport.write(frames(channel, data))
         if self._request.protocol.writing_paused:
             try:
@@ -211,7 +211,7 @@ class Session:
             await asyncio.sleep(0)
 
     async def _receive(self) -> None:
-        """Carry stdin, and notice when the client leaves."""
+        """Relay stdin, and detect a disconnect."""
         while True:
             message = await self._socket.receive()
             if message.type not in {WSMsgType.BINARY, WSMsgType.TEXT}:
@@ -222,9 +222,9 @@ class Session:
                 return
             channel, data = self._codec.decode(message.data)
             if channel == STDIN and data:
-                data = await self._strike("stdin", data)
+                data = await self._damage("stdin", data)
                 await self._feed(data)
-                await self._struck("stdin")
+                await self._fail_if_due("stdin")
             elif channel == CLOSE and self._codec.has_close and data[:1] == b"\x00":
                 _close(self._process.stdin)
 
@@ -251,7 +251,7 @@ class Session:
                 return
 
     async def _watch_client(self) -> None:
-        """Notice a client that left even while nothing is read from it."""
+        """Detect a disconnect even while stdin is not being read."""
         transport = self._request.transport
         socket = transport.get_extra_info("socket") if transport else None
         if socket is None:
@@ -259,12 +259,12 @@ class Session:
             return
         poll = select.poll()
         poll.register(socket.fileno(), select.POLLRDHUP)
-        while not poll.poll(0) and socket.fileno() >= 0:  # noqa: ASYNC110 - the kernel tells it only when asked
+        while not poll.poll(0) and socket.fileno() >= 0:  # noqa: ASYNC110 - POLLRDHUP has to be polled
             await asyncio.sleep(_GONE_POLL)
         self._gone.set()
 
-    async def _strike(self, stream: str, data: bytes) -> bytes:
-        """Shorten or change data where the fault says so."""
+    async def _damage(self, stream: str, data: bytes) -> bytes:
+        """Truncate or corrupt the data as the fault specifies."""
         fault = self._fault
         before = self._moved[stream]
         self._moved[stream] = before + len(data)
@@ -279,8 +279,8 @@ class Session:
             return data[:keep]
         return data
 
-    async def _struck(self, stream: str) -> None:
-        """End or hold the stream when its fault is due."""
+    async def _fail_if_due(self, stream: str) -> None:
+        """End or stall the stream once the fault's byte count is reached."""
         fault = self._fault
         if fault is None or fault.stream != stream or self._moved[stream] < fault.after:
             return
@@ -297,10 +297,10 @@ class Session:
             raise _EarlyEnd
 
     async def _end_input(self, damage: str) -> None:
-        """An accident of the input: the connection is cut, or Success comes before its time."""
+        """Inject a stdin fault: cut the connection, or report Success early."""
         if damage == "false":
             for frame in (Frame("status", SUCCESS), Frame("close", NORMAL_CLOSE)):
-                await self._tell(frame)
+                await self._play(frame)
         if damage in {"cut", "false"}:
             if self._request.transport:
                 self._request.transport.close()
@@ -308,7 +308,7 @@ class Session:
             raise _EarlyEnd
 
     async def _reset(self) -> None:
-        """Reset the TCP connection once what was sent has left."""
+        """Reset the TCP connection once the send buffer has drained."""
         transport = self._request.transport
         if transport is None:
             return
@@ -324,7 +324,7 @@ class Session:
 
 
 class _EarlyEnd(Exception):
-    """The fault says: that was all."""
+    """An injected fault ends the stream early."""
 
 
 def _close(pipe: IO[bytes] | None) -> None:

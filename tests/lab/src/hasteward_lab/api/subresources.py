@@ -1,4 +1,4 @@
-"""The subresources that are small: scale, token, eviction."""
+"""The scale, token and eviction subresources."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ async def token(request: web.Request, target: Target, context: ApiContext) -> we
 
 
 async def scale(request: web.Request, target: Target, context: ApiContext) -> web.Response:
-    """Read or change how many replicas there are to be."""
+    """Read or change the desired number of replicas."""
     item = context.store.get(target.resource, target.namespace, target.name)
     paths = _paths(target, context)
     shown = _scale(item, paths)

@@ -1,4 +1,4 @@
-"""The tables `kubectl get` prints, made by the server as a real one does."""
+"""Server-side printing: the tables that `kubectl get` shows."""
 
 from __future__ import annotations
 
@@ -23,9 +23,10 @@ def wanted(accept: str) -> bool:
 def render(
     resource: Resource, items: list[Object], meta: Object, include: str, defined: Object | None = None
 ) -> Object:
-    """A table of the items; `include` says how much of each object goes along.
+    """Render items as a Table.
 
-    `defined` is the version of a CustomResourceDefinition whose printer columns count.
+    `include` is the request's `includeObject`; `defined` is the CustomResourceDefinition version that
+    supplies the printer columns.
     """
     rows = columns.of(resource) if defined is None else _printer(defined)
     return {
@@ -47,7 +48,7 @@ def render(
 
 
 def partial(item: Object) -> Object:
-    """The metadata of an object, as an object of its own."""
+    """The object as PartialObjectMetadata."""
     kind = {"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1"}
     return {**kind, "metadata": item["metadata"]}
 

@@ -1,4 +1,4 @@
-"""Many streams over one connection that was upgraded: SPDY by itself, or inside a WebSocket."""
+"""SPDY streams over an upgraded connection, directly or tunnelled in a WebSocket."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ if TYPE_CHECKING:
 
 _READ = 64 << 10
 _QUEUED = 16
-# A client needs a moment to take in the last frames before the connection goes.
-_FAREWELL = 2.0
+# Seconds to let the client read the last frames before the connection closes.
+_CLOSE_TIMEOUT = 2.0
 
 
 class Wire(Protocol):
-    """What carries the frames."""
+    """The transport of SPDY frames."""
 
     async def read(self) -> bytes:
-        """Some bytes; none at the end."""
+        """Read some bytes; empty at EOF."""
 
     async def write(self, data: bytes) -> None:
-        """Send bytes; ConnectionError when nobody is there any more."""
+        """Send bytes; ConnectionError if the client has disconnected."""
 
 
 class _Socket:
@@ -72,7 +72,7 @@ class _Plain:
         await self._writer.drain()
 
     def give_back(self) -> None:
-        """Let the HTTP server bury the connection, as its own."""
+        """Return the connection to the HTTP server and close it."""
         self._transport.set_protocol(self._server)
         self._server.force_close()
         self._transport.close()
@@ -90,17 +90,17 @@ class Stream:
 
     @property
     def kind(self) -> str:
-        """What the client calls it: stdin, stdout, stderr, error, data."""
+        """The stream type: stdin, stdout, stderr, error or data."""
         return self.headers.get("streamtype", "")
 
     async def read(self) -> bytes:
-        """Some bytes; none at the end."""
+        """Read some bytes; empty at EOF."""
         if self._arrived.empty() and self._tunnel.gone.is_set():
             return b""
         return await self._arrived.get()
 
     async def put(self, data: bytes) -> None:
-        """Take what has arrived; nothing means the end."""
+        """Queue received bytes; empty means EOF."""
         await self._arrived.put(data)
 
     async def write(self, data: bytes) -> None:
@@ -109,25 +109,25 @@ class Stream:
             await self._tunnel.send(spdy.data(self.number, data[start : start + _READ]))
 
     async def close(self) -> None:
-        """Say that nothing more comes."""
+        """Send EOF."""
         if not self._closed:
             self._closed = True
             await self._tunnel.send(spdy.data(self.number, b"", last=True))
 
 
 class Tunnel:
-    """The server's side: streams are opened by the client alone."""
+    """The server side of a SPDY connection. Only the client opens streams."""
 
     def __init__(self, wire: Wire) -> None:
         self._wire = wire
         self._codec = spdy.Codec()
         self._streams: dict[int, Stream] = {}
-        # The streams as the client opens them; None when it is gone.
+        # Streams in the order the client opens them; None after it disconnects.
         self.opened: asyncio.Queue[Stream | None] = asyncio.Queue()
         self.gone = asyncio.Event()
 
     async def send(self, data: bytes) -> None:
-        """Send a frame; lost when the client is gone."""
+        """Send a frame; it is dropped if the client has disconnected."""
         with contextlib.suppress(ConnectionError, RuntimeError):
             await self._wire.write(data)
 
@@ -169,7 +169,7 @@ Serve = Callable[[Tunnel], Awaitable[None]]
 
 
 async def plain(request: web.Request, protocol: str, serve: Serve) -> web.Response:
-    """Answer an upgrade to SPDY, and serve it to its end."""
+    """Upgrade the connection to SPDY and serve it until it closes."""
     wire = _Plain(request)
     audit: AuditRecord = request["audit"]
     audit.code = 101
@@ -187,7 +187,9 @@ async def plain(request: web.Request, protocol: str, serve: Serve) -> web.Respon
 
 async def inside_websocket(request: web.Request, protocol: str, serve: Serve) -> web.StreamResponse:
     """As `plain`, with the frames in a WebSocket's messages."""
-    socket = web.WebSocketResponse(protocols=(protocol,), compress=False, max_msg_size=0, timeout=_FAREWELL)
+    socket = web.WebSocketResponse(
+        protocols=(protocol,), compress=False, max_msg_size=0, timeout=_CLOSE_TIMEOUT
+    )
     await socket.prepare(request)
     await _run(Tunnel(_Socket(socket)), serve)
     await socket.close()
@@ -199,7 +201,7 @@ async def _run(tunnel: Tunnel, serve: Serve) -> None:
     try:
         await serve(tunnel)
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(tunnel.gone.wait(), _FAREWELL)
+            await asyncio.wait_for(tunnel.gone.wait(), _CLOSE_TIMEOUT)
     finally:
         following.cancel()
         await asyncio.gather(following, return_exceptions=True)

@@ -1,4 +1,4 @@
-"""What is on its way from a process to a client: through runtime, kubelet and API server."""
+"""Emulates the buffers between a process and its exec client: runtime, kubelet and API server."""
 
 from __future__ import annotations
 
@@ -13,15 +13,17 @@ if TYPE_CHECKING:
     import subprocess
 
 _READ = 256 << 10
-#: what is between them while the client is slower than the process
-_ROOM = 4 << 20
-#: how long after its end a process's output still goes on
-_MOMENT = 1.0
+#: Total buffer size in bytes.
+_BUFFER_SIZE = 4 << 20
+#: Seconds for which output is still forwarded after the process has exited.
+_DRAIN_SECONDS = 1.0
 
 
 class Underway:
-    """The output of one pipe. A real server says Success and closes when the process has ended, though a slow
-    client has not taken everything by then: the rest is lost.
+    """The buffered output of one pipe.
+
+    A real server reports Success and closes when the process exits, even if a slow client has not read
+    everything. The rest is lost.
     """
 
     def __init__(self, process: subprocess.Popen[bytes], pipe: IO[bytes]) -> None:
@@ -33,8 +35,8 @@ class Underway:
         self._tasks = [self._loop.create_task(work) for work in (self._fill(pipe), self._bury(process))]
 
     async def take(self) -> bytes:
-        """The next piece; none at the end, or when the rest is lost."""
-        late = self._over is not None and self._loop.time() > self._over + _MOMENT
+        """The next chunk; empty at EOF or when the rest is dropped."""
+        late = self._over is not None and self._loop.time() > self._over + _DRAIN_SECONDS
         while not self._pieces:
             self._changed.clear()
             await self._changed.wait()
@@ -46,7 +48,7 @@ class Underway:
         return data
 
     async def leave(self) -> None:
-        """Carry no more."""
+        """Stop forwarding."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -56,7 +58,7 @@ class Underway:
         os.set_blocking(descriptor, False)
         data = b"?"
         while data:
-            while self._size > _ROOM:
+            while self._size > _BUFFER_SIZE:
                 self._changed.clear()
                 await self._changed.wait()
             try:

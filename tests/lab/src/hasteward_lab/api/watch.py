@@ -23,7 +23,7 @@ _YES = {"1", "true"}
 
 
 class _Dropped(Exception):
-    """The fault says: this connection is lost."""
+    """An injected fault drops the connection."""
 
 
 async def watch(request: web.Request, target: Target, context: ApiContext, call: Call) -> web.StreamResponse:
@@ -44,7 +44,7 @@ async def watch(request: web.Request, target: Target, context: ApiContext, call:
     except ValueError:
         raise ApiError(400, f"invalid resource version {since!r}") from None
     except ApiError as error:
-        # A real server opens the stream and tells it there; clients look for it there.
+        # A real server accepts the watch and sends the error as an event, which clients expect.
         await response.prepare(request)
         await response.write(_line("ERROR", error.body()))
         return response
@@ -96,13 +96,13 @@ class _Stream:
         context.faults.tell(self.struck_by)
 
     def struck_by(self, fault: Fault) -> None:
-        """Take a fault that comes while the watch is open."""
+        """Apply a fault that is added while the watch is open."""
         if fault.kind in WATCH_KINDS and fault.nth == 0 and fault.matches(self._call):
             self._fault, self._sent = fault, 0
             self._wake.set()
 
     async def begin(self, version: int, *, mark: bool) -> None:
-        """Send what is there as ADDED."""
+        """Send the existing objects as ADDED events."""
         target = self._target
         for item in self._context.store.listing(self._stored, target.namespace or None):
             if self._visible(item):
@@ -111,7 +111,7 @@ class _Stream:
             await self._bookmark(version, {"k8s.io/initial-events-end": "true"})
 
     async def follow(self, past: list[Event], queue: asyncio.Queue[Event]) -> None:
-        """Send what happened since, and what happens."""
+        """Send the past events, then new ones as they occur."""
         for event in past:
             await self._send(event)
         while True:
@@ -142,13 +142,13 @@ class _Stream:
         if fault.kind == "watch-drop":
             await asyncio.sleep(fault.seconds)
             raise _Dropped
-        # Nothing comes any more and the connection stays, for so long or for ever.
+        # Keep the connection open but silent, for `seconds` or else an hour.
         self._silent_until = asyncio.get_running_loop().time() + (fault.seconds or 3600)
         await asyncio.sleep(fault.seconds or 3600)
         self._fault = None
 
     async def stay_silent(self) -> None:
-        """In a black hole the end of a watch gets lost as well."""
+        """Wait out a black hole, which also swallows the end of the watch."""
         await asyncio.sleep(max(0.0, self._silent_until - asyncio.get_running_loop().time()))
 
     def _visible(self, item: Object | None) -> bool:
@@ -168,7 +168,7 @@ class _Stream:
             await self._write("MODIFIED" if before else "ADDED", event.after)
         elif before and event.before is not None:
             gone = event.after or event.before
-            # The object as it was, with the version of its going.
+            # DELETED carries the object's last state with the resourceVersion of this event.
             told = {**event.before, "metadata": {**event.before["metadata"]}} if event.after else gone
             told["metadata"]["resourceVersion"] = str(event.version)
             await self._write("DELETED", told)

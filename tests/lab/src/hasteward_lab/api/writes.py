@@ -1,4 +1,4 @@
-"""Create, update and patch: admission, ownership of fields, and the dry run of all of it."""
+"""Create, update and patch, with admission, field ownership and dry run."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _TYPES = (JSON_PATCH, MERGE_PATCH, APPLY_PATCH, STRATEGIC_PATCH)
 
 @dataclass(frozen=True)
 class Write:
-    """One write request: where to, by whom, and whether it is only tried."""
+    """One write request: its target, field manager and options."""
 
     target: Target
     context: ApiContext
@@ -43,7 +43,7 @@ class Write:
 
     @classmethod
     def of(cls, request: web.Request, target: Target, context: ApiContext) -> Write:
-        """Take the query of a write apart."""
+        """Parse the query parameters of a write."""
         dry = request.query.getall("dryRun", [])
         if any(value != "All" for value in dry if value):
             raise ApiError(400, f'Invalid value: "{dry[0]}": must be All')
@@ -61,13 +61,13 @@ class Write:
         return Shapes(structural.schema_of(version), custom=True)
 
     def owner(self, operation: str = managed.UPDATE) -> Owner:
-        """Who will own what this request writes."""
+        """The field manager of this request."""
         target = self.target
         below = target.subresource if target.subresource in {"status", "scale"} else ""
         return Owner(self.manager, operation, target.resource.api_version, below)
 
     def placed(self, item: Object) -> Object:
-        """The object with the address of the request; 400 when it claims another one."""
+        """Give the object the request's kind, namespace and name; 400 if it has different ones."""
         meta, target = item.setdefault("metadata", {}), self.target
         if item.get("kind", target.resource.kind) != target.resource.kind:
             raise ApiError(
@@ -94,7 +94,7 @@ class Write:
         """Add an object."""
         resource, store = self.target.resource, self.context.store
         item = self._admitted(self.placed(item), None)
-        self._namespace_takes_it()
+        self._check_namespace()
         managed_given = item["metadata"].get("managedFields")
         if not managed_given or managed_given[0].get("operation") != managed.APPLY:
             item["metadata"].pop("managedFields", None)
@@ -103,7 +103,7 @@ class Write:
         return store.create(events.stored(resource), events.taken(resource, item), dry=self.dry)
 
     def update(self, old: Object, item: Object, *, owned: bool = False) -> Object:
-        """Replace an object; with `owned` its field entries are already what they are to be."""
+        """Replace an object; `owned` means that its managedFields are already up to date."""
         resource, store = self.target.resource, self.context.store
         status = self.target.subresource == "status"
         item = self.placed(item)
@@ -114,7 +114,7 @@ class Write:
             if resource.has_status and not status:
                 item = {**item, "status": old["status"]} if "status" in old else _without(item, "status")
             if status:
-                # Of the metadata of a status write only the version counts.
+                # A status write ignores all metadata but the resourceVersion.
                 version = item["metadata"].get("resourceVersion")
                 meta = copy.deepcopy(old["metadata"])
                 item["metadata"] = {**meta, **({"resourceVersion": version} if version else {})}
@@ -141,7 +141,7 @@ class Write:
             return automount.mounted(self.context.store, item)
         return install.admit(item, old) if resource == DEFINITIONS else item
 
-    def _namespace_takes_it(self) -> None:
+    def _check_namespace(self) -> None:
         target = self.target
         if not target.resource.namespaced:
             return

@@ -1,1 +1,1 @@
-"""What can be done to a running lab so that it is broken the way real clusters break, and the way back."""
+"""Fault injection for a running lab: processes, network and files, each with its undo."""

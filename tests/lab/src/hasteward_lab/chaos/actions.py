@@ -1,6 +1,6 @@
-"""The actions of `hasteward lab break`, as data: one line each, its arguments, its undo, and the call.
+"""The actions of `hasteward lab break`: help text, arguments, undo and implementation.
 
-Light on purpose: the command line's help is made from it.
+The command's help is built from this module, so it must stay cheap to import.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class Argument:
 
 @dataclass(frozen=True)
 class Action:
-    """Something that can be broken, or put right."""
+    """An action that injects a fault or undoes one."""
 
     name: str
     text: str

@@ -1,4 +1,4 @@
-"""Chaos as tests use it: `lab.chaos.freeze("pg-1")`."""
+"""The fault injection client for tests: `lab.chaos.freeze("pg-1")`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _GONE_WITHIN = 20.0
 
 
 class Chaos:
-    """Breaks one lab, and looks at what is really there. The name `api` stands for the API's own address."""
+    """Injects faults into one lab and inspects its true state. The name `api` means the API server."""
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
@@ -24,15 +24,15 @@ class Chaos:
         return int(self._do("freeze", pod=pod)["processes"])
 
     def thaw(self, pod: str) -> int:
-        """Let a frozen pod go on."""
+        """Resume a frozen pod (SIGCONT)."""
         return int(self._do("thaw", pod=pod)["processes"])
 
     def partition(self, source: str, target: str, *, one_way: bool = False) -> None:
-        """Lose all packets between two pods, or only those from the first to the second; undo: `heal`."""
+        """Drop all packets between two pods, or only from `source` to `target`; undo: `heal`."""
         self._do("partition", source=source, target=target, one_way=one_way)
 
     def isolate(self, pod: str) -> None:
-        """Pull the plug of a pod; undo: `heal`."""
+        """Take a pod's network link down; undo: `heal`."""
         self._do("isolate", pod=pod)
 
     def degrade(self, pod: str, *, latency: float = 0.0, loss: float = 0.0) -> None:
@@ -40,11 +40,11 @@ class Chaos:
         self._do("degrade", pod=pod, latency=latency, loss=loss)
 
     def heal(self, *names: str) -> None:
-        """End partitions and bad links: of all, of one pod, or between two."""
+        """Remove network faults: all of them, those of one pod, or those between two pods."""
         self._do("heal", names=names)
 
     def network(self) -> list[str]:
-        """What is wrong with the network, a line each."""
+        """The active network faults, one per line."""
         rows: list[str] = self._do("network")["network"]
         return rows
 
@@ -69,11 +69,11 @@ class Chaos:
         self._do("edit", pod=pod, path=path, old=old, new=new)
 
     def mend(self, pod: str) -> int:
-        """Put back what `corrupt` and `lose` took, newest first."""
+        """Restore the files that were damaged or deleted, newest change first."""
         return int(self._do("mend", pod=pod)["mended"])
 
     def lose_pvc(self, pod: str, claim: str | None = None) -> None:
-        """Delete a pod's claim and the pod; whether they come back is the operator's affair."""
+        """Delete a pod and its claim; the operator may or may not recreate them."""
         lab = self._lab
         uid = lab.pod(pod)["metadata"]["uid"]
         lab.client.call(
@@ -87,7 +87,7 @@ class Chaos:
             time.sleep(0.05)
 
     def _claim(self, pod: str) -> str:
-        """The claim with a pod's data: its first."""
+        """The name of the pod's data claim."""
         volumes = self._lab.pod(pod)["spec"].get("volumes", [])
         return next(
             (
@@ -99,23 +99,23 @@ class Chaos:
         )
 
     def server(self, pod: str) -> dict[str, Any]:
-        """Whether a pod is `there`, its container `runs`, stands still (`frozen`), its server `answers`."""
+        """Whether the pod exists (`there`), its container `runs` or is `frozen`, and its server `answers`."""
         found: dict[str, Any] = self._do("server", pod=pod)
         return found
 
     def log(self, pod: str, *, previous: bool = False) -> str:
-        """What a pod's container has said since its start, or its predecessor."""
+        """The log of a pod's container, or of its previous instance."""
         return str(self._do("log", pod=pod, previous=previous)["text"])
 
     def files(self, pod: str) -> dict[str, Any]:
-        """What lies in a pod's PGDATA: `there`, `signals`, `history`, `segments`; the pod need not run."""
+        """Summarize a pod's PGDATA: `there`, `signals`, `history`, `segments`. The pod need not run."""
         found: dict[str, Any] = self._do("files", pod=pod)
         return found
 
     def digests(self, *pods: str) -> dict[str, str]:
-        """Every file on the claims of these pods, or of all, `claim/path`, by the digest of what is in it.
+        """The digest of every file, by `claim/path`, on the claims of these pods or of all.
 
-        Which pod a claim is of its name says; no pod need be there.
+        Claims are matched to pods by name, so the pods need not exist.
         """
         found: dict[str, str] = self._do("digests")["digests"]
         return {path: digest for path, digest in found.items() if not pods or _is_of(path, pods)}
@@ -128,7 +128,7 @@ class Chaos:
         return {str(label): str(value) for label, value in found.items()}
 
     def replay(self, pod: str, query: str, database: str = "postgres") -> list[str]:
-        """Ask a recovered copy of a pod's data; LabError with PostgreSQL's reason if there is no way in."""
+        """Query a recovered copy of a pod's data; LabError with PostgreSQL's message if recovery fails."""
         found = self._do("replay", pod=pod, query=query, database=database)
         if not found["readable"]:
             raise LabError(f"{pod}: {found['reason']}")

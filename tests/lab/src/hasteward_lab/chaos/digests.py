@@ -1,4 +1,4 @@
-"""Every file of a claim by its digest, read from outside: two of these tell whether a byte has changed."""
+"""Digests of all files on a claim, read from the host, to detect any change."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ if TYPE_CHECKING:
 
 
 def paths(store: Store, volumes: Volumes, namespace: str) -> dict[str, Path]:
-    """Where the claims of a namespace lie, by name."""
+    """The host paths of a namespace's claims, by name."""
     names = [claim["metadata"]["name"] for claim in store.listing(CLAIMS, namespace)]
     return {name: path for name in names if (path := volumes.path(namespace, name)).exists()}
 
 
 def of_claims(claims: dict[str, Path]) -> dict[str, str]:
-    """`claim/path` of everything below, with the digest of a file, where a link leads, "" of a folder."""
+    """Map each `claim/path` to a file's digest, a link's target, or "" for a directory."""
     return {
         f"{claim}/{path.relative_to(root)}": _digest(path)
         for claim, root in claims.items()

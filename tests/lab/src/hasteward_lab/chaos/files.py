@@ -1,4 +1,4 @@
-"""Damage to the files of a pod's volumes, kept so that it can be undone; the pod need not run."""
+"""Reversible damage to the files on a pod's volumes. The pod need not run."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _LINKS = 8
 
 @dataclass(frozen=True)
 class Kept:
-    """One file or folder as it was before."""
+    """The backup copy of a file or directory."""
 
     where: Path
     copy: Path
@@ -33,7 +33,7 @@ class Files:
         self._kept: dict[tuple[str, str], list[Kept]] = {}
 
     def resolve(self, namespace: str, pod: str, path: str) -> Path:
-        """Where a path of a pod lies on this side, relative ones below PGDATA; ValueError if on no claim."""
+        """Map a pod's path (relative ones start at PGDATA) to the host; ValueError if it is on no claim."""
         spec = self._pod(namespace, pod)["spec"]
         container = spec["containers"][0]
         env = {row["name"]: row.get("value", "") for row in container.get("env", [])}
@@ -51,7 +51,7 @@ class Files:
         home = env.get("PGDATA", "/var/lib/mysql" if container["name"] == "mariadb" else "/")
         wanted = PurePosixPath(home) / path
         for _ in range(_LINKS):
-            found = _through(mounts, wanted)
+            found = _follow(mounts, wanted)
             if isinstance(found, Path):
                 return found
             wanted = found
@@ -115,7 +115,7 @@ class Files:
         return [each.name for each in found]
 
     def mend(self, namespace: str, pod: str) -> int:
-        """Put everything back as it was and return how many things that were."""
+        """Restore all damaged files and return their number."""
         kept = self._kept.pop((namespace, pod), [])
         for each in reversed(kept):
             if each.copy.is_dir():
@@ -139,8 +139,8 @@ class Files:
         rows.append(Kept(path, copy))
 
 
-def _through(mounts: dict[PurePosixPath, Path], wanted: PurePosixPath) -> Path | PurePosixPath:
-    """The path on this side, or the path in the pod that a link on the way leads to."""
+def _follow(mounts: dict[PurePosixPath, Path], wanted: PurePosixPath) -> Path | PurePosixPath:
+    """Resolve to a host path, or to the path in the pod that a symlink along the way points to."""
     if ".." in wanted.parts:
         raise ValueError(f"{wanted}: `..` is not for here")
     under = [mount for mount in mounts if wanted.is_relative_to(mount)]
@@ -152,6 +152,6 @@ def _through(mounts: dict[PurePosixPath, Path], wanted: PurePosixPath) -> Path |
     for index, part in enumerate(parts):
         here, inside = here / part, inside / part
         if here.is_symlink():
-            # A link means a place in the pod, not one of this machine.
+            # A symlink's target is a path in the pod, not on the host.
             return inside.parent / PurePosixPath(here.readlink()) / PurePosixPath(*parts[index + 1 :])
     return here

@@ -1,8 +1,7 @@
-"""Partitions: who cannot reach whom on the pod network.
+"""Network partitions between pods.
 
-A cut is one-way: packets from `source` to `target` are sent to a hardware address nobody has, so they
-vanish without an answer, as in a real partition: connections hang until somebody's patience ends. It needs
-no packet filter, so it works on every kernel and without root.
+A cut is one-way: packets from `source` to `target` go to an unused MAC address. They vanish without a reply,
+so connections hang until they time out, as in a real partition. This needs neither a packet filter nor root.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ _NOBODY = "02:00:00:00:de:ad"
 
 @dataclass(frozen=True)
 class Place:
-    """A pod on the network: its namespace's name, its address, and its link on the bridge's side."""
+    """A pod's network namespace, IP address and bridge-side interface."""
 
     netns: str
     address: str
@@ -28,11 +27,11 @@ class Place:
 
 
 class Links:
-    """The network as chaos sees it. Cuts are between names: a pod that comes back is still cut off."""
+    """The active network faults. They are keyed by pod name, so they survive a pod's recreation."""
 
     def __init__(self, places: Callable[[], dict[str, Place]], closed: Callable[[], set[str]] = set) -> None:
         self._places = places
-        #: pods that a NetworkPolicy lets nobody reach, and that reach nobody
+        #: Pods that a deny-all NetworkPolicy isolates.
         self.closed = closed
         self._cuts: set[tuple[str, str]] = set()
         self._made: dict[tuple[str, str], tuple[str, str]] = {}
@@ -41,7 +40,7 @@ class Links:
         self._relays: dict[str, tuple[str, Relay]] = {}
 
     def cut(self, source: str, target: str, *, one_way: bool) -> None:
-        """Lose everything from one to the other, and back unless it is one-way."""
+        """Drop all packets from `source` to `target`, and in reverse unless `one_way`."""
         if source == target:
             raise ValueError("a partition is between two different places")
         for name in (source, target):
@@ -52,7 +51,7 @@ class Links:
         self.apply()
 
     def isolate(self, pod: str) -> None:
-        """Pull a pod's plug."""
+        """Take a pod's link down."""
         self._known(pod, api=False)
         self._isolated.add(pod)
         self.apply()
@@ -64,7 +63,7 @@ class Links:
         self.apply()
 
     def heal(self, *names: str) -> None:
-        """End all of it: for one name whatever it is part of, for two what is between them."""
+        """Remove faults: all of them, those that involve one name, or those between two names."""
         if len(names) == 2:
             self._cuts = {cut for cut in self._cuts if set(cut) != set(names)}
         else:
@@ -76,7 +75,7 @@ class Links:
         self.apply()
 
     def listing(self) -> list[str]:
-        """What is wrong with the network, a line each."""
+        """The active network faults, one per line."""
         rows = [f"{source} -> {target} lost" for source, target in sorted(self._cuts)]
         rows += [f"{name} unplugged" for name in sorted(self._isolated)]
         return rows + [
@@ -85,7 +84,7 @@ class Links:
         ]
 
     def apply(self) -> None:
-        """Make the network as it should be; called again whenever a pod has come or gone."""
+        """Apply the faults to the network; called again whenever a pod is added or removed."""
         places = self._places()
         self._apply_cuts(places)
         unplugged = self._isolated | self.closed()
@@ -102,7 +101,7 @@ class Links:
         for cut, made in list(self._made.items()):
             if wanted.get(cut) != made:
                 del self._made[cut]
-                # With the pod its namespace is gone, and the entry with that.
+                # If the pod is gone, so are its namespace and the neighbour entry.
                 with contextlib.suppress(RuntimeError):
                     _neighbour("del", *made)
         for cut, todo in wanted.items():

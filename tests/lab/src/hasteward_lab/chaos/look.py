@@ -1,7 +1,7 @@
-"""What is really on a member's volume, whatever its server, the operator or the API say about it.
+"""Inspects a member's volume directly, independent of its server, the operator and the API.
 
-Works on stopped, crashed, fenced and frozen members: the files are read from outside, and the data itself is
-asked for in a copy that is recovered to the end of its WAL, so nothing of the member changes.
+Works on stopped, crashed, fenced and frozen members without changing them: files are read from the host, and
+queries run on a copy that is recovered to the end of its WAL.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _PATIENCE = 60
 
 
 class UnreadableError(Exception):
-    """The data directory does not give up its content; the message is what PostgreSQL said."""
+    """The data directory cannot be read; the message is PostgreSQL's."""
 
 
 @dataclass(frozen=True)
@@ -47,7 +47,7 @@ class Look:
     scratch: Path
 
     def files(self, pgdata: Path) -> dict[str, list[str] | bool]:
-        """The files that tell a member's history."""
+        """List the signal files, timeline history files and WAL segments."""
         wal = pgdata / "pg_wal"
         names = sorted(each.name for each in wal.iterdir()) if wal.is_dir() else []
         return {
@@ -68,7 +68,7 @@ class Look:
         return {label.strip(): value.strip() for label, _, value in pairs}
 
     def replay(self, pgdata: Path, database: str, query: str) -> list[str]:
-        """The first column of a query's rows, as a copy of the directory answers it after full recovery."""
+        """Run a query on a fully recovered copy of the directory; returns the first column."""
         self.scratch.mkdir(parents=True, exist_ok=True)
         folder = Path(tempfile.mkdtemp(dir=self.scratch))
         try:
@@ -87,7 +87,7 @@ class Look:
             (copy / "standby.signal").rename(copy / "recovery.signal")
 
     def _ask(self, copy: Path, database: str, query: str) -> list[str]:
-        # The server refuses root, and this process is root of its own little world.
+        # PostgreSQL refuses to run as root, which this process is in its user namespace.
         argv = [find("bwrap"), "--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/tmp"]
         passwd = copy.with_name("passwd")
         passwd.write_text("postgres:x:26:26::/:/bin/sh\n", encoding="ascii")

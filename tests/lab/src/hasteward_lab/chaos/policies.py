@@ -1,4 +1,4 @@
-"""Network policies, as far as one kind goes: it selects pods and allows nothing, in or out."""
+"""NetworkPolicies. Only deny-all policies, for both ingress and egress, are enforced."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def closed(store: Store) -> set[str]:
-    """The names of the pods that reach nobody and are reached by nobody."""
+    """The names of the pods that a deny-all policy selects."""
     found: set[str] = set()
     for policy in store.listing(POLICIES):
         spec = policy["spec"]

@@ -12,7 +12,7 @@ _SETTLES_WITHIN = 5.0
 
 
 def in_same_pod(pid: int) -> list[int]:
-    """All processes that share the PID namespace of this one, first of all the one itself."""
+    """All processes in the PID namespace of `pid`, starting with `pid`."""
     namespace = Path(f"/proc/{pid}/ns/pid").stat().st_ino
     found = []
     for folder in Path("/proc").glob("[0-9]*"):
@@ -23,17 +23,17 @@ def in_same_pod(pid: int) -> list[int]:
 
 
 def state(pid: int) -> str:
-    """The kernel's letter for what a process does; empty when it is gone."""
+    """The process state letter from /proc; empty if the process is gone."""
     with contextlib.suppress(OSError, IndexError):
         return Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rsplit(")", 1)[1].split()[0]
     return ""
 
 
 def freeze(pid: int) -> int:
-    """Stop all processes of a pod and return how many there are, when every one stands still."""
+    """Stop all processes of a pod, wait until they have stopped, and return their number."""
     deadline = time.monotonic() + _SETTLES_WITHIN
     while True:
-        # A process may have forked between the look and the signal, so look until all stand still.
+        # A process may fork between the scan and the signal, so repeat until all have stopped.
         pids = in_same_pod(pid)
         moving = [each for each in pids if state(each) not in {"T", "t", "Z", "X", ""}]
         if not moving:
@@ -45,14 +45,14 @@ def freeze(pid: int) -> int:
 
 
 def thaw(pid: int) -> int:
-    """Let all processes of a pod go on, and return how many there are."""
+    """Resume all processes of a pod and return their number."""
     pids = in_same_pod(pid)
     _signal(pids, signal.SIGCONT)
     return len(pids)
 
 
 def frozen(pid: int) -> bool:
-    """Say whether the first process of a pod stands still."""
+    """Whether the first process of a pod is stopped."""
     return state(pid) in {"T", "t"}
 
 

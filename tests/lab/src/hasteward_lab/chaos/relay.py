@@ -1,9 +1,8 @@
-"""Latency and loss on a pod's link, in user space.
+"""Latency and packet loss on a pod's link, in user space.
 
-The kernel's own emulator (`tc netem`) is a module that many kernels, small ones above all, do not bring.
-So the pod's link is taken off the bridge and this relay carries the frames, later or not at all. Frames
-travel with their offload header (PACKET_VNET_HDR): without it large segments and open checksums would be
-lost in a way nobody asked for.
+Many kernels lack the `tc netem` module. So the link is taken off the bridge, and this relay forwards, delays
+or drops its frames. Frames keep their offload header (PACKET_VNET_HDR); without it, large segments and those
+with offloaded checksums would be dropped.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ _BATCH = 64
 
 @dataclass(frozen=True)
 class Weather:
-    """How bad a link is, in each direction."""
+    """The latency and loss of a link, in each direction."""
 
     latency: float = 0.0
     loss: float = 0.0
@@ -45,16 +44,16 @@ def _socket(link: str) -> socket.socket:
 
 
 class Relay:
-    """Stands between a pod's link and the bridge until it is closed."""
+    """Forwards frames between a pod's link and the bridge until it is closed."""
 
     def __init__(self, link: str, weather: Weather) -> None:
         self._link = link
         self._ours = f"r{link}"
         self.weather = weather
-        # The same weather on every run.
-        self._dice = random.Random(0)  # noqa: S311 - loses packets, guards nothing
+        # A fixed seed makes the losses reproducible.
+        self._random = random.Random(0)  # noqa: S311 - not for security
         run("ip", "link", "add", "name", self._ours, "type", "veth", "peer", "name", f"s{link}")
-        # This side must not answer ARP for the bridge's address: it is a wire, not a host.
+        # This end only forwards: it must not answer ARP for the bridge's address.
         run("ip", "link", "set", "dev", self._ours, "arp", "off", "up")
         run("ip", "link", "set", "dev", f"s{link}", "master", BRIDGE, "up")
         run("ip", "link", "set", "dev", link, "arp", "off", "nomaster")
@@ -70,7 +69,7 @@ class Relay:
                 frame, where = source.recvfrom(_FRAME)
             except OSError:
                 return
-            if where[2] == _OUTGOING or self._dice.random() < self.weather.loss:
+            if where[2] == _OUTGOING or self._random.random() < self.weather.loss:
                 continue
             loop.call_later(self.weather.latency, self._send, target, frame)
 

@@ -1,4 +1,4 @@
-"""Chaos inside the supervisor: the endpoints below `/lab/chaos/`."""
+"""The supervisor's side of fault injection: the endpoints under `/lab/chaos/`."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 
 Json = dict[str, Any]
 
-# How to ask whether a server answers at all, by the container it runs in; the usual one is PostgreSQL's.
-_KNOCK = {"mariadb": ["mariadb-admin", "--connect-timeout=2", "ping"]}
+# Liveness commands by container name; the default is PostgreSQL's.
+_PING = {"mariadb": ["mariadb-admin", "--connect-timeout=2", "ping"]}
 
 
 class ChaosServer:
-    """Does to the pods what no client of the API could do."""
+    """Injects faults that cannot be caused through the Kubernetes API."""
 
     def __init__(
         self, store: Store, kubelet: Kubelet, volumes: Volumes, *, folder: Path, programs: Path
@@ -126,7 +126,7 @@ class ChaosServer:
         seen.update(runs=True, frozen=frozen)
         if not frozen:
             container = self._pod(namespace, pod)["spec"]["containers"][0]["name"]
-            done = await running.run(_KNOCK.get(container, ["pg_isready", "-q", "-t", "2"]))
+            done = await running.run(_PING.get(container, ["pg_isready", "-q", "-t", "2"]))
             seen["answers"] = done.returncode == 0
         return seen
 
@@ -152,7 +152,7 @@ class ChaosServer:
         return self.files.resolve(namespace, pod, ".")
 
     def _pod(self, namespace: str, name: str) -> Json:
-        """A pod, or what it was: its volumes can outlive it."""
+        """The pod, or its last known state: its volumes can outlive it."""
         found = self._store.find(PODS, namespace, name) or self._last.get((namespace, name))
         return found or self._store.get(PODS, namespace, name)
 
@@ -169,7 +169,7 @@ class ChaosServer:
         }
 
     def _changed(self, event: Event) -> None:
-        """A pod that comes back finds the network as it was left, and as the policies say."""
+        """Reapply network faults and policies when a pod or a policy changes."""
         if event.resource == POLICIES:
             asyncio.get_running_loop().call_soon(self.links.apply)
         if event.resource is not PODS:
@@ -203,7 +203,7 @@ def _endpoint(move: Callable[..., Any]) -> Callable[[Json], Awaitable[Any]]:
 
 
 async def _readable(read: Callable[..., Json], *arguments: Any) -> Json:
-    """What was read, or why nothing was; in a thread, for PostgreSQL's programs take their time."""
+    """Run a slow `read` in a thread; returns its result, or the reason why it failed."""
     try:
         return {"readable": True, **await asyncio.to_thread(read, *arguments)}
     except UnreadableError as error:

@@ -1,4 +1,4 @@
-"""What an engine must keep on real servers, as tests: subclass `LabConformance` in a test file of yours.
+"""Conformance tests for an engine on real servers: subclass `LabConformance` in your own test file.
 
 ::
 
@@ -11,10 +11,9 @@
     class TestMine(LabConformance):
         subject = Mine
 
-Everything is done as a person does it: by the command line, in a process of its own, under an account of the
-roles that are shipped, against servers that run. What the engine does not offer is skipped with its own
-reason. A conftest.py says ``pytest_plugins = ["hasteward_lab.pytest_plugin"]``. What takes minutes is marked
-`long`.
+The tests run the command line in a subprocess, under the shipped roles, against running servers. Tests of a
+capability that the engine lacks are skipped with the engine's reason; those that take minutes are marked
+`long`. Add ``pytest_plugins = ["hasteward_lab.pytest_plugin"]`` to your conftest.py.
 """
 
 from __future__ import annotations
@@ -57,4 +56,4 @@ __all__ = [
 
 
 class LabConformance(TriageConformance, DumpConformance, RestoreConformance, HealConformance):
-    """All of it. One command's part alone is a class of its own."""
+    """All conformance tests. The tests of each command are also available as a class of their own."""

@@ -1,4 +1,4 @@
-"""What the parts share: the site, the command line, and how an engine is asked what it can do."""
+"""Shared fixtures of the conformance tests: the site, the command line and capability checks."""
 
 from __future__ import annotations
 
@@ -17,27 +17,27 @@ from hasteward_lab.conformance.commandline import Hasteward, cheap_repository, c
 from hasteward_lab.conformance.saving import Saving
 from hasteward_lab.conformance.site import Broken, Repair, Site
 
-#: makes command lines, each with an empty repository of its own
+#: A factory of command lines, each with its own empty repository.
 Tools = Callable[[Site], Hasteward]
 
 
 class Conformance:
-    """Give `subject`, your subclass of `Site`; the parts below are the tests."""
+    """The base of the conformance tests. Set `subject` to your subclass of `Site`."""
 
-    #: the cluster, as its clients see it
+    #: the cluster under test
     subject: ClassVar[type[Site]]
-    #: what may be wrong with it, by name, each something that triage must see
+    #: faults by name; triage must detect each
     troubles: ClassVar[Mapping[str, Broken]] = MappingProxyType({})
-    #: what is wrong and can be healed, by name
+    #: faults by name; repair must fix each
     repairs: ClassVar[Mapping[str, Repair]] = MappingProxyType({})
 
-    #: how often what is killed is killed, where there is time
+    #: how many times the long tests kill a command
     kills: ClassVar[int] = 10
 
     @pytest.fixture(scope="class")
     @classmethod
     def site(cls) -> Iterator[Site]:
-        """One cluster for all of the tests, which leave it well; override it to share one with others."""
+        """One cluster for all tests, each of which leaves it healthy. Override it to share a cluster."""
         with cls.subject.up() as made:
             made.settle()
             yield made
@@ -45,7 +45,7 @@ class Conformance:
     @pytest.fixture(scope="class")
     @classmethod
     def tools(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tools]:
-        """Of the class: they end with it."""
+        """A factory of command lines, which are cleaned up after the test class."""
         folder = tmp_path_factory.mktemp("hasteward")
         template = cheap_repository(folder / "template")
         made: list[Hasteward] = []
@@ -64,18 +64,18 @@ class Conformance:
     @pytest.fixture(scope="class")
     @classmethod
     def saving(cls, site: Site, tools: Tools) -> Saving:
-        """A backup of the site as it was filled; the tests that follow leave its content as it is."""
+        """A backup of the site's initial content, which later tests must leave unchanged."""
         cls().offers(Capability.DUMP)
         return Saving.of(site, tools(site))
 
     @pytest.fixture
     def hasteward(self, site: Site, tools: Tools) -> Iterator[Hasteward]:
-        """The command line for one test; what restores kept is taken away afterwards."""
+        """The command line for one test. Data that restores kept aside is removed afterwards."""
         yield tools(site)
         site.tidy()
 
     def offers(self, *wanted: Capability) -> Engine:
-        """The engine as it is installed; skips the test, in the engine's own words, where it does not."""
+        """The installed engine; skips the test with the engine's reason if it lacks a wanted capability."""
         return offering(plugins.load(plugins.installed_entry_points()).engine(self.subject.engine), *wanted)
 
 
@@ -87,20 +87,20 @@ def another_cluster(where: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def new(hasteward: Hasteward, known: set[str]) -> list[dict[str, Any]]:
-    """The snapshots that are there and were not."""
+    """The snapshots that are not in `known`."""
     return [entry for entry in hasteward.backups() if entry["id"] not in known]
 
 
 def ids(hasteward: Hasteward) -> set[str]:
-    """Of every snapshot there is."""
+    """The IDs of all snapshots."""
     return {entry["id"] for entry in hasteward.backups()}
 
 
 def untrue(hasteward: Hasteward, where: tuple[str, ...], entries: list[dict[str, Any]]) -> list[str]:
-    """What is wrong with backups that came to be: each must be proven, and come out whole."""
+    """List the problems of these backups: each must be proven and must export without error."""
     wrong = [f"{entry['id']} is there and is not proven" for entry in entries if not entry["proven"]]
     for entry in entries:
-        # an export reads every section against the digest that was proven
+        # Export checks every section against its recorded digest.
         done = hasteward("export", *where, "--snapshot", entry["id"], "-o", "/dev/null", "--force")
         if done.returncode:
             wrong.append(f"{entry['id']} is there and does not come out: {done.stderr}")

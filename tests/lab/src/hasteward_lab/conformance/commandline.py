@@ -1,4 +1,4 @@
-"""hasteward as a person runs it: in processes of its own, with a home and a repository of its own."""
+"""Runs the hasteward command line in subprocesses, with its own home directory and repository."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from typing import Any, Self
 
 from hasteward_lab.lab import Lab
 
-#: of every test's repository, and a canary: it may show nowhere. Another process of tests has another one
+#: The password of every test repository. It is a canary that must never leak, unique to this process.
 PASSWORD = f"correct horse battery {secrets.token_hex(8)}"
 _ENDS_WITHIN = 10.0
 
 
 @dataclass(slots=True)
 class Hasteward:
-    """The command line. `with Hasteward.on(lab, folder) as hasteward:` ends whatever of it still runs."""
+    """The command line. `with Hasteward.on(lab, folder) as hasteward:` ends leftover processes on exit."""
 
     folder: Path
     environment: dict[str, str]
@@ -34,7 +34,7 @@ class Hasteward:
 
     @classmethod
     def at(cls, folder: Path, *, password: str = PASSWORD, **own: str) -> Self:
-        """In an empty folder, with some environment of its own. The repository is there only after `init`."""
+        """Set up in an empty folder, with extra environment variables. `init` creates the repository."""
         for name in ("home", "tmp"):
             (folder / name).mkdir()
         secret = folder / "password"
@@ -52,7 +52,7 @@ class Hasteward:
 
     @classmethod
     def on(cls, lab: Lab, folder: Path, *, context: str = "admin", password: str = PASSWORD) -> Self:
-        """On a lab, as the account of one of its contexts."""
+        """Set up for a lab, using one of its kubeconfig contexts."""
         kubeconfig = str(lab.kubeconfig)
         return cls.at(folder, password=password, KUBECONFIG=kubeconfig, HASTEWARD_CONTEXT=context)
 
@@ -71,7 +71,7 @@ class Hasteward:
                     stream.close()
 
     def start(self, *argv: str, **environment: str) -> subprocess.Popen[str]:
-        """Begin a command."""
+        """Start a command."""
         process = subprocess.Popen(
             [sys.executable, "-m", "hasteward.cli.main", *argv],
             stdin=subprocess.DEVNULL,
@@ -91,17 +91,17 @@ class Hasteward:
         return subprocess.CompletedProcess(process.args, process.returncode, out, err)
 
     def told(self, *argv: str, status: int = 0, **environment: str) -> tuple[str, str]:
-        """Run a command that must end with `status`; its answer, and what it said beside."""
+        """Run a command that must exit with `status`; returns stdout and stderr."""
         done = self(*argv, **environment)
         assert done.returncode == status, f"{argv}: {done.returncode}: {done.stdout}{done.stderr}"
         return done.stdout, done.stderr
 
     def said(self, *argv: str, status: int = 0) -> str:
-        """The same; everything it said."""
+        """Run a command that must exit with `status`; returns stdout and stderr joined."""
         return "".join(self.told(*argv, status=status))
 
     def answer(self, *argv: str, status: int = 0, **environment: str) -> dict[str, Any]:
-        """Run a command that must end with `status`; its whole envelope, and under `said` what it told."""
+        """Run a command that must exit with `status`; returns its JSON envelope, plus stderr as `said`."""
         out, err = self.told(*argv, "--output", "json", status=status, **environment)
         envelope: dict[str, Any] = json.loads(out or "{}")
         return envelope | {"said": err}
@@ -112,7 +112,7 @@ class Hasteward:
         return data
 
     def killed(self, *argv: str, after: float) -> None:
-        """Begin a command, and kill it (SIGKILL) so many seconds later."""
+        """Start a command and send it SIGKILL `after` seconds later."""
         process = self.start(*argv)
         time.sleep(after)
         process.kill()
@@ -120,11 +120,11 @@ class Hasteward:
 
     @property
     def repository(self) -> Path:
-        """Where its backups are."""
+        """The path of the repository."""
         return Path(self.environment["HASTEWARD_BACKUPS_PATH"])
 
     def stored(self, folder: str = "") -> list[str]:
-        """Every file of the repository (or of one of its folders), a lock that was left too."""
+        """List the files of the repository, or of one of its folders, including stale locks."""
         root = self.repository
         return sorted(str(path.relative_to(root)) for path in (root / folder).rglob("*") if path.is_file())
 
@@ -134,7 +134,7 @@ class Hasteward:
         return listed
 
     def left_running(self, lab: Lab) -> list[str]:
-        """What still runs on behalf of it: here (by its folder) and in the pods."""
+        """List its leftover processes: on the host (recognized by its folder) and in the pods."""
         found = []
         needle = str(self.folder).encode()
         for process in Path("/proc").glob("[0-9]*"):
@@ -151,7 +151,7 @@ class Hasteward:
         return found
 
     def leaves_nothing_running(self, lab: Lab) -> None:
-        """Assert it, within the ten seconds that are promised."""
+        """Assert that no process is left after the promised ten seconds."""
         deadline = time.monotonic() + _ENDS_WITHIN
         while (found := self.left_running(lab)) and time.monotonic() < deadline:
             time.sleep(0.1)
@@ -159,7 +159,7 @@ class Hasteward:
 
 
 def triaged(lab: Lab, engine: str, *flags: str) -> dict[str, Any]:
-    """What a triage of the lab's own cluster finds, whatever that is; it may find no error of ours."""
+    """Triage the lab's cluster and return the report; any verdict is accepted, an internal error is not."""
     done = subprocess.run(
         [
             *(sys.executable, "-m", "hasteward.cli.main", "triage", "-e", engine, "-c", lab.cluster),
@@ -178,9 +178,10 @@ def triaged(lab: Lab, engine: str, *flags: str) -> dict[str, Any]:
 
 
 def cheap_repository(location: Path, password: str = PASSWORD) -> Path:
-    """An empty repository whose key is cheap: restic measures scrypt, and slowed down it takes less of it.
+    """Create an empty repository whose key is cheap to derive; tests may copy it.
 
-    Nearly all of a restic call's time is key derivation otherwise. A test may start from a copy.
+    Key derivation dominates a short restic call. restic calibrates scrypt by timing it, so slowing `init`
+    down yields weak parameters.
     """
     environment = dict(os.environ) | {"RESTIC_PASSWORD": password, "RESTIC_REPOSITORY": str(location)}
     child = subprocess.Popen(["restic", "init", "--quiet"], env=environment)
@@ -194,6 +195,6 @@ def cheap_repository(location: Path, password: str = PASSWORD) -> Path:
 
 
 def copied(template: Path, hasteward: Hasteward) -> Hasteward:
-    """The command line with a copy of an empty repository for its own."""
+    """Give the command line a copy of the empty repository `template`."""
     shutil.copytree(template, hasteward.repository)
     return hasteward

@@ -1,4 +1,4 @@
-"""Backups on real servers: whole and proven, or not there."""
+"""Backups on real servers: a snapshot is complete and proven, or it does not exist."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from hasteward_lab.conformance.saving import Saving
 from hasteward_lab.conformance.site import Site
 
 _SEED = 20261125
-#: where a stream is cut that carries much, in parts of the whole backup
+#: Large streams are cut after 1/_PART of the backup's size.
 _PART = 8
-#: ways in which one command in a pod is lost, and after how many bytes
+#: Faults that make one exec fail, and after how many bytes.
 _LOSSES: tuple[dict[str, Any], ...] = (
     {"kind": "cut", "after": 0},
     {"kind": "cut", "after": 40},
@@ -34,7 +34,7 @@ class DumpConformance(Conformance):
     def test_a_backup_is_proven_and_clients_that_write_meanwhile_lose_nothing(
         self, site: Site, saving: Saving
     ) -> None:
-        """And nothing of ours is left but the Lease."""
+        """Only the Lease is left behind."""
         assert [(entry["id"], entry["proven"]) for entry in saving.listed] == [(saving.id, True)]
         assert saving.answer["data"]["member"]
         assert saving.size > 0
@@ -45,7 +45,7 @@ class DumpConformance(Conformance):
     def test_a_backup_that_is_cut_or_killed_is_not_there_and_blocks_nobody(
         self, site: Site, saving: Saving
     ) -> None:
-        """Once every stream that carries much is reset in its middle, once the whole process is killed."""
+        """First every large stream is reset midway, then the process is killed."""
         hasteward = saving.hasteward
         known = ids(hasteward)
         site.lab.add_fault("cut", after=max(saving.size // _PART, 1))
@@ -67,13 +67,13 @@ class DumpConformance(Conformance):
     def test_a_backup_that_loses_any_command_is_whole_or_not_there(
         self, site: Site, hasteward: Hasteward
     ) -> None:
-        """Each command that it runs in a pod is lost once, in a way that the dice choose."""
+        """Each exec of the backup fails once, with a randomly chosen fault."""
         self.offers(Capability.DUMP)
         site.lab.clear_audit()
         hasteward.json("backup", *site.where)
         count = execs(site.lab, site.context)
         assert count
-        dice = random.Random(_SEED)  # noqa: S311  ways to fail, not secrets
+        dice = random.Random(_SEED)  # noqa: S311  not for security
         wrong: list[str] = []
         failed = 0
         for nth in range(1, count + 1):
@@ -98,10 +98,10 @@ class DumpConformance(Conformance):
 
     @pytest.mark.long
     def test_backups_that_are_killed_at_any_moment_leave_no_lie(self, site: Site, saving: Saving) -> None:
-        """SIGKILL when the dice say so, `kills` times; nothing of it runs on after ten seconds."""
+        """SIGKILL at a random moment, `kills` times; no process is left after ten seconds."""
         hasteward = saving.hasteward
         known = ids(hasteward)
-        dice = random.Random(_SEED)  # noqa: S311  moments, not secrets
+        dice = random.Random(_SEED)  # noqa: S311  not for security
         for _ in range(self.kills):
             hasteward.killed("backup", *site.where, after=dice.uniform(0.2, 1.0) * saving.seconds)
             hasteward.leaves_nothing_running(site.lab)

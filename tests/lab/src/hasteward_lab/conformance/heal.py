@@ -1,4 +1,4 @@
-"""Repairs on real servers: healed, nothing lost, and nothing of ours left."""
+"""Repairs on real servers: the cluster is healed, no commit is lost, nothing is left behind."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class HealConformance(Conformance):
     """The command `repair`."""
 
     def each(self) -> list[tuple[str, Repair]]:
-        """What can be healed; skips the test if the engine heals nothing."""
+        """The entries of `repairs`; skips the test if the engine cannot repair."""
         self.offers(Capability.TRIAGE, Capability.PLAN, Capability.HEAL)
         assert self.repairs, "name at least one trouble that can be healed in `repairs`"
         return list(self.repairs.items())
@@ -43,7 +43,7 @@ class HealConformance(Conformance):
     def test_a_dry_run_of_a_repair_shows_what_is_treated_and_changes_nothing(
         self, site: Site, tools: Tools
     ) -> None:
-        """Helper pods that only read may come and go."""
+        """Read-only helper pods are allowed."""
         for name, repair in self.each():
             with repair.broken(site) as sick:
                 hasteward, marks = tools(sick), _marks(sick)
@@ -56,7 +56,7 @@ class HealConformance(Conformance):
 
     @pytest.mark.long
     def test_a_repair_heals_loses_no_commit_and_leaves_nothing(self, site: Site, tools: Tools) -> None:
-        """Every member has afterwards what any had, and every write that was acknowledged meanwhile."""
+        """Afterwards every member has all earlier commits and every write acknowledged during the repair."""
         for name, repair in self.each():
             with repair.broken(site) as sick:
                 hasteward, marks = tools(sick), _marks(sick)
@@ -71,8 +71,8 @@ class HealConformance(Conformance):
 
     @pytest.mark.long
     def test_a_repair_that_is_killed_is_ended_by_the_next_one(self, site: Site, tools: Tools) -> None:
-        """SIGKILL at a moment that the dice choose, once for each of `repairs`."""
-        dice = random.Random(_SEED)  # noqa: S311  moments, not secrets
+        """SIGKILL at a random moment, once for each entry of `repairs`."""
+        dice = random.Random(_SEED)  # noqa: S311  not for security
         for name, repair in self.each():
             with repair.broken(site) as sick:
                 hasteward, marks = tools(sick), _marks(sick)
@@ -99,7 +99,7 @@ def _is_well(site: Site, hasteward: Hasteward, ledger: Ledger, name: str) -> Non
 
 
 def _marks(site: Site) -> Any:
-    """What others have written at the cluster and its members, which must be there afterwards as it was."""
+    """The annotations of the cluster and its members, which a repair must preserve."""
     group, version, _ = kind(site.lab.part).kind
     return {
         name: row["metadata"].get("annotations") or {}

@@ -1,4 +1,4 @@
-"""Clients that write all the time, and what was acknowledged to them."""
+"""A background writer that records which commits were acknowledged."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from hasteward_lab.conformance.site import Site
 from hasteward_lab.state import LabError
 
 _EVERY_SECONDS = 0.1
-#: no two ledgers of a process write the same number
+#: Shared, so that numbers are unique across the ledgers of a process.
 _NUMBERS = itertools.count(1)
 
 
 @dataclass(slots=True)
 class Ledger:
-    """`with Ledger(site) as ledger:` a client commits; what is `acknowledged` may not be lost."""
+    """Commits continuously inside `with Ledger(site) as ledger:`. No `acknowledged` number may be lost."""
 
     site: Site
     acknowledged: list[int] = field(default_factory=list)
@@ -37,7 +37,7 @@ class Ledger:
         self.stop()
 
     def stop(self) -> None:
-        """End the client; what it was doing is finished."""
+        """Stop the writer after its current commit."""
         self._stop.set()
         assert self._thread is not None
         self._thread.join()
@@ -53,7 +53,7 @@ class Ledger:
                 self.acknowledged.append(number)
 
     def lost(self) -> dict[str, list[int]]:
-        """What was acknowledged and is not there, by member; empty if nothing."""
+        """The acknowledged numbers that are missing, by member; empty if none is."""
         missing = {
             member: sorted(set(self.acknowledged) - found) for member, found in self.site.committed().items()
         }

@@ -1,4 +1,4 @@
-"""Everything that can be seen of a lab from outside, so that two of them tell what was changed."""
+"""Snapshots of a lab's objects and files, to detect what a command changed."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any, Self
 from hasteward_lab import kubeconfig
 from hasteward_lab.lab import Lab
 
-#: what a program may do that changes nothing: read, ask for its rights, and run a command in a pod
+#: Verbs that change nothing.
 _READS = {"get", "list", "watch"}
 _GONE_WITHIN = 10.0
 _ASKS = {"selfsubjectaccessreviews", "selfsubjectrulesreviews", "selfsubjectreviews"}
@@ -26,7 +26,7 @@ class Picture:
 
     @classmethod
     def of(cls, lab: Lab) -> Self:
-        """Now. Leases are left out: whoever leads renews his."""
+        """Take a snapshot. Leases are left out, because leaders renew them constantly."""
         objects = {
             name: row["metadata"]["resourceVersion"]
             for name, row in lab.objects().items()
@@ -35,7 +35,7 @@ class Picture:
         return cls(objects, lab.chaos.digests())
 
     def changed(self, later: Picture) -> list[str]:
-        """What is not the same in both."""
+        """The objects and files that differ in `later`."""
         return [*_differ(self.objects, later.objects), *_differ(self.files, later.files)]
 
 
@@ -44,7 +44,7 @@ def _differ(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
 
 
 def writes(lab: Lab, context: str) -> list[str]:
-    """The calls since the audit log was cleared by which an account of the lab changed, or tried to."""
+    """The write requests of a context's user, rejected ones included, since the audit log was cleared."""
     user = kubeconfig.user(context, lab.namespace).name
     return [
         f"{row['verb']} {row['resource']}/{row['subresource']} {row['namespace']}/{row['name']}"
@@ -57,13 +57,13 @@ def writes(lab: Lab, context: str) -> list[str]:
 
 
 def execs(lab: Lab, context: str) -> int:
-    """How many commands an account of the lab has run in pods since the audit log was cleared."""
+    """The number of execs by a context's user since the audit log was cleared."""
     user = kubeconfig.user(context, lab.namespace).name
     return sum(row["user"] == user and row["subresource"] == "exec" for row in lab.audit())
 
 
 def ours(lab: Lab) -> dict[str, Any]:
-    """What hasteward has in a lab: objects of its name but the Lease, its annotations, files of its name."""
+    """hasteward's leftovers in a lab: objects (except the Lease), annotations and files."""
     found: dict[str, Any] = {}
     for name, row in lab.objects().items():
         meta = row["metadata"]
@@ -77,7 +77,7 @@ def ours(lab: Lab) -> dict[str, Any]:
 
 
 def nothing_of_ours(lab: Lab) -> None:
-    """Assert it, within ten seconds: a pod that was deleted takes its time to go."""
+    """Assert that there are no leftovers, allowing ten seconds for deleted pods to terminate."""
     deadline = time.monotonic() + _GONE_WITHIN
     while (found := ours(lab)) and time.monotonic() < deadline:
         time.sleep(0.2)

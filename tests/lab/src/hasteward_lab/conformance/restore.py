@@ -1,4 +1,4 @@
-"""Restores on real servers: what was saved comes back on every member, or the old data stay as they are."""
+"""Restores on real servers: every member gets the backed-up data, or the old data stays intact."""
 
 from __future__ import annotations
 
@@ -27,16 +27,16 @@ _SEED = 20261126
 
 @dataclass(frozen=True, slots=True)
 class Journey:
-    """What became of a restore after an accident, while clients wrote and every process was watched."""
+    """The outcome of one restore of damaged data, with concurrent writes and the canary watch running."""
 
     spoilt: Mapping[str, Any]
     restored: Mapping[str, Any]
     answer: dict[str, Any]
     lost: dict[str, list[int]]
     watch: canaries.Watch
-    #: objects of the API as they were afterwards, but the Secrets
+    #: API objects after the restore, except Secrets
     objects: list[Any]
-    #: every call of the API, those of the backup too
+    #: the audit log of both backup and restore
     audit: list[dict[str, Any]]
 
 
@@ -46,14 +46,14 @@ class RestoreConformance(Conformance):
     @pytest.fixture(scope="class")
     @classmethod
     def journey(cls, site: Site, saving: Saving) -> Journey:
-        """Of what was saved. Made once; its tests look at what came of it."""
+        """Damage the data and restore the backup, once for all tests of the class."""
         cls().offers(Capability.DUMP, Capability.RESTORE)
         site.damage()
         site.settle()
         spoilt = site.content()
         report = str(saving.hasteward.folder / "report-of-the-restore")
         command = ("restore", *site.where, *site.part, "--snapshot", saving.id, "--yes")
-        # where a restore brings everything back, it brings back what clients wrote to as well
+        # A full restore also rolls back concurrent writes, so only a partial one gets a ledger.
         ledger = Ledger(site) if site.part else nullcontext()
         with watched(site) as watch, ledger as writer:
             answer = saving.hasteward.answer(*command, *WORDY, "--report", report)
@@ -72,7 +72,7 @@ class RestoreConformance(Conformance):
         return made
 
     def test_what_was_backed_up_comes_back_on_every_member(self, saving: Saving, journey: Journey) -> None:
-        """By content, which was something else in between."""
+        """Compared by content, which was damaged before the restore."""
         assert saving.content != journey.spoilt
         assert journey.restored == saving.content
         members = list(journey.restored.values())
@@ -80,7 +80,7 @@ class RestoreConformance(Conformance):
         assert journey.answer["data"]["restored"]
 
     def test_a_restore_of_a_part_loses_no_commit_beside_it(self, site: Site, journey: Journey) -> None:
-        """Clients write to the rest all the while."""
+        """Clients write to the rest of the data throughout."""
         if not site.part:
             pytest.skip("a restore brings back all there is: nothing lies beside it")
         assert journey.lost == {}
@@ -88,7 +88,7 @@ class RestoreConformance(Conformance):
     def test_no_secret_shows_in_a_process_a_file_an_object_or_a_word(
         self, site: Site, saving: Saving, journey: Journey
     ) -> None:
-        """Of the database or of the repository, here or in the pods, in backup and restore."""
+        """Covers the secrets of database and repository, on the host and in pods, in backup and restore."""
         secrets, folder = secrets_of(site), saving.hasteward.folder
         assert "restic" in saving.watch.programs & journey.watch.programs, "it was not blind"
         assert saving.watch.hits | journey.watch.hits == set()
@@ -102,7 +102,7 @@ class RestoreConformance(Conformance):
     def test_after_a_restore_nothing_runs_on_and_nothing_of_ours_is_left(
         self, site: Site, saving: Saving, journey: Journey
     ) -> None:
-        """But the Lease, and what it says it has kept."""
+        """Except the Lease and the data that it reports as kept."""
         assert journey.answer["errors"] == []
         saving.hasteward.leaves_nothing_running(site.lab)
         nothing_of_ours(site.lab)
@@ -111,7 +111,7 @@ class RestoreConformance(Conformance):
     def test_a_restore_that_nobody_agreed_to_or_that_is_dry_changes_nothing(
         self, site: Site, saving: Saving
     ) -> None:
-        """It says what it would give up, and that it needs a yes."""
+        """It reports what would be lost, and that confirmation is required."""
         self.offers(Capability.DUMP, Capability.RESTORE)
         before = site.content()
         site.lab.clear_audit()
@@ -125,7 +125,7 @@ class RestoreConformance(Conformance):
 
     @pytest.mark.long
     def test_a_restore_is_taken_back(self, site: Site, hasteward: Hasteward) -> None:
-        """What was live before it is live again."""
+        """Undoing a restore brings back the data that was live before it."""
         engine = self.offers(Capability.DUMP, Capability.RESTORE)
         if engine.puts_back is None:
             pytest.skip(f"{engine.info.name} does not take restores back")
@@ -150,7 +150,7 @@ class RestoreConformance(Conformance):
     def test_restores_that_are_killed_leave_the_old_or_the_new_and_the_next_one_ends_it(
         self, site: Site, hasteward: Hasteward
     ) -> None:
-        """SIGKILL at moments that the dice choose, `kills` times."""
+        """SIGKILL at a random moment, `kills` times."""
         self.offers(Capability.DUMP, Capability.RESTORE)
         command = ("restore", *site.where, *site.part, "--yes")
         saved = site.content()
@@ -162,7 +162,7 @@ class RestoreConformance(Conformance):
         hasteward.json(*command)
         whole = time.monotonic() - begun
         site.settle()
-        dice = random.Random(_SEED)  # noqa: S311  moments, not secrets
+        dice = random.Random(_SEED)  # noqa: S311  not for security
         for _ in range(self.kills):
             site.damage()
             site.settle()

@@ -1,4 +1,4 @@
-"""One backup while clients write and every process is watched: made once, and looked at by many tests."""
+"""One backup with concurrent writes and the canary watch running, shared by many tests."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from hasteward_lab.conformance.ledger import Ledger
 from hasteward_lab.conformance.site import Site
 
 _SEARCH = 'grep -rlaF -f - "$@" 2>/dev/null || true'
-#: of a command whose words are searched: everything it has to say
+#: Flags for the most verbose output, which is then searched for secrets.
 WORDY = ("--verbose", "--log-format", "json")
 
 
 @dataclass(frozen=True, slots=True)
 class Saving:
-    """What was saved, by which command line, and what was seen meanwhile."""
+    """A backup: its content, the command line that took it, and what was observed meanwhile."""
 
     hasteward: Hasteward
     content: Mapping[str, Any]
     answer: dict[str, Any]
     seconds: float
-    #: every snapshot there was afterwards
+    #: all snapshots after the backup
     listed: list[dict[str, Any]]
     acknowledged: int
     lost: dict[str, list[int]]
     watch: canaries.Watch
-    #: files of the pods that held a secret before anything was done
+    #: files in the pods that already contained a secret before the backup
     before: set[str]
 
     @classmethod
@@ -57,27 +57,27 @@ class Saving:
 
     @property
     def id(self) -> str:
-        """Of the snapshot."""
+        """The snapshot ID."""
         return str(self.answer["data"]["snapshot"])
 
     @property
     def size(self) -> int:
-        """In bytes, as it lies there."""
+        """The size of the backup in bytes."""
         return int(self.answer["data"]["size"])
 
 
 def secrets_of(site: Site) -> dict[str, str]:
-    """Of the database and of the repository."""
+    """The secrets of the database and the repository."""
     return site.secrets() | {"of the repository": PASSWORD}
 
 
 def watched(site: Site) -> canaries.Watch:
-    """A watch over all of them."""
+    """A canary watch for all secrets of the site."""
     return canaries.Watch(secrets_of(site), of_pods=site.in_pods())
 
 
 def left_in_pods(site: Site) -> set[str]:
-    """Which files of the pods, below the places where one might be left, hold a secret."""
+    """The files under `site.searched` in the pods that contain a secret."""
     lines = "".join(f"{value}\n" for value in secrets_of(site).values()).encode()
     search = ["sh", "-c", _SEARCH, "sh", *site.searched]
     return {

@@ -1,4 +1,4 @@
-"""The part of the kit that an engine's author writes: a cluster in the lab as its clients see it."""
+"""The part of the conformance kit that an engine's author implements: a cluster in the lab."""
 
 from __future__ import annotations
 
@@ -10,30 +10,30 @@ from typing import Any, ClassVar, Protocol, Self
 
 from hasteward_lab.lab import Lab
 
-#: of a Secret, what everybody may know
+#: Keys of a Secret whose values are not secret.
 _PUBLIC = {"ca.crt", "tls.crt", "dbname", "host", "namespace", "port", "user", "username"}
 _SHORT = 8
 
 
 class Site:
-    """One cluster of a database, in a lab, with clients.
+    """A database cluster in a lab, as its clients see it.
 
-    Subclass it. What has no default here is yours to write; the rest you may change.
+    Subclass it: implement the methods that have no default, and override the others as needed.
     """
 
     #: the engine's name
     engine: ClassVar[str]
-    #: what names the cluster on the command line, the engine's own flags with it
+    #: the flags that select the cluster, including the engine's own
     where: ClassVar[tuple[str, ...]]
-    #: the lab's context, and so the account with its rights, that hasteward runs under
+    #: the lab's kubeconfig context that hasteward uses, which determines its permissions
     context: ClassVar[str] = "repair"
-    #: flags with which a restore brings back what `content` reads and leaves alone what `commit` writes to;
-    #: () if a restore brings back all there is
+    #: flags that limit a restore to what `content` reads, leaving alone what `commit` writes; () if a restore
+    #: always replaces everything
     part: ClassVar[tuple[str, ...]] = ()
-    #: where in a pod a secret might be left
+    #: directories in a pod that are searched for leaked secrets
     searched: ClassVar[tuple[str, ...]] = ("/tmp", "/dev/shm", "/home", "/var/tmp")
-    #: False where a restore makes live what `content` reads in several acts, as the engine's page must say:
-    #: one that died between them is ended by the next
+    #: False if a restore switches to the new data in several steps, which the engine's page must document; a
+    #: restore killed between them is finished by the next one
     one_act: ClassVar[bool] = True
 
     def __init__(self, lab: Lab) -> None:
@@ -41,39 +41,40 @@ class Site:
 
     @classmethod
     def up(cls) -> AbstractContextManager[Self]:
-        """A new lab with a cluster that is well and holds something; nothing of it stays."""
+        """Start a lab with a healthy cluster that holds data, and remove it on exit."""
         raise NotImplementedError(f"{cls.__name__}.up() must stand a lab up and fill its cluster")
 
     def content(self) -> Mapping[str, Any]:
-        """What a client reads, by the member it reads it from; compared whole, so take checksums of much."""
+        """Read the data from every member, by member name. It is compared whole, so checksum large data."""
         raise NotImplementedError(f"{type(self).__name__}.content() must read from every member")
 
     def damage(self) -> None:
-        """Do to the data what a restore is for. `content` must differ afterwards."""
+        """Damage the data so that `content` differs and a restore is needed."""
         raise NotImplementedError(f"{type(self).__name__}.damage() must change what content() reads")
 
     def commit(self, number: int) -> None:
-        """Write a number durably; return once the database has acknowledged it, LabError if it has not."""
+        """Commit a number durably; raises LabError unless the database acknowledges it."""
         raise NotImplementedError(f"{type(self).__name__}.commit() must write a number")
 
     def committed(self) -> Mapping[str, frozenset[int]]:
-        """The numbers that were written and are there, by member."""
+        """The committed numbers that each member has."""
         raise NotImplementedError(f"{type(self).__name__}.committed() must read what commit() wrote")
 
     def settle(self) -> None:
-        """Wait until the cluster is well and every member has what any has; LabError if it never does."""
+        """Wait until the cluster is healthy and all members have caught up; LabError on timeout."""
         self.lab.wait_ready()
 
     def rest(self) -> None:
-        """Have the servers that answer write now what they would write in their own time, if they do that."""
+        """Make the running servers flush pending background writes, for example with a checkpoint."""
 
     def tidy(self) -> None:
-        """Take away what restores have kept beside the live data."""
+        """Remove the data that restores kept aside."""
 
     def secrets(self) -> dict[str, str]:
-        """What may be seen nowhere but where it is: by default every Secret of the namespace.
+        """The values that must not leak: by default, all Secrets of the namespace.
 
-        Of a value of many lines it is one that is in no other: of a key in PEM the second.
+        A multi-line value is represented by its second line, because the first line of a PEM key is not
+        unique.
         """
         return {
             f"{row['metadata']['name']}/{key}": lines[1] if len(lines) > 1 else lines[0]
@@ -98,15 +99,15 @@ class Site:
 
 
 class Broken(Protocol):
-    """Makes something wrong with a cluster, and at the end of the `with` it is gone."""
+    """A context manager that injects a fault into a cluster and removes it on exit."""
 
     def __call__(self, site: Any) -> AbstractContextManager[Site]:
-        """The site in which it is wrong: the given one, which is well again afterwards, or one of its own."""
+        """Yield the broken site: either the given one, healthy again on exit, or a separate one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Repair:
-    """A trouble that the engine heals: how it comes to be, and what a person types besides `--yes`."""
+    """A fault that the engine can repair, and the flags that the repair needs besides `--yes`."""
 
     broken: Broken
     flags: tuple[str, ...] = ()

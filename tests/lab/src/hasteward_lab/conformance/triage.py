@@ -1,4 +1,4 @@
-"""Triage on real servers: it changes nothing, and a cluster that is sick is not called healthy."""
+"""Triage on real servers: it changes nothing and never reports a broken cluster as healthy."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.conformance.picture import Picture, nothing_of_ours, writes
 from hasteward_lab.conformance.site import Site
 
-#: servers write down a thing or two by themselves; what triage did would be seen each time
+#: Servers also write in the background, so retry: a change made by triage would show on every try.
 _TRIES = 6
 
 
@@ -21,7 +21,7 @@ class TriageConformance(Conformance):
     def test_triage_calls_a_healthy_cluster_healthy_and_changes_nothing(
         self, site: Site, hasteward: Hasteward
     ) -> None:
-        """No object and no byte of a data directory; and nothing but reads was asked of the API."""
+        """No API object and no byte of a data directory changes, and the API gets only read requests."""
         self.offers(Capability.TRIAGE)
 
         assert hasteward.json("triage", *site.where)["healthy"]
@@ -31,7 +31,7 @@ class TriageConformance(Conformance):
     def test_what_is_wrong_is_seen_and_looking_changes_nothing(
         self, site: Site, hasteward: Hasteward, tools: Tools
     ) -> None:
-        """Each of `troubles`; there is at least one."""
+        """Runs for each entry of `troubles`, which must not be empty."""
         self.offers(Capability.TRIAGE)
         assert self.troubles, "name at least one thing that can be wrong in `troubles`"
         for name, broken in self.troubles.items():
@@ -46,7 +46,7 @@ class TriageConformance(Conformance):
     def test_a_cluster_that_does_not_exist_is_bad_input_and_nothing_is_touched(
         self, site: Site, hasteward: Hasteward
     ) -> None:
-        """Whatever is asked: exit status 3, no write, no command in a pod, no snapshot."""
+        """Every command exits with 3, without an API write, an exec or a snapshot."""
         engine = self.offers()
         commands = {
             Capability.TRIAGE: ("triage",),
@@ -71,7 +71,7 @@ class TriageConformance(Conformance):
 def _changes_nothing(site: Site, hasteward: Hasteward, *, status: int = 0) -> None:
     changed: list[str] = []
     for attempt in range(_TRIES):
-        if attempt % 3 == 0:  # not every time: a server writes once more, some seconds after a checkpoint
+        if attempt % 3 == 0:  # not every time: a server writes again a few seconds after a checkpoint
             site.rest()
         site.lab.clear_audit()
         before = Picture.of(site.lab)

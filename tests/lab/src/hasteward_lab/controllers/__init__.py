@@ -1,1 +1,1 @@
-"""The controllers a control plane brings along: each looks at the store and makes it true."""
+"""Emulations of the controllers in the Kubernetes control plane."""

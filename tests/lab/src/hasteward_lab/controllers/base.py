@@ -1,4 +1,4 @@
-"""A controller: looks again whenever something it cares about has changed, and now and then anyway."""
+"""The controller loop: reconciles after every relevant change, and periodically."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ Object = dict[str, Any]
 class Controller(ABC):
     """Level-triggered: `reconcile` looks at all there is and takes the next steps."""
 
-    # What its rounds depend on; none means everything.
+    # The resources whose changes trigger a reconcile; empty means all.
     watches: tuple[Resource, ...] = ()
-    # Seconds after which a round comes anyway; less where something other than an object decides.
+    # Seconds between periodic reconciles; lower it if the controller depends on more than objects.
     resync = 10.0
 
     def __init__(self, store: Store) -> None:
@@ -37,15 +37,15 @@ class Controller(ABC):
             self.note(event)
             self._wake.set()
 
-    def note(self, event: Event) -> None:  # noqa: B027 - most controllers need no note of single events
-        """Take note of one event, at once; the next round comes by itself."""
+    def note(self, event: Event) -> None:  # noqa: B027 - optional hook
+        """Handle a single event synchronously, before the next reconcile."""
 
     @abstractmethod
     def reconcile(self) -> None:
-        """Look at everything and take the next steps; never wait."""
+        """Reconcile all objects; must not block."""
 
     def create_pod(self, owner: Object, pod: Object, component: str) -> bool:
-        """Create a pod. If a quota refuses it, an Event of its owner is all that says so."""
+        """Create a pod. A quota rejection is only reported as an Event on the owner."""
         try:
             self.store.create(PODS, automount.mounted(self.store, pod))
         except ApiError as error:
@@ -57,12 +57,12 @@ class Controller(ABC):
         return True
 
     async def run(self) -> None:
-        """Work till the lab ends."""
+        """Reconcile until the lab stops."""
         while True:
             try:
                 self.reconcile()
             except (ApiError, RuntimeError, OSError, KeyError):
-                # Somebody else was faster, or a test broke it: the next round sees what is left.
+                # A conflict, or damage done by a test: the next reconcile retries.
                 traceback.print_exc()
             if not await woken(self._wake, self.resync):
                 continue
@@ -72,7 +72,7 @@ class Controller(ABC):
 
 
 def owned_by(item: Object, owner: Object) -> bool:
-    """Say whether an object's controller is this one."""
+    """Whether `owner` is the object's controller."""
     rows = item["metadata"].get("ownerReferences") or []
     return any(row.get("controller") and row["uid"] == owner["metadata"]["uid"] for row in rows)
 

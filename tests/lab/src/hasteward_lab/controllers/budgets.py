@@ -1,4 +1,4 @@
-"""Disruption budgets: how many pods there are to be, how many are well, and so how many may go."""
+"""PodDisruptionBudgets: computes how many disruptions each allows."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Budgets(Controller):
     watches = (BUDGETS, PODS)
 
     def reconcile(self) -> None:
-        """Count for every budget."""
+        """Update the status of every budget."""
         for budget in self.store.listing(BUDGETS):
             meta, spec = budget["metadata"], budget.get("spec", {})
             wanted = ((spec.get("selector") or {}).get("matchLabels") or {}).items()
@@ -43,7 +43,7 @@ class Budgets(Controller):
 
 
 def _least(spec: Object, expected: int) -> int:
-    """How many have to stay; a percentage is rounded up, as the real one does."""
+    """The number of pods that must stay available; percentages round up, as in Kubernetes."""
     if "maxUnavailable" in spec:
         return max(expected - _count(spec["maxUnavailable"], expected), 0)
     return _count(spec.get("minAvailable", 1), expected)

@@ -1,4 +1,4 @@
-"""Volumes for claims: provisioned, bound, grown, protected while in use, and given back."""
+"""PersistentVolumeClaims: provisioning, binding, expansion, in-use protection and release."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ class Claims(Controller):
             store.create(STORAGE_CLASSES, made | more)
 
     def note(self, event: Event) -> None:
-        """A claim that is gone gives its volume back, at once: its name may be used again."""
+        """Release a deleted claim's volume at once, because its name may be reused."""
         if event.resource == CLAIMS and event.after is None and event.before is not None:
             meta = event.before["metadata"]
             self._volumes.release(meta["namespace"], meta["name"])
             self.store.finish(VOLUMES, "", event.before["spec"].get("volumeName", ""))
 
     def reconcile(self) -> None:
-        """Make the claims that pods have for themselves, and look at every claim."""
+        """Create the claims of ephemeral volumes, and reconcile every claim."""
         for pod in self.store.listing(PODS):
             self._make_own(pod)
         for claim in self.store.listing(CLAIMS):
@@ -55,7 +55,7 @@ class Claims(Controller):
                 self._grow(claim)
 
     def _make_own(self, pod: Object) -> None:
-        """The claims of a pod's ephemeral volumes: they go with it."""
+        """Create the claims of a pod's ephemeral volumes, owned by the pod."""
         meta = pod["metadata"]
         for volume in pod["spec"].get("volumes") or []:
             name = claim_of(meta["name"], volume)

@@ -1,4 +1,4 @@
-"""Deployments: so many pods alike, replaced one by one when the template changes. Without ReplicaSets."""
+"""Deployments with rolling updates. Pods are created directly, without ReplicaSets."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class Deployments(Controller):
     watches = (DEPLOYMENTS, PODS)
 
     def reconcile(self) -> None:
-        """Look at every deployment."""
+        """Reconcile every Deployment."""
         for item in self.store.listing(DEPLOYMENTS):
             if "deletionTimestamp" not in item["metadata"]:
                 self._advance(item)
@@ -43,7 +43,7 @@ class Deployments(Controller):
         wanted = spec.get("replicas", 1)
         for _ in range(wanted - len(fresh)):
             self._start(item, revision)
-        # an old one goes when a new one is ready in its place
+        # Delete an old pod once a new one is ready to replace it.
         old = [pod for pod in pods if pod not in fresh and pod not in over]
         ready = sum(map(is_ready, fresh))
         for pod in [*over, *fresh[wanted:], *old[: max(0, len(old) + ready - wanted)]]:

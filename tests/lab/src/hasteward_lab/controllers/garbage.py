@@ -1,4 +1,4 @@
-"""Garbage collection: what nobody owns any more goes, in the order that was asked for."""
+"""Garbage collection of objects whose owners are gone, following the propagation policy."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class GarbageCollector(Controller):
                     kind, dependent, "Foreground" if _has_dependents(dependent, rows) else "Background"
                 )
         if blocking:
-            # Looked at again when one of them is gone.
+            # Retried when one of the dependents is deleted.
             return
         self._let_go(resource, item, FOREGROUND)
 

@@ -1,4 +1,4 @@
-"""Jobs: pods run to completion, again after failures, within limits."""
+"""Jobs: runs pods to completion, with retries, back-off and limits."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Jobs(Controller):
     """The job controller."""
 
     watches = (JOBS, PODS)
-    # The waits between two tries end by the clock.
+    # A back-off expires without an event.
     resync = 1.0
 
     def __init__(self, store: Store, scale: float) -> None:
@@ -31,7 +31,7 @@ class Jobs(Controller):
         self._scale = scale
 
     def reconcile(self) -> None:
-        """Look at every job."""
+        """Reconcile every Job."""
         for job in self.store.listing(JOBS):
             if "deletionTimestamp" in job["metadata"]:
                 continue
@@ -78,7 +78,7 @@ class Jobs(Controller):
         return None
 
     def _may_start(self, failed: list[Object]) -> bool:
-        """Say whether the wait after the last failure is over."""
+        """Whether the back-off after the last failure has expired."""
         if not failed:
             return True
         wait = min(_BACK_OFF * 2 ** (len(failed) - 1), _BACK_OFF_MOST) * self._scale
@@ -138,7 +138,7 @@ class Jobs(Controller):
 
 
 def _rule(job: Object, pod: Object) -> tuple[str, str]:
-    """What the Job's podFailurePolicy says of a failed pod: the action, and the event's text."""
+    """Match a failed pod against the Job's podFailurePolicy; returns the action and the event message."""
     meta, codes = pod["metadata"], {}
     for row in pod["status"].get("containerStatuses", []):
         codes[row["name"]] = row["state"].get("terminated", {}).get("exitCode", 0)

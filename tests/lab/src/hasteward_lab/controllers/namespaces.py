@@ -1,4 +1,4 @@
-"""Namespaces: what a fresh one gets, and how a deleted one is emptied."""
+"""Namespaces: initializes new ones and empties deleted ones."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ Object = dict[str, Any]
 
 
 class Namespaces(Controller):
-    """Completes new namespaces, and empties those that end."""
+    """The namespace controller."""
 
     def reconcile(self) -> None:
-        """Look at every namespace."""
+        """Reconcile every namespace."""
         for item in self.store.listing(NAMESPACES):
             if "deletionTimestamp" in item["metadata"]:
                 self._empty(item["metadata"]["name"])

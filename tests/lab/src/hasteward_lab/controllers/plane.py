@@ -1,4 +1,4 @@
-"""The control plane: every controller, running."""
+"""Runs all controllers."""
 
 from __future__ import annotations
 
@@ -43,6 +43,6 @@ class ControlPlane:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:
-        """Let them work till the lab ends."""
+        """Start the controllers; they run until the lab stops."""
         loop = asyncio.get_running_loop()
         self._tasks = {loop.create_task(controller.run()) for controller in self._controllers}

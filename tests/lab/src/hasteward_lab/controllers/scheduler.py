@@ -1,4 +1,4 @@
-"""Gives every pod a node, or says why it finds none."""
+"""Assigns pods to nodes, or reports why they are unschedulable."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Scheduler(Controller):
     """The default scheduler: least pods first, node selectors and cordons honoured."""
 
     watches = (PODS, NODES, CLAIMS)
-    # A fault that kept a pod from its node ends without an event.
+    # A scheduling fault expires without an event.
     resync = 1.0
 
     def __init__(self, store: Store, faults: FaultTable) -> None:
@@ -58,7 +58,7 @@ class Scheduler(Controller):
             events.record(self.store, bound, "Normal", "Scheduled", told, component="default-scheduler")
 
     def _near(self, pod: Object) -> set[str]:
-        """The nodes that hold the pod's volumes now: what is local to a node can be mounted there alone."""
+        """The nodes where the pod's claims are in use; a node-local volume can only be mounted there."""
         wanted = set(claims_of(pod))
         return {
             other["spec"].get("nodeName", "")
@@ -112,7 +112,7 @@ def _selected(pod: Object, node: Object) -> bool:
 
 
 def _named(pod: Object, node: Object) -> bool:
-    """Whether the terms of its node affinity that go by names have this one's; without any, all will do."""
+    """Whether the node matches the `matchFields` of the pod's node affinity, if it has any."""
     affinity = (pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}
     required = affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}
     fields = [

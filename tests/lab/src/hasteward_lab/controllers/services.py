@@ -1,4 +1,4 @@
-"""Services: endpoints that follow readiness, and names that lead to a live one in every pod."""
+"""Services: keeps endpoints in step with readiness and resolves service names to a ready pod."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Services(Controller):
         self._hosts: dict[str, str] = {}
 
     def reconcile(self) -> None:
-        """Look at every service."""
+        """Reconcile every Service."""
         hosts: dict[str, str] = {}
         present = set()
         for service in self.store.listing(SERVICES):
@@ -38,7 +38,7 @@ class Services(Controller):
             ready = [pod for pod in pods if is_ready(pod) or spec.get("publishNotReadyAddresses")]
             if spec.get("selector"):
                 self._write(service, pods, ready)
-            # Nobody but the API listens on the gateway: a service without endpoints refuses, as it should.
+            # Only the API listens on the gateway, so a Service without endpoints refuses connections.
             first = ready[0]["status"]["podIP"] if ready else GATEWAY
             if spec.get("clusterIP") != "None" or ready:
                 hosts |= dict.fromkeys(names(meta["name"], meta["namespace"]), first)
@@ -104,7 +104,7 @@ class Services(Controller):
 
 
 def names(name: str, namespace: str) -> list[str]:
-    """Every way to name a service."""
+    """All DNS names of a Service."""
     return [name, *(f"{name}.{namespace}{end}" for end in ("", ".svc", ".svc.cluster.local"))]
 
 

@@ -1,4 +1,4 @@
-"""StatefulSets: numbered pods with volumes of their own, one after the other or all at once."""
+"""StatefulSets: numbered pods with their own claims, managed in order or in parallel."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class StatefulSets(Controller):
     watches = (STATEFUL_SETS, PODS)
 
     def reconcile(self) -> None:
-        """Look at every set."""
+        """Reconcile every StatefulSet."""
         for item in self.store.listing(STATEFUL_SETS):
             if "deletionTimestamp" not in item["metadata"]:
                 self._advance(item)
@@ -44,11 +44,11 @@ class StatefulSets(Controller):
                 self._delete(pods[number])
         elif settled and not surplus:
             self._update(item, wanted, pods, revision)
-        self._give_back(item, wanted, pods)
+        self._delete_scaled_claims(item, wanted, pods)
         self._publish(item, pods, revision)
 
     def _adopt(self, item: Object) -> None:
-        """Pods of its own names that nobody controls, as `--cascade=orphan` leaves them, become its own."""
+        """Adopt matching pods that have no controller, as left by `--cascade=orphan`."""
         meta = item["metadata"]
         wanted = item["spec"].get("selector", {}).get("matchLabels") or {}
         for pod in self.store.listing(PODS, meta["namespace"]):
@@ -59,8 +59,8 @@ class StatefulSets(Controller):
             if fits and not controlled and wanted.items() <= (known.get("labels") or {}).items():
                 self.store.modify(PODS, meta["namespace"], known["name"], lambda found: _own(found, item))
 
-    def _give_back(self, item: Object, wanted: list[int], pods: dict[int, Object]) -> None:
-        """Delete the claims of pods that were scaled away, where the set's policy says so."""
+    def _delete_scaled_claims(self, item: Object, wanted: list[int], pods: dict[int, Object]) -> None:
+        """Delete the claims of scaled-down pods if the retention policy says so."""
         policy = item["spec"].get("persistentVolumeClaimRetentionPolicy") or {}
         if policy.get("whenScaled") != "Delete":
             return
@@ -88,7 +88,7 @@ class StatefulSets(Controller):
         return all(number in pods for number in wanted)
 
     def _restart_failed(self, pods: dict[int, Object]) -> bool:
-        """A pod that is over is deleted, to be made again."""
+        """Delete terminated pods so that they are recreated."""
         over = [pod for pod in pods.values() if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}]
         for pod in over:
             self._delete(pod)
@@ -187,7 +187,7 @@ def _ordinal(pod: Object) -> int:
 
 
 def _revision(item: Object) -> str:
-    """The name of a set's template, with its defaults: an operator here writes none, and the API does."""
+    """The revision name, hashed after defaulting: the lab's operators bypass the API's defaults."""
     full = admission.defaulted(STATEFUL_SETS, copy.deepcopy(item))
     content = json.dumps(full["spec"]["template"], sort_keys=True).encode()
     return f"{item['metadata']['name']}-{hashlib.sha256(content).hexdigest()[:10]}"

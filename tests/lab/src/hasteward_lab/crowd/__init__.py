@@ -1,1 +1,1 @@
-"""Thousands of declared databases, whose runs end at once, under a real `hasteward serve`: what it costs."""
+"""A scale test: a real `hasteward serve` with thousands of simulated databases whose Jobs end at once."""

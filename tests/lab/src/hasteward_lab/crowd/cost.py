@@ -1,4 +1,4 @@
-"""What an operator takes for so many databases, each backed up every hour and looked at four times in it."""
+"""Measures the operator's resource use with one backup and four triages per database and hour."""
 
 from __future__ import annotations
 
@@ -9,16 +9,17 @@ from datetime import UTC, datetime
 
 from hasteward_lab.crowd.crowd import Crowd
 
-#: ten clusters have a policy
-_TOGETHER = 10
+#: clusters per policy
+_CLUSTERS_PER_POLICY = 10
 SPEC = {"backupSchedule": "H * * * *", "triageSchedule": "H/15 * * * *", "pruneSchedule": ""}
 
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """`ready` is after how many seconds it was; `calls` and `processor` seconds are those of an hour.
+    """The measurements.
 
-    `late` is by how many seconds each backup began after it was due, the punctual ones first.
+    `ready` is the startup time in seconds; `calls` and `processor` (CPU seconds) are per hour. `late` holds
+    each backup's start delay in seconds, in ascending order.
     """
 
     clusters: int
@@ -29,25 +30,25 @@ class Cost:
     late: tuple[float, ...]
 
     def later_than(self, share: float) -> float:
-        """By how much those are late at least that come after this share of all."""
+        """The start delay at the quantile `share`."""
         return self.late[int(share * (len(self.late) - 1))]
 
 
 def cost(clusters: int, seconds: float) -> Cost:
-    """Watch an operator for so long, once it has begun."""
-    policies = max(1, clusters // _TOGETHER)
+    """Start an operator and measure it for `seconds`."""
+    policies = max(1, clusters // _CLUSTERS_PER_POLICY)
     with Crowd(clusters, policies, SPEC, since=datetime.now(UTC)) as crowd:
         ready = crowd.serve()
         while "watch jobs" not in crowd.told().calls:
             time.sleep(0.5)
         processor, begun, now = crowd.processor_seconds(), time.monotonic(), datetime.now(UTC)
         time.sleep(seconds)
-        # as Prometheus does twice a minute
+        # Scrape every 30 seconds, as Prometheus would.
         for _ in range(int(seconds // 30)):
             crowd.scrape()
         told = crowd.told()
         hours = (time.monotonic() - begun) / 3600
-        # what was due before the operator was there is late through no fault of its own
+        # Ignore backups that were due before the measurement began.
         late = sorted(job.late for job in told.jobs if job.kind == "backup" and job.due >= now)
         return Cost(
             clusters,

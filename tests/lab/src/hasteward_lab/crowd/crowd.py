@@ -1,4 +1,4 @@
-"""Starts the API server of a crowd and an operator on it, and tells what that took."""
+"""Starts the scale test's API server and an operator, and reads their statistics."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _ENDS_WITHIN = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One that the operator has made. `late` is by how many seconds."""
+    """A Job that the operator created, `late` seconds after it was due."""
 
     kind: str
     about: str
@@ -36,7 +36,7 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """What the API server has seen: calls since the last time, and all Jobs; `most` of them at once."""
+    """API server statistics: calls since the last query, all Jobs, and their peak concurrency (`most`)."""
 
     calls: Mapping[str, int]
     jobs: tuple[Job, ...]
@@ -44,10 +44,10 @@ class Told:
 
 
 class Crowd:
-    """`clusters` databases under `policies` with this `spec`. A Job takes `seconds`. What was due after
-    `since`, if that is given, was missed.
+    """Simulates `clusters` databases under `policies` policies with this `spec`.
 
-    `with Crowd(...) as crowd:` ends whatever was started.
+    Each Job takes `seconds`. If `since` is given, all runs due after it count as missed. Use it as a context
+    manager, which stops the processes.
     """
 
     def __init__(
@@ -78,7 +78,7 @@ class Crowd:
     ) -> None:
         self.stop()
         _pipe(self._server.stdin).close()
-        self._server.kill()  # to free 20,000 Jobs one by one would take long
+        self._server.kill()  # a clean exit would take long to free 20,000 Jobs
         self._server.wait()
         _pipe(self._server.stdout).close()
         self._folder.cleanup()
@@ -97,7 +97,7 @@ class Crowd:
         return time.monotonic() - begun
 
     def stop(self) -> None:
-        """Tell the operator to end, so that the next one may lead at once."""
+        """Stop the operator gracefully, so that the next one can take the Lease at once."""
         if self._operator is not None:
             self._operator.terminate()
             try:
@@ -109,7 +109,7 @@ class Crowd:
             self._operator = None
 
     def told(self) -> Told:
-        """Ask the API server."""
+        """Fetch the API server's statistics."""
         _pipe(self._server.stdin).write("\n")
         _pipe(self._server.stdin).flush()
         found = json.loads(self._line())
@@ -125,12 +125,12 @@ class Crowd:
             return bytes(answer.read())
 
     def processor_seconds(self) -> float:
-        """What the operator has taken so far."""
+        """The operator's CPU time so far."""
         fields = self._proc("stat").rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def peak_mib(self) -> float:
-        """The most memory that the operator had."""
+        """The operator's peak resident memory."""
         return int(self._proc("status").split("VmHWM:")[1].split()[0]) / 1024
 
     def _proc(self, name: str) -> str:

@@ -1,4 +1,4 @@
-"""The real operator for the crowd's databases, which are looked at with one request each.
+"""The real operator with a stub engine whose triage makes one API request.
 
 usage: operator.py KUBECONFIG NAMESPACE RUNS HEALTH-PORT METRICS-PORT
 """
@@ -29,11 +29,11 @@ from hasteward.testing.toy.engine import BOXES
 
 
 class Crowd(EngineSpec):
-    """Every database has one member, and is well."""
+    """An engine whose databases all have one healthy member."""
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Drills are only declared, so that they are scheduled: no Job of the crowd runs a command."""
+        """Declare drills only so that they get scheduled; the scale test's Jobs run no command."""
         able = (Capability.DISCOVER, Capability.TRIAGE, Capability.DRILL)
         return EngineInfo(
             name="crowd",
@@ -46,19 +46,19 @@ class Crowd(EngineSpec):
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """One for each box."""
+        """List one cluster for each Box."""
         return list_clusters(context, BOXES, namespace, lambda body: FoundCluster.of("crowd", BOXES, body))
 
     @hookimpl
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
-        """One request."""
+        """Report healthy after one API request."""
         context.kubernetes.get(BOXES, cluster.namespace, cluster.name)
         member = Assessment(f"{cluster.name}-1", "primary", Health.HEALTHY, ("it is there",))
         return TriageReport(cluster, Authority.PROVABLE, "there is one", (member,), ())
 
 
 def _end_with_parent() -> None:
-    """Whoever has started us holds the other end of standard input."""
+    """Exit when stdin closes, which means that the parent is gone."""
     sys.stdin.read()
     os._exit(1)
 

@@ -1,7 +1,7 @@
-"""An API server without kubelet and controllers. Databases are declared in it, and every Job ends at once.
+"""The scale test's API server: no kubelet, no controllers, and Jobs that complete without running.
 
-It is started by `hasteward_lab.crowd.crowd` and ends with it: each line on standard input is answered with
-one, which tells the calls since the last one, and all Jobs so far.
+`hasteward_lab.crowd.crowd` starts and stops it. It answers each line on stdin with one line of statistics:
+the calls since the last query, and all Jobs so far.
 """
 
 from __future__ import annotations
@@ -40,9 +40,9 @@ from hasteward_lab.pki import Authority
 
 Object = dict[str, Any]
 
-#: where the operator and its Jobs are
+#: the namespace of the operator and its Jobs
 NAMESPACE = "steward"
-#: how many changes a watch may be behind; etcd keeps those of five minutes
+#: The length of the watch history; etcd keeps five minutes of changes.
 _HISTORY = 100_000
 _OURS = PREFIX.rstrip("/")
 
@@ -54,7 +54,7 @@ class Ender:
         self._store = store
         self._seconds = seconds
         self._under_way = 0
-        #: the most Jobs that were under way at the same time
+        #: peak number of concurrent Jobs
         self.most = 0
         #: kind, cluster or repository, due time and time of creation of each Job
         self.jobs: list[tuple[str, str, str, float]] = []
@@ -72,7 +72,7 @@ class Ender:
             self.most = max(self.most, self._under_way)
             asyncio.get_running_loop().call_later(self._seconds, self._end, meta["name"], self.jobs[-1][0])
         elif event.before is not None and (event.after is None or _is_published(event.after)):
-            # not kept as long as its Job: this server is too slow to search 20,000 pods by label for each one
+            # Remove the pod before its Job: this server is too slow to search 20,000 pods by label.
             self._store.finish(PODS, NAMESPACE, event.before["metadata"]["name"])
 
     def _end(self, name: str, kind: str) -> None:
@@ -109,7 +109,10 @@ def _definitions() -> list[Object]:
 
 
 def _fill(context: ApiContext, clusters: int, policies: int, spec: Object, since: str) -> None:
-    """A namespace and a policy for every few clusters, which are in our care `since` then, "" for not yet."""
+    """Create the clusters, with a namespace and a policy for each group.
+
+    `since` is when an operator adopted them, or "" if none has.
+    """
     store = context.store
     for item in _definitions():
         store.create(DEFINITIONS, item)
@@ -128,7 +131,7 @@ def _fill(context: ApiContext, clusters: int, policies: int, spec: Object, since
         store.create(NAMESPACES, {"metadata": {"name": f"team-{number}"}, "status": {"phase": "Active"}})
         body: Object = {"metadata": {"name": f"team-{number}"}, "spec": {"repositories": ["near"], **spec}}
         meta: Object = {"metadata": {"generation": 1}}
-        # as an operator before has left it
+        # The status that a previous operator would have left.
         told = policy_status(meta, len(range(number, clusters, policies)), "", datetime.now(UTC))
         create(_OURS, "v1alpha1", "backuppolicies", body | {"status": told})
     policy = policy_spec({"spec": {"repositories": ["near"], **spec}})
@@ -142,7 +145,7 @@ def _fill(context: ApiContext, clusters: int, policies: int, spec: Object, since
 
 
 def _adopted(spec: PolicySpec, cluster: str, since: str) -> Object:
-    """The annotations that an operator has left on a cluster when it took it over."""
+    """The annotations that an operator writes when it adopts a cluster."""
     policy = cluster_policy({"team": spec}, {f"{PREFIX}policy": "team"}, cluster)
     assert policy is not None
     records = {
@@ -155,7 +158,7 @@ def _adopted(spec: PolicySpec, cluster: str, since: str) -> Object:
 
 
 def _calls(context: ApiContext) -> dict[str, int]:
-    """Calls since this was asked last, by verb and resource."""
+    """Count the calls since the last query, by verb and resource."""
     rows = [record.call for record in context.audit]
     context.audit.clear()
     return Counter(f"{one.verb} {'/'.join(filter(None, (one.resource, one.subresource)))}" for one in rows)
@@ -171,7 +174,7 @@ async def _serve(folder: Path, asked: Object) -> None:
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
     bootstrap.install(store, NAMESPACE, authority.pair.certificate.decode())
-    # there are no pods that anybody could enter
+    # No runtime is needed: nothing execs into these pods.
     nobody = cast("Any", None)
     context = ApiContext(store, nobody, {"crowd": User("crowd", ("system:masters",))}, "crowd-lab")
     _fill(context, asked["clusters"], asked["policies"], asked["spec"], asked["since"])
@@ -190,7 +193,7 @@ async def _serve(folder: Path, asked: Object) -> None:
 
 
 def _say(line: str) -> None:
-    """Whoever has started us reads a line at a time."""
+    """Write one line to the parent and flush it."""
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 

@@ -1,1 +1,1 @@
-"""The story a visitor sees: `hasteward lab demo`. CI runs the same one."""
+"""The demos of `hasteward lab demo`, which CI runs too."""

@@ -1,4 +1,4 @@
-"""Three Galera members, a backup, an accident, the way back, and a member that dies."""
+"""The Galera demo: backup, data loss, restore, and the failure of a member."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ _MEMBERS = ("db-0", "db-1", "db-2")
 
 
 def tell(stage: Stage, name: str) -> None:
-    """The whole story."""
+    """Run the demo."""
     stage.say("Three real MariaDB servers with Galera behind an emulated Kubernetes API and operator.")
     what = ("--part", "mariadb", "--cluster", "db", "--namespace", "db")
     stage.run("hasteward", "lab", "up", "--name", name, *what)
-    stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # the line that it has just printed
+    stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # as `lab up` has just printed
     # The service account that deploy/rbac and deploy/galera bind for restores, not the administrator.
     repository(stage, HASTEWARD_CONTEXT="repair")
     _client(stage, name, "db-0", stdin="shop-galera.sql")
@@ -54,7 +54,7 @@ def _sums(stage: Stage, name: str) -> list[str]:
 
 
 def _client(stage: Stage, name: str, pod: str, sql: str = "", *, stdin: str = "") -> str:
-    """The client program in a member's container; it knows the password from its environment."""
+    """Run the mariadb client in a member's container, with the password from its environment."""
     script = 'exec mariadb -uroot -p"$MARIADB_ROOT_PASSWORD" -NB "$@"'
     words = ("sh", "-c", script, "sh", *(("-e", sql) if sql else ()))
     argv = ("hasteward", "lab", "exec", "--name", name, pod, "--", *words)

@@ -1,4 +1,4 @@
-"""Tells the story of one engine, and leaves nothing."""
+"""Runs the demo of one engine and cleans up."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from hasteward_lab import launch
 from hasteward_lab.demo.stage import Stage
 from hasteward_lab.state import state_dir
 
-#: who tells the story of which engine
+#: the demo module of each engine
 STORIES = {"cnpg": "story", "galera": "galera", "vault": "vault", "standalone": "standalone"}
 
 
 class Story(Protocol):
-    """A module that tells a story; `FILES` lie beside it and are put into the stage's folder."""
+    """A demo module. Its `FILES` are copied from the package into the working folder."""
 
     FILES: tuple[str, ...]
 
     def tell(self, stage: Stage, name: str) -> None:
-        """All of it, in a lab called `name` if it needs one; LabError when a step is not as it should be."""
+        """Run the demo, in a lab called `name` if it needs one; LabError if a step fails."""
 
 
 def play(engine: str, name: str, *, colour: bool, keep: bool) -> int:
-    """Tell the whole story; 0 if every step did what it should. Leaves nothing."""
+    """Run a demo and clean up; returns 0 if every step succeeded."""
     story = cast("Story", import_module(f"hasteward_lab.demo.{STORIES[engine]}"))
     folder = Path(tempfile.mkdtemp(prefix="hasteward-demo-"))
     stage = Stage(folder, colour)
@@ -48,7 +48,7 @@ def play(engine: str, name: str, *, colour: bool, keep: bool) -> int:
 
 
 def repository(stage: Stage, **more: str) -> None:
-    """A place for backups and its password, as a person would set them."""
+    """Export a repository path and a password file, as a user would."""
     password = stage.folder / "password"
     password.write_text(secrets.token_hex(16), encoding="ascii")
     password.chmod(0o600)

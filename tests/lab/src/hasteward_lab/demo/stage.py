@@ -1,4 +1,4 @@
-"""Where the demo plays: it prints what a person would type, runs it, and prints what comes back."""
+"""The demo's terminal: prints each command, runs it, and prints its output."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from pathlib import Path
 
 from hasteward_lab.state import LabError
 
-#: what a shell still reads inside of double quotes
+#: characters that stay special inside double quotes
 _READ_IN_DOUBLE = frozenset('"$`\\!')
 
 
 def shown(argv: Sequence[str]) -> str:
-    """The command as a person would type it: a shell reads `argv` from it, and so can a person."""
+    """Format `argv` as a readable shell command."""
     return " ".join(_quoted(word) for word in argv)
 
 
@@ -35,32 +35,32 @@ class Stage:
     _servers: list[subprocess.Popen[bytes]] = field(default_factory=list)
 
     def say(self, text: str) -> None:
-        """A line of the story."""
+        """Print a comment line."""
         self._out(f"\n\033[1m# {text}\033[0m" if self.colour else f"\n# {text}")
 
     def export(self, values: Mapping[str, str]) -> None:
-        """Set environment variables, as a person would."""
+        """Set environment variables and print the `export` lines."""
         for name, value in values.items():
             self.environment[name] = value
             self._out(f"$ export {name}={shlex.quote(value)}")
 
     def show(self, line: str) -> None:
-        """A command that is run in another way than it is shown."""
+        """Print a command without running it."""
         self._out(f"$ {line}")
 
     def quietly(self, *argv: str) -> None:
-        """Run a command that is no part of the story; LabError with what it said if it fails."""
+        """Run a command without showing it; LabError with its output if it fails."""
         done = subprocess.run(argv, capture_output=True, text=True, cwd=self.folder, check=False)
         if done.returncode:
             raise LabError(f"`{shown(argv)}` ended with {done.returncode}: {done.stdout}{done.stderr}")
 
     def start(self, *argv: str) -> None:
-        """Start a server that lasts as long as the story."""
+        """Start a server that runs until the demo ends."""
         with (self.folder / "server.log").open("wb") as log:
             self._servers.append(subprocess.Popen(argv, stdout=log, stderr=log, cwd=self.folder))
 
     def end(self) -> None:
-        """The servers' end."""
+        """Kill the servers."""
         for server in self._servers:
             server.kill()
             server.wait()

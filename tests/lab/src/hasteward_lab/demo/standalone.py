@@ -1,4 +1,4 @@
-"""A plain MariaDB on this machine and a directory beside it: no Kubernetes, no operator."""
+"""The standalone demo: a local MariaDB server and a directory, without Kubernetes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _PATIENCE = 60.0
 
 
 def tell(stage: Stage, name: str) -> None:
-    """The whole story; the name of a lab is not needed."""
+    """Run the demo; it needs no lab."""
     del name
     stage.say("A real MariaDB server on this machine, and the word before every command that leads to it.")
     _server(stage)
@@ -58,7 +58,7 @@ def _a_directory(stage: Stage) -> None:
 
 
 def _server(stage: Stage) -> None:
-    """A server of its own: its data and socket in the folder, a password for root in a file."""
+    """Start a private server with its data, socket and root password file in the demo's folder."""
     folder = stage.folder
     program = shutil.which("mariadbd", path=f"{os.environ['PATH']}:/usr/sbin")
     if program is None:

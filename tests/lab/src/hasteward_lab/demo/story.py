@@ -1,4 +1,4 @@
-"""A cluster with data, a backup, an accident, the way back, and a member that dies."""
+"""The CloudNativePG demo: backup, data loss, restore, and the failure of a member."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _PSQL = ("psql", "-U", "postgres", "-d", "app", "-q")
 
 
 def tell(stage: Stage, name: str) -> None:
-    """The whole story."""
+    """Run the demo."""
     _a_cluster_with_data(stage, name)
     primary = Lab.attach(name).primary
     stage.say("What does it hold? One checksum per table, sequence and large object.")
@@ -40,7 +40,7 @@ def tell(stage: Stage, name: str) -> None:
 def _a_cluster_with_data(stage: Stage, name: str) -> None:
     stage.say("Three real PostgreSQL servers behind an emulated Kubernetes API.")
     stage.run("hasteward", "lab", "up", "--name", name)
-    stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # the line that it has just printed
+    stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # as `lab up` has just printed
     # The service account that deploy/rbac binds for restores, not the administrator.
     repository(stage, HASTEWARD_CONTEXT="repair")
     exec_psql = (

@@ -1,4 +1,4 @@
-"""Three OpenBao servers, a backup, an accident, the way back, and a standby that dies."""
+"""The OpenBao demo: backup, data loss, restore, and the failure of a standby."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
 
 
 def tell(stage: Stage, name: str) -> None:
-    """The whole story."""
+    """Run the demo."""
     _a_cluster_with_a_secret(stage, name)
     stage.say("A repository, and a snapshot that counts only because the leader led all the time.")
     stage.run("hasteward", "init")
@@ -37,7 +37,7 @@ def _a_cluster_with_a_secret(stage: Stage, name: str) -> None:
     stage.say("Three real OpenBao servers with Raft storage behind an emulated Kubernetes API.")
     what = ("--part", "openbao", "--cluster", "bao", "--namespace", "vault", "--volume-size", "256Mi")
     stage.run("hasteward", "lab", "up", "--name", name, *what)
-    stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # the line that it has just printed
+    stage.environment["KUBECONFIG"] = str(state_dir(name).kubeconfig)  # as `lab up` has just printed
     repository(stage, HASTEWARD_CONTEXT="repair")
     secret = Lab.attach(name).client.call("GET", "/api/v1/namespaces/vault/secrets/bao-unseal")
     token = stage.folder / "root-token"

@@ -1,4 +1,4 @@
-"""Whether a pod's volumes can be mounted on its node, and how a pod waits that cannot start."""
+"""Checks that a pod's volumes can be mounted on its node, and reports why a pod cannot start."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ _OVER = {"Succeeded", "Failed"}
 
 @dataclass(frozen=True)
 class Obstacle:
-    """What stands in the way, as the event about it says."""
+    """The reason and message of a mount failure Event."""
 
     reason: str
     message: str
 
 
 def claim_of(pod: str, volume: Object) -> str:
-    """The claim that a volume of a pod is; "" when it is none. One that is made for the pod has its name."""
+    """The claim name of a pod's volume, or "" if it has none. An ephemeral claim is `POD-VOLUME`."""
     if "ephemeral" in volume:
         return f"{pod}-{volume['name']}"
     return str(volume.get("persistentVolumeClaim", {}).get("claimName", ""))
@@ -41,7 +41,7 @@ def claims_of(pod: Object) -> list[str]:
 
 
 def obstacle(store: Store, volumes: Volumes, pod: Object) -> Obstacle | None:
-    """What keeps a pod's volumes from its node: not there yet, or ReadWriteOnce and in use elsewhere."""
+    """Why a pod's volumes cannot be mounted: a claim is missing, or ReadWriteOnce and in use elsewhere."""
     meta = pod["metadata"]
     for name in claims_of(pod):
         claim = store.find(CLAIMS, meta["namespace"], name)
@@ -76,7 +76,7 @@ def _holds(other: Object, pod: Object) -> bool:
 
 
 def refuse(store: Store, pod: Object, waiting: str, message: str, reason: str) -> None:
-    """Let a pod wait: its status says why, and so does an event."""
+    """Mark a pod's containers as waiting, and record an Event with the reason."""
     meta = pod["metadata"]
 
     def change(item: Object) -> None:

@@ -1,4 +1,4 @@
-"""The life of one container process: started, entered, killed, awaited."""
+"""A container process: start, exec, kill and wait."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class RunningContainer:
         self.container = container
         self.pid = pid
         self._process = process
-        # bwrap writes the exit code here at the end; with nobody listening it would die of SIGPIPE.
+        # bwrap writes the exit code here; keep it open, or bwrap dies of SIGPIPE.
         self._status = status
 
     @classmethod
@@ -56,17 +56,17 @@ class RunningContainer:
         return running
 
     async def _begun(self) -> None:
-        """Wait till bwrap has become the container's program: before that its root is not there."""
+        """Wait until bwrap has exec'd the container's program; only then is its root in place."""
         for _ in range(500):
             if _name(self.pid) != "bwrap":
                 return
             await asyncio.sleep(0.01)
 
     async def wait(self) -> int:
-        """Wait for the end; minus the signal's number when it was killed."""
+        """Wait for the container to exit; returns its exit code, or minus the signal that killed it."""
         await ended(self._process)
         self._status.close()
-        # bwrap tells a signal of its child as 128 + signal, as a container runtime does.
+        # bwrap reports its child's death by signal as 128 + signal, as a container runtime does.
         return self._process.returncode
 
     def alive(self) -> bool:

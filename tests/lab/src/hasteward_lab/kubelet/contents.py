@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from hasteward_lab.api.store import Store
 
 Object = dict[str, Any]
-# Makes a token of an account: namespace and name.
+# Issues a service account token, given namespace and name.
 Issue = Callable[[str, str], str]
 
 _API = {"KUBERNETES_SERVICE_HOST": GATEWAY, "KUBERNETES_SERVICE_PORT": "443"}
@@ -23,7 +23,7 @@ _API |= {"KUBERNETES_SERVICE_PORT_HTTPS": "443", "KUBERNETES_PORT": f"tcp://{GAT
 
 
 def expanded(text: str, env: Mapping[str, str]) -> str:
-    """A text of a pod with the variables that it names as ``$(NAME)``; ``$$`` is one ``$``."""
+    """Expand ``$(NAME)`` references as Kubernetes does; ``$$`` escapes ``$``."""
     return re.sub(
         r"\$(?:\$|\(([^()]+)\))", lambda found: env.get(found[1], found[0]) if found[1] else "$", text
     )

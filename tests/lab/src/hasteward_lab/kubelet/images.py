@@ -1,4 +1,4 @@
-"""Images for pods that clients make: this machine's programs, under the names people know or have given."""
+"""Images for pods that clients create: well-known or custom names, backed by the host's programs."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _NAME = re.compile(r"([^/:@]+)(:[^/:@]+)?(@sha256:[0-9a-f]+)?$")
 
 
 def known(image: str) -> tuple[str, ...] | None:
-    """The usual command of an image; None when no registry here has it."""
+    """The default command of an image; None if the image is unknown."""
     return _COMMANDS.get(_short(image))
 
 

@@ -1,4 +1,4 @@
-"""The kubelet: follows the pod objects of the store, and is what exec, logs and tests reach."""
+"""The kubelet: runs the pods in the store and serves exec, logs and the control endpoints."""
 
 from __future__ import annotations
 
@@ -46,13 +46,13 @@ class Kubelet:
         self._volumes = volumes
         self._folder = folder
         self._scale = scale
-        # What a pod's account shows the API; the API server brings it.
+        # Issues service account tokens; the API server sets it.
         self.issue: contents.Issue = lambda _namespace, _account: ""
-        # Until its cluster stands a lab is in a hurry, and notices at once who is ready.
+        # While the lab starts up, probes run more often so that readiness is noticed at once.
         self.hurried = True
         self._network = Network()
         self._images: dict[str, Image] = {}
-        # What whoever asked for the lab has brought for pods of his own, by name.
+        # Custom images passed to `Lab.up`, by name.
         self.brought: Mapping[str, LabImage] = {}
         self._programs: dict[str, Program] = {}
         self._workers: dict[Key, PodWorker] = {}
@@ -60,12 +60,12 @@ class Kubelet:
         self._hosts: dict[str, str] = {}
         self._services: dict[str, str] = {}
         self._named: dict[str, str] = {}
-        # Pods that were given to this kubelet and not yet taken away again.
+        # Pods that are assigned to this kubelet and not yet removed.
         self._begun: set[Key] = set()
         store.on_change(self._changed)
 
     def set_up(self) -> None:
-        """Make the pod network."""
+        """Create the pod network."""
         self._network.set_up()
 
     @property
@@ -74,15 +74,15 @@ class Kubelet:
         return self._network
 
     def add_image(self, image: Image) -> None:
-        """Make an image known."""
+        """Register an image."""
         self._images[image.name] = image
 
     def add_program(self, image: str, program: Program) -> None:
-        """Make an image known whose program is the lab's own: see `kubelet.native`."""
+        """Register an image whose program runs inside the lab's process: see `kubelet.native`."""
         self._programs[image] = program
 
     def set_hosts(self, hosts: Mapping[str, str]) -> None:
-        """Set what some names resolve to, in all pods, whatever the Services say."""
+        """Set host names for all pods; they take precedence over Services."""
         self._named = dict(hosts)
         self._publish_hosts()
 
@@ -109,7 +109,7 @@ class Kubelet:
         return found
 
     async def run_once(self, pod: Object, name: str, argv: list[str]) -> None:
-        """Run one command to its end where a pod would run; RuntimeError if it fails."""
+        """Run one command to completion in a pod's environment; RuntimeError if it fails."""
         image = self._images[pod["spec"]["containers"][0]["image"]]
         once = {**pod, "metadata": {**pod["metadata"], "name": name, "uid": ""}}
         folder = self._folder / f"{pod['metadata']['namespace']}_{name}"
@@ -128,7 +128,7 @@ class Kubelet:
             self._network.remove(name)
             worker.clean()
 
-    # What the API asks (api.runtime.Runtime).
+    # The API server's interface (api.runtime.Runtime).
 
     def spawn(
         self, namespace: str, pod: str, argv: list[str], *, stdin: bool, tty: bool, container: str = ""
@@ -166,7 +166,7 @@ class Kubelet:
         return worker is not None and worker.running is not None and worker.log_file(previous=False) == log
 
     def log_clock(self, namespace: str, pod: str, log: Path) -> LogClock:
-        """When which part of a log was written."""
+        """The timestamps of a log."""
         return self.worker(namespace, pod).clock(log)
 
     def adopt(self, process: subprocess.Popen[bytes], held: list[IO[bytes]]) -> None:
@@ -182,10 +182,10 @@ class Kubelet:
             return
         threading.Thread(target=reap, daemon=True).start()
 
-    # What a test asks (api.admin.Hands).
+    # The control interface (api.admin.Hands).
 
     async def stop(self, namespace: str, pod: str, *, gentle: bool = False) -> None:
-        """Hold the container down, after a polite end or none."""
+        """Stop the container, gracefully if `gentle`, and keep it stopped."""
         self.worker(namespace, pod).hold(gentle=gentle)
         await self._until(namespace, pod, running=False)
 
@@ -208,14 +208,14 @@ class Kubelet:
         return running.processes() if running else []
 
     def fill(self, namespace: str, pod: str, leave: int) -> int:
-        """Fill the volume of a pod up to `leave` bytes; negative empties it again."""
+        """Fill a pod's volume until `leave` bytes are free; a negative value removes the filler."""
         for volume in self._store.get(PODS, namespace, pod)["spec"]["volumes"]:
             claim = volume.get("persistentVolumeClaim")
             if claim:
                 return self._volumes.fill(namespace, claim["claimName"], leave)
         return 0
 
-    # The pods' lives.
+    # Pod lifecycle.
 
     def _running(self, namespace: str, pod: str) -> RunningContainer:
         worker = self._workers.get((namespace, pod))
@@ -250,7 +250,7 @@ class Kubelet:
             meta = event.before["metadata"]
             worker = self._workers.get((meta["namespace"], meta["name"]))
             if worker is not None and worker.uid == meta["uid"]:
-                # Deleted by force: the object went first, the processes have to follow.
+                # Force deletion removed the object first; now kill its processes.
                 self._start(self._end(worker, 0))
 
     def _start(self, work: Any) -> None:
@@ -266,8 +266,8 @@ class Kubelet:
         meta = pod["metadata"]
         key = (meta["namespace"], meta["name"])
         self._begun.add(key)
-        while key in self._workers:  # noqa: ASYNC110 - there is one event for all pods
-            # One of that name is still on its way out.
+        while key in self._workers:  # noqa: ASYNC110 - no per-pod event to wait on
+            # An earlier pod of this name is still terminating.
             await asyncio.sleep(_HANDOVER)
         image = await self._pull(pod, key)
         if image is None or not await self._attached(pod, key):
@@ -305,7 +305,7 @@ class Kubelet:
         )
 
     async def _pull(self, pod: Object, key: Key) -> Image | None:
-        """The image of a pod; as long as nobody has it, the pod waits."""
+        """Resolve a pod's image; the pod waits while the image is unknown."""
         name = pod["spec"]["containers"][0]["image"]
         while key in self._begun:
             path = next((image.path for image in self._images.values()), ())
@@ -317,7 +317,7 @@ class Kubelet:
         return None
 
     async def _attached(self, pod: Object, key: Key) -> bool:
-        """Wait till all volumes of a pod can be mounted where it is; False when the pod went first."""
+        """Wait until all of a pod's volumes can be mounted; False if the pod is deleted first."""
         while key in self._begun:
             obstacle = attach.obstacle(self._store, self._volumes, pod)
             if obstacle is None:
@@ -327,7 +327,7 @@ class Kubelet:
         return False
 
     def _refuse(self, pod: Object, waiting: str, message: str, reason: str) -> None:
-        """Say why a pod's container cannot be made yet."""
+        """Report why a pod's container cannot be created yet."""
         attach.refuse(self._store, pod, waiting, message, reason)
 
     async def _end(self, worker: PodWorker, grace: float) -> None:
@@ -346,7 +346,7 @@ class Kubelet:
         self._unprotect(worker.namespace)
 
     def _unprotect(self, namespace: str) -> None:
-        """Let go of deleted claims that no pod uses any more."""
+        """Release terminating claims that no pod uses any more."""
         used = {claim for pod in self._store.listing(PODS, namespace) for claim in attach.claims_of(pod)}
         for claim in self._store.listing(CLAIMS, namespace):
             name = claim["metadata"]["name"]
@@ -356,7 +356,7 @@ class Kubelet:
 
 
 def _reason(log: Path) -> str:
-    """The line of a log that tells best why a program failed."""
+    """The log line that best explains why a program failed."""
     lines = log.read_text(encoding="utf-8", errors="replace").strip().splitlines() or ["it said nothing"]
     telling = [
         line for line in lines if any(word in line for word in ("No space", "PANIC", "FATAL", "error:"))

@@ -1,4 +1,4 @@
-"""When which part of a log was written: the runtime's time stamps, kept beside the file."""
+"""Timestamps for container logs, recorded separately from the file."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _MOST = 20_000
 
 
 class LogClock:
-    """Marks of (time, size); a line counts as written when the file had first grown over its start."""
+    """Samples of (time, file size); a line's timestamp is that of the first sample past its start."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -20,7 +20,7 @@ class LogClock:
         self._sizes: list[int] = []
 
     async def follow(self) -> None:
-        """Look at the file till cancelled."""
+        """Sample the file size until cancelled."""
         while True:
             self.mark()
             await asyncio.sleep(_LOOK)
@@ -33,7 +33,7 @@ class LogClock:
             self._sizes.append(size)
 
     def offset(self, since: float) -> int:
-        """Where what was written at or after a time begins."""
+        """The offset of the first output written at or after `since`."""
         self.mark()
         index = bisect.bisect_left(self._times, since)
         return self._sizes[index - 1] if index else 0

@@ -1,7 +1,7 @@
-"""Containers whose program is the lab's own: they run in this process, on a pod's volumes, in its network.
+"""Containers that run as coroutines of the lab's process, on a pod's volumes and in its network.
 
-The kubelet makes them of a pod's init containers and of all its containers but the first, when it knows the
-program of their image. They are small servers and preparations; nobody can enter them.
+The kubelet uses them for init containers and sidecars whose image has a registered program. They do not
+support exec.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Place:
 
     @property
     def program(self) -> str:
-        """The first of its arguments: what of its image is to run."""
+        """The first argument, which selects the subcommand of the image."""
         return self.args[0] if self.args else ""
 
     @property
@@ -67,7 +67,7 @@ class Place:
         return await self.inside(bind)
 
     async def reaches_api(self) -> bool:
-        """Say whether the pod has a way to the API: a program here reads the store, a real one could not."""
+        """Whether the pod can reach the API. Programs here read the store directly, so they must check."""
 
         def connect() -> None:
             socket.create_connection((GATEWAY, 443), timeout=_PATIENCE).close()
@@ -79,7 +79,7 @@ class Place:
         return True
 
     async def inside(self, work: Callable[[], T]) -> T:
-        """Do something that opens sockets, from inside the pod's network; OSError when that is gone."""
+        """Run `work` in the pod's network namespace; OSError if the namespace is gone."""
 
         def there() -> T:
             enter(self.network)
@@ -92,7 +92,7 @@ Program = Callable[[Place], Awaitable[None]]
 
 
 class Native:
-    """One such container of one pod."""
+    """One in-process container of a pod."""
 
     def __init__(self, row: Object, program: Program, place: Place) -> None:
         self.state = ContainerState(row["name"], row["image"])
@@ -101,7 +101,7 @@ class Native:
         self._place = place
 
     async def prepare(self, told: Callable[[], None]) -> None:
-        """Run it to its end as an init container; what fails is tried again."""
+        """Run it as an init container, retrying until it succeeds."""
         while True:
             self.state.started()
             told()
@@ -118,7 +118,7 @@ class Native:
             return
 
     async def serve(self, told: Callable[[], None]) -> None:
-        """Run it beside the others till it is cancelled."""
+        """Run it as a sidecar until cancelled."""
         while True:
             self.state.started()
             self.state.ready = True

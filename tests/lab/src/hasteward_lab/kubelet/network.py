@@ -11,8 +11,8 @@ from hasteward_lab.programs import find
 
 BRIDGE = "br0"
 GATEWAY = "10.88.0.1"
-#: Without one of its own a bridge takes the lowest of its ports. That changes as pods come and go, and those
-#: that knew the old one reach the API no more for half a minute.
+#: Without a fixed MAC address a bridge takes the lowest of its ports' addresses. That changes as pods come
+#: and go, and pods with a stale ARP entry then lose the API for half a minute.
 GATEWAY_MAC = "02:00:0a:58:00:01"
 SUBNET = "10.88.0.0/24"
 _NAMESPACES = Path("/run/netns")
@@ -21,7 +21,7 @@ _FIRST, _LAST = 11, 250
 
 
 def run(*argv: str) -> None:
-    """Run a program of the set-up; what it said comes with the error."""
+    """Run a setup command; RuntimeError with its stderr if it fails."""
     done = subprocess.run([find(argv[0]), *argv[1:]], capture_output=True, text=True, check=False)
     if done.returncode:
         raise RuntimeError(f"{' '.join(argv)}: {done.stderr.strip() or done.returncode}")
@@ -45,7 +45,7 @@ class Network:
         self._links: dict[str, tuple[str, str]] = {}
 
     def set_up(self) -> None:
-        """Make the bridge; `/run` must already be the lab's own."""
+        """Create the bridge; `/run` must already be the lab's private mount."""
         run("ip", "link", "set", "lo", "up")
         run("ip", "link", "add", BRIDGE, "address", GATEWAY_MAC, "type", "bridge")
         run("ip", "addr", "add", f"{GATEWAY}/24", "dev", BRIDGE)

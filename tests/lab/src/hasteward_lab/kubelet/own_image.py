@@ -1,4 +1,4 @@
-"""The image ``hasteward``: this very installation, as the operator and its Jobs run it."""
+"""The image ``hasteward``: the current installation, for the operator and its Jobs."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from hasteward_lab.state import LabImage
 
 
 def own_image() -> LabImage:
-    """Its folders are the programs' and those in which this interpreter finds its modules."""
+    """Build the image from this interpreter's program and module directories."""
     restic = shutil.which("restic")
     programs = [f"{sys.prefix}/bin", *([str(Path(restic).parent)] if restic else [])]
-    # `python -m` looks where it was started, too; that is no part of the installation
+    # `python -m` adds the working directory to sys.path, but it is not part of the installation.
     found = (entry for entry in sys.path if Path(entry).is_dir() and Path(entry) != Path.cwd())
     modules = [sys.prefix, sys.base_prefix, *found]
     folders = dict.fromkeys(folder for folder in (*programs, *modules) if Path(folder).is_absolute())
-    # what is in /usr is in every pod
+    # /usr is mounted in every pod anyway.
     return LabImage("hasteward", ("hasteward",), tuple(one for one in folders if not one.startswith("/usr/")))

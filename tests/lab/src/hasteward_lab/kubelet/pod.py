@@ -1,4 +1,4 @@
-"""One pod: its container is started, probed, restarted with back-off, held, and ended."""
+"""Runs one pod: starts, probes, restarts with back-off, holds and stops its container."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 
 _LONG_RUN = 600.0
-# What a container runtime reports for a container that could not even begin.
+# The exit code that a container runtime reports when a container fails to start.
 _NOT_STARTED = 128
-# Bytes of a termination message; of a log half as much.
+# The maximum size of a termination message; half of it if it is taken from the log.
 _MESSAGE = 4096
 
 
@@ -64,7 +64,7 @@ class PodWorker:
         self._pod = pod
         self._spec: Object = pod["spec"]
         self._clocks: dict[Path, LogClock] = {}
-        # The phase of a pod that will not run again.
+        # The final phase, once the pod has terminated.
         self.over = ""
         self._image = image
         self._store = store
@@ -83,7 +83,7 @@ class PodWorker:
         self._wake = asyncio.Event()
 
     def container(self, argv: tuple[str, ...] | None = None) -> Container:
-        """The container as the pod's object describes it, or another command in the same place."""
+        """Build the container from the pod spec, optionally with a different command."""
         row = self._spec["containers"][0]
         env = contents.environment(self._store, self._pod, row, self.address)
         return Container(
@@ -100,8 +100,8 @@ class PodWorker:
     def _message(self) -> Path:
         return self.folder / "termination-log"
 
-    def _last_words(self, code: int) -> str:
-        """What the container has left in its file, or the end of its log if the pod wants that."""
+    def _termination_message(self, code: int) -> str:
+        """The termination message, or the tail of the log under FallbackToLogsOnError."""
         told = self._message.read_text(encoding="utf-8", errors="replace")[:_MESSAGE]
         policy = self._spec["containers"][0].get("terminationMessagePolicy")
         log = self.log_file(previous=False)
@@ -110,7 +110,7 @@ class PodWorker:
         return log.read_text(encoding="utf-8", errors="replace")[-_MESSAGE // 2 :]
 
     def set_hosts(self, hosts: Mapping[str, str]) -> None:
-        """Rewrite /etc/hosts in place, for it is bound into the running container."""
+        """Rewrite /etc/hosts in place, because it is bind-mounted into the running container."""
         lines = ["127.0.0.1 localhost", f"{self.address} {self.name}"]
         lines += [f"{address} {name}" for name, address in sorted(hosts.items())]
         path = self.folder / "etc/hosts"
@@ -133,7 +133,7 @@ class PodWorker:
         self._beside = self._natives(self._spec["containers"][1:])
 
     def _natives(self, rows: list[Object]) -> list[Native]:
-        """The containers whose program is the lab's own."""
+        """Create the in-process containers (see `kubelet.native`)."""
         known = [row for row in rows if row["image"] in self._programs]
         return [Native(row, self._programs[row["image"]], self._place(row)) for row in known]
 
@@ -153,21 +153,21 @@ class PodWorker:
         for native in (*self._first, *self._beside):
             if container == native.state.name:
                 return native.log if native.log.exists() and not previous else None
-        # While it waits for its next start, the one that ended is both.
+        # During back-off, the current and the previous log are the same.
         number = self._state.starts - (1 if previous and "running" in self._state.state else 0)
         path = self.folder / f"logs/{number}.log"
         return path if number > 0 and path.exists() else None
 
     def is_native(self, container: str) -> bool:
-        """Say whether the program of a container is the lab's own: there is nothing in it to be run."""
+        """Whether a container runs in-process, and so does not support exec."""
         return any(native.state.name == container for native in (*self._first, *self._beside))
 
     def clock(self, log: Path) -> LogClock:
-        """When which part of a log was written."""
+        """The timestamps of a log."""
         return self._clocks.setdefault(log, LogClock(log))
 
     async def run(self) -> None:
-        """Prepare the pod, then keep its containers running until it is to end."""
+        """Run the init containers, then keep the others running until the pod ends."""
         try:
             await self._prepare_natives()
             await self._run_first()
@@ -198,7 +198,7 @@ class PodWorker:
                 break
             if time.monotonic() - began > _LONG_RUN * self._scale:
                 self._state.restarts = 0
-            self._state.ended(code, self._last_words(code))
+            self._state.ended(code, self._termination_message(code))
             self.over = _outcome(self._spec.get("restartPolicy", "Always"), code)
             self._publish()
             if self.over:
@@ -214,7 +214,7 @@ class PodWorker:
         return self._ending
 
     async def end(self, grace: float) -> None:
-        """End the container: politely for a while, then not."""
+        """Stop the container gracefully, and kill it after `grace` seconds."""
         self._ending = True
         self._wake.set()
         running = self.running
@@ -230,7 +230,7 @@ class PodWorker:
         await running.wait()
 
     def hold(self, *, gentle: bool = False) -> None:
-        """Kill the container, or ask it to end, and keep it down."""
+        """Kill the container, or send SIGTERM if `gentle`, and keep it stopped."""
         self._held = True
         if self.running and gentle:
             self.running.signal(signal.SIGTERM)
@@ -324,7 +324,7 @@ class PodWorker:
         return mounts
 
     def _scratch(self, volume: Object, mount: Object) -> Path:
-        """Where a volume of the pod's own is: one folder each, or one for all subPaths of an emptyDir."""
+        """The host directory of a pod-local volume. An emptyDir is keyed by its subPath, if any."""
         if {"secret", "configMap", "projected"} & set(volume):
             return self.folder / "scratch" / str(volume["name"]) / str(mount.get("subPath", ""))
         source = self.folder / "scratch" / str(mount.get("subPath", mount["name"]))

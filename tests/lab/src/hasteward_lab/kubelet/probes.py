@@ -18,13 +18,13 @@ if TYPE_CHECKING:
     from hasteward_lab.kubelet.container import RunningContainer
 
 Object = dict[str, Any]
-# An event: Normal or Warning, reason, message.
+# Records an Event: type, reason, message.
 Tell = Callable[[str, str, str], None]
 
 _LEAST, _LEAST_TIMEOUT = 0.5, 2.0
-# While a lab is made, coming up is noticed at once, whatever the period.
-_HURRIED, _RETURNING = 0.1, 1.0
-#: threads that go from network to network and do nothing else
+# Shorter probe periods, so that readiness is noticed at once while the lab starts.
+_FIRST_START_PERIOD, _RESTART_PERIOD = 0.1, 1.0
+#: Dedicated threads, because they switch network namespaces.
 WANDERERS = ThreadPoolExecutor(max_workers=8, thread_name_prefix="probe")
 
 
@@ -49,18 +49,18 @@ class Prober:
         self._hurried = hurried
 
     async def follow(self, ready: Callable[[bool], None]) -> None:
-        """Tell each change of readiness; returns when the container has to be killed."""
+        """Report each change of readiness; returns when the container must be killed."""
         if not await self._started():
             self._restarts("startup")
             return
-        ready(False)  # noqa: FBT003 - it takes nothing else
+        ready(False)  # noqa: FBT003 - its only argument
         watching = [asyncio.create_task(self._readiness(ready)), asyncio.create_task(self._liveness())]
         try:
             done, _ = await asyncio.wait(watching, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
                 task.result()
-            # Its polite end may take half an hour; nobody is to be sent there meanwhile.
-            ready(False)  # noqa: FBT003 - it takes nothing else
+            # Graceful shutdown can take 30 minutes; mark the pod not ready now.
+            ready(False)  # noqa: FBT003 - its only argument
             self._restarts("liveness")
         finally:
             for task in watching:
@@ -79,12 +79,12 @@ class Prober:
             return True
         budget = self._period(probe) * int(probe.get("failureThreshold", 3))
         deadline = time.monotonic() + budget
-        # Only the last failure is an event: a hurried lab asks ten times as often as a kubelet.
+        # Record only the last failure: a starting lab probes ten times as often as a kubelet.
         while why := await self._failure(probe):
             if time.monotonic() > deadline:
                 self._failed("Startup", why)
                 return False
-            await asyncio.sleep(_HURRIED if self._hurried() else self._period(probe))
+            await asyncio.sleep(_FIRST_START_PERIOD if self._hurried() else self._period(probe))
         return True
 
     async def _readiness(self, ready: Callable[[bool], None]) -> None:
@@ -107,7 +107,7 @@ class Prober:
                     ready(now_ready)
             period = self._period(probe)
             if self._hurried() and not now_ready:
-                period = min(period, _RETURNING if begun else _HURRIED)
+                period = min(period, _RESTART_PERIOD if begun else _FIRST_START_PERIOD)
             await asyncio.sleep(period)
 
     async def _liveness(self) -> None:
@@ -127,11 +127,11 @@ class Prober:
         return max(float(probe.get("periodSeconds", 10)) * self._scale, _LEAST)
 
     async def _failure(self, probe: Object) -> str:
-        """Why a probe does not pass now; empty when it does."""
+        """Run a probe; returns why it failed, or "" if it passed."""
         timeout = max(float(probe.get("timeoutSeconds", 1)) * self._scale, _LEAST_TIMEOUT)
         if "exec" not in probe:
-            # The socket's own clock decides. One of this loop would also count what the lab itself was late
-            # by on a busy machine, and end a server that had answered.
+            # Use the socket's timeout. An event loop timeout would include the lab's own delays on a busy
+            # machine, and kill a server that had answered.
             return await asyncio.get_running_loop().run_in_executor(WANDERERS, self._asks, probe, timeout)
         command = probe["exec"]["command"]
         try:
@@ -142,7 +142,7 @@ class Prober:
         return (done.stdout + done.stderr).decode(errors="replace") or "no output" if done.returncode else ""
 
     def _asks(self, probe: Object, timeout: float) -> str:
-        """From the pod's own network, for a kubelet is on the pod's node: no partition is between them."""
+        """Probe from inside the pod's network: a kubelet runs on the same node, so partitions spare it."""
         enter(self._namespace)
         what = probe.get("httpGet") or probe.get("tcpSocket") or {}
         port = what.get("port")
@@ -162,7 +162,7 @@ def _got(connection: socket.socket, what: Object) -> str:
     with stream:
         stream.sendall(f"GET {what.get('path', '/')} HTTP/1.0\r\nHost: pod\r\n\r\n".encode())
         words = stream.recv(64).split(b" ", 2)
-        # Read to the end, so that the server is not met by a reset.
+        # Read to EOF, so that the server does not see a connection reset.
         with contextlib.suppress(OSError):
             while stream.recv(4096):
                 pass
@@ -172,7 +172,7 @@ def _got(connection: socket.socket, what: Object) -> str:
 
 @functools.cache
 def _tls() -> ssl.SSLContext:
-    """A context that verifies nothing, as a kubelet's; made once, for making it costs more than using it."""
+    """A TLS context without verification, as a kubelet uses; cached because it is slow to create."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE

@@ -11,7 +11,7 @@ from pathlib import Path
 from hasteward_lab.kubelet.network import Network
 from hasteward_lab.programs import find
 
-# What a container's /etc takes from the machine: nothing about its users, hosts or secrets.
+# The host's /etc entries that a container gets; none describes users, hosts or secrets.
 _ETC = (
     "alternatives",
     "ld.so.cache",
@@ -34,13 +34,13 @@ class Image:
     path: tuple[str, ...]
     binds: tuple[str, ...] = ()
     prepare: Callable[[str, Path], None] = field(default=lambda _pod, _scratch: None)
-    # A container of the operator has a read-only root; a client's usually may write to its own.
+    # The operators' containers have a read-only root; those of clients are usually writable.
     writable: bool = False
     # Programs of this machine that are not in the image.
     hidden: tuple[str, ...] = ()
     # What runs when the pod names no command, with the pod's arguments behind it.
     entrypoint: tuple[str, ...] = ()
-    # Folders it has beside the usual ones.
+    # Additional directories to create.
     folders: tuple[str, ...] = ()
     # Files of its own below /etc: name and content.
     etc: tuple[tuple[str, str], ...] = ()
@@ -65,7 +65,7 @@ class Container:
     env: dict[str, str]
     mounts: tuple[Mount, ...]
     etc: Path
-    # The file for its last words, which the kubelet reads.
+    # The termination message file.
     message: Mount | None = None
 
     def environment(self) -> dict[str, str]:
@@ -90,7 +90,7 @@ def write_etc(folder: Path, image: Image, pod: str) -> None:
 
 
 def _root(image: Image) -> list[str]:
-    """A root of its own: the machine's programs read-only, nothing else of the machine."""
+    """Arguments for a new root file system that has only the host's programs, read-only."""
     argv = ["--ro-bind", "/usr", "/usr"]
     for name in _TOP:
         path = Path("/") / name
@@ -103,7 +103,7 @@ def _root(image: Image) -> list[str]:
     for name in ("home", "root", "tmp", "opt", "srv", "var/tmp", "var/lib/postgresql", *image.folders):
         argv += ["--dir", f"/{name}"]
     for name in image.hidden:
-        # bubblewrap refuses to mount on a link; one that leads out of /usr is dangling in the container
+        # bubblewrap cannot mount on a symlink; one that points outside /usr dangles anyway.
         program = Path("/usr/bin", name).resolve()
         if program.exists() and program.is_relative_to("/usr"):
             argv += ["--ro-bind", "/dev/null", str(program)]
@@ -122,7 +122,7 @@ def command(container: Container, status_descriptor: int) -> list[str]:
     argv += ["--dev", "/dev"]
     if container.message:
         argv += ["--bind", str(container.message.source), container.message.target]
-    # Nobody but root makes files in /dev, and a server tells by that where its log can go.
+    # Only root may create files in /dev; servers rely on that to decide where they can log.
     argv += [
         "--tmpfs",
         "/dev/shm",
@@ -135,7 +135,7 @@ def command(container: Container, status_descriptor: int) -> list[str]:
     ]
     for mount in container.mounts:
         argv += ["--ro-bind" if mount.read_only else "--bind", str(mount.source), mount.target]
-        # a checkout in /tmp would be hidden by a volume there
+        # A volume at /tmp would hide a checkout there, so bind it again on top.
         for folder in image.binds:
             if not mount.read_only and Path(mount.target) in Path(folder).parents:
                 argv += ["--ro-bind", folder, folder]
@@ -149,8 +149,8 @@ def command(container: Container, status_descriptor: int) -> list[str]:
     return [*argv, "--", *container.argv]
 
 
-#: only a child is in the container's process namespace. Its parent keeps no end of its pipes, so that one
-#: which the command closes is closed, and ends as the command does
+#: Only a child enters the container's PID namespace, so fork. The parent closes its copies of the pipes, so
+#: that a close by the command takes effect, and then exits as the command does.
 _CHILD = """$p = fork // die $!;
 exec { $ARGV[0] } @ARGV or exit 127 if !$p;
 close $_ for *STDIN, *STDOUT, *STDERR;
@@ -179,5 +179,5 @@ def has_program(pid: int, program: str, path: str) -> bool:
 
 
 def _is_there(path: Path) -> bool:
-    """Say whether there is a file, and not a hidden one; links would lead out of the container."""
+    """Whether a file exists and is not masked. Symlinks are not followed: they would resolve on the host."""
     return os.path.lexists(path) and not stat.S_ISCHR(path.lstat().st_mode)

@@ -1,9 +1,9 @@
-"""What runs in the usual images of database servers: made at the first start, as their entry points do."""
+"""Entry points for common database images, which initialize the data directory at first start."""
 
 from __future__ import annotations
 
-# Like the image of that name: data in /var/lib/mysql, socket where clients look for it, root's password from
-# the environment. A small server, and quick rather than safe: a lab ends anyway.
+# Like the official image: data in /var/lib/mysql, the default socket, root's password from the environment.
+# Tuned for small size and speed, not durability.
 _MARIADB = r"""
 set -e
 mkdir -p /var/lib/mysql /run/mysqld
@@ -21,5 +21,5 @@ exec mariadbd --no-defaults --user="$who" --datadir=/var/lib/mysql --socket=/run
   --performance-schema=OFF $first
 """
 
-#: the command of an image
+#: entry points by image name
 COMMANDS = {"mariadb": ("sh", "-c", _MARIADB)}

@@ -13,7 +13,7 @@ _BACK_OFF_FIRST, _BACK_OFF_MOST = 10.0, 300.0
 
 
 def back_off(restarts: int) -> float:
-    """Seconds a container waits before it is started again: the first time none, then 10, 20, 40 ..."""
+    """The restart back-off in seconds: 0 the first time, then 10, 20, 40 ..."""
     return 0.0 if restarts <= 1 else min(_BACK_OFF_FIRST * 2 ** (restarts - 2), _BACK_OFF_MOST)
 
 
@@ -32,13 +32,13 @@ class ContainerState:
     starting: bool = False
 
     def started(self) -> None:
-        """The container runs."""
+        """Record that the container has started."""
         self.starts += 1
         self.ready = False
         self.state = {"running": {"startedAt": now()}}
 
     def ended(self, code: int, message: str = "") -> None:
-        """The container ended with this exit code, and perhaps left a message."""
+        """Record the container's exit code and termination message."""
         begun = self.state.get("running", {}).get("startedAt", now())
         ended = {
             "exitCode": code,
@@ -53,14 +53,14 @@ class ContainerState:
         self.state = {"terminated": ended}
 
     def waiting(self, seconds: float, pod: str, namespace: str) -> None:
-        """The container waits for its next start."""
+        """Record that the container is in CrashLoopBackOff."""
         message = f"back-off {int(seconds)}s restarting failed container={self.name} pod={pod}_{namespace}"
         self.ready = False
         self.state = {"waiting": {"reason": "CrashLoopBackOff", "message": message}}
 
     @property
     def container_id(self) -> str:
-        """A new one for each start, as a container runtime has it."""
+        """The container ID, which changes with each start."""
         return f"containerd://{self.starts:064x}"
 
     def to_json(self) -> Object:
@@ -85,9 +85,9 @@ def pod_status(
     ended: str = "",
     first: list[ContainerState] | None = None,
 ) -> Object:
-    """The status of a pod whose containers are in these states; `ended` is the phase of one that is over.
+    """Build a pod's status from its container states.
 
-    `first` are the init containers, if there are any.
+    `ended` is the final phase of a terminated pod; `first` are the init containers.
     """
     ready = all(container.ready for container in containers)
     begun = any(container.starts for container in containers)

@@ -29,7 +29,7 @@ class Volumes:
         self.root = root
 
     def path(self, namespace: str, claim: str) -> Path:
-        """Where a claim is mounted, there or not."""
+        """The mount point of a claim, whether or not it exists."""
         return self.root / f"{namespace}_{claim}"
 
     def provision(self, namespace: str, claim: str, size: str) -> Path:
@@ -53,7 +53,9 @@ class Volumes:
             path.rmdir()
 
     def fill(self, namespace: str, claim: str, leave: int) -> int:
-        """Fill a volume up to `leave` bytes and return what is free; negative takes it away again."""
+        """Fill a volume until `leave` bytes are free and return the free bytes; negative removes
+        the filler.
+        """
         path = self.path(namespace, claim)
         ballast = path / _BALLAST
         ballast.unlink(missing_ok=True)

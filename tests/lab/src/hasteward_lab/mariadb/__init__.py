@@ -1,1 +1,1 @@
-"""A Galera cluster of real MariaDB servers, and mariadb-operator as far as it matters to others."""
+"""A Galera cluster of real MariaDB servers, and an emulation of mariadb-operator's visible behaviour."""

@@ -36,7 +36,7 @@ class Agent:
                 runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.1)
                 runners.append(runner)
                 await runner.setup()
-                # what the kubelet asks is never secured
+                # The probe port never uses TLS.
                 secure = tls.FOLDER in place.mounts and port == AGENT_PORT
                 context = tls.of_agent(place.mounts[tls.FOLDER]) if secure else None
                 await web.SockSite(runner, await place.listen(port), ssl_context=context).start()
@@ -57,7 +57,7 @@ class _OneAgent:
         self._env = dict(place.env)
 
     def api(self) -> web.Application:
-        """What the operator asks."""
+        """The API that the operator calls."""
         app = web.Application(middlewares=[self._authenticated])
         app.router.add_get("/health", _well)
         app.router.add_get("/api/galera/state", self._state)
@@ -68,7 +68,7 @@ class _OneAgent:
         return app
 
     def probes(self) -> web.Application:
-        """What the kubelet asks."""
+        """The kubelet's probes."""
         app = web.Application()
         app.router.add_get("/health", _well)
         app.router.add_get("/liveness", self._liveness)
@@ -131,7 +131,7 @@ class _OneAgent:
         return web.Response()
 
     async def _liveness(self, _request: web.Request) -> web.Response:
-        """While the recovery latch is set nobody is killed."""
+        """Liveness always passes while the cluster is in recovery (GaleraReady=False)."""
         found = self._store.find(MARIADBS, self._place.namespace, self._env["MARIADB_NAME"])
         latched = found is not None and condition(found, "GaleraReady") == "False"
         if latched and await self._place.reaches_api():

@@ -1,4 +1,4 @@
-"""Stands a Galera cluster up on the kubelet by asking its operator for one, as a user would."""
+"""Creates a Galera cluster by submitting a MariaDB object to the emulated operator."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ Object = dict[str, Any]
 Say = Callable[[str], None]
 
 _PATIENCE = 90.0
-#: what this machine may have and the database image has not
+#: host programs that the database image lacks
 _NOT_IN_IMAGE = ("jq", "zstd", "kubectl")
 
 
 class MariaDBCluster:
-    """One MariaDB: its objects, its operator, and what its pods are made of."""
+    """One MariaDB cluster: its objects, its operator and its images."""
 
     def __init__(self, lab: LabConfig, store: Store, kubelet: Kubelet, volumes: Volumes) -> None:
         self._lab = lab
@@ -66,7 +66,7 @@ class MariaDBCluster:
         await (self._init if place.program == "init" else self._agent)(place)
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """What a test may ask: whether the operator and its webhook run."""
+        """Control endpoints, for example to stop and start the operator and its webhook."""
 
         async def operator(body: Object) -> Object:
             if body.get("up", True):
@@ -100,21 +100,21 @@ class MariaDBCluster:
         }
 
     def _volumes_of(self, pod: str) -> tuple[Path, Path]:
-        """Where a member's data and its configuration lie."""
+        """The host paths of a member's data and configuration."""
         namespace = self._lab.namespace
         storage = self._volumes.path(namespace, f"storage-{pod}")
         own = self._volumes.path(namespace, f"galera-{pod}")
         return (storage, own) if own.exists() else (storage / "storage", storage / "galera")
 
     def webhooks(self) -> dict[Resource, Callable[[Object, Object | None], None]]:
-        """Who has a say in writes to the operator's kinds, and to its claims."""
+        """The admission webhooks for MariaDBs and claims."""
         return {kinds.MARIADBS: self._webhook.check, CLAIMS: partial(storage.admit, self._store)}
 
     async def create(self, say: Say) -> None:
-        """Ask for the cluster; returns when the operator calls it healthy."""
+        """Create the cluster; returns when the operator reports it healthy."""
         lab, store = self._lab, self._store
         kinds.install_definitions(store)
-        self._settle()
+        self._install_operator()
         self._grant()
         members = int(lab.spec.get("replicas", lab.members))
         add_nodes(store, members)
@@ -134,14 +134,14 @@ class MariaDBCluster:
             raise RuntimeError(self._last_words(members)) from None
         self._init.born()
 
-    def _settle(self) -> None:
-        """The operator's own namespace, and who it is there."""
+    def _install_operator(self) -> None:
+        """Create the operator's namespace and service account."""
         namespace, account = trust.OPERATOR
         self._store.create(NAMESPACES, {"metadata": {"name": namespace}, "status": {"phase": "Active"}})
         self._store.create(ACCOUNTS, {"metadata": {"name": account, "namespace": namespace}})
 
     def _grant(self) -> None:
-        """The roles of `deploy/galera`, with the name of this cluster's Secret, as its comment asks for."""
+        """Install the roles of `deploy/galera`, filling in the name of this cluster's Secret."""
         for item in bootstrap.shipped(
             bootstrap.manifests().with_name("galera"), self._lab.namespace, ("kustomization.yaml",)
         ):
@@ -151,10 +151,10 @@ class MariaDBCluster:
             self._store.create(bootstrap.KINDS[item["kind"]], item)
 
     async def settled(self) -> None:
-        """Nothing is left to happen: the operator has called it healthy."""
+        """Return at once: `create` has already waited for a healthy cluster."""
 
     async def follow(self) -> None:
-        """Be the operator till the lab ends; it runs by itself."""
+        """Block until the lab stops; the operator runs in its own tasks."""
         await asyncio.Event().wait()
 
     def _ready(self) -> set[str]:
@@ -175,7 +175,7 @@ class MariaDBCluster:
 
 
 async def _told(read: Callable[[], Object]) -> Object:
-    """What a look found, or why it found nothing."""
+    """Run `read` in a thread; returns its result, or the reason why it failed."""
     try:
         return await asyncio.to_thread(read)
     except UnreadableError as error:
@@ -213,7 +213,7 @@ def picture(name: str) -> Image:
 
 
 def default_spec(lab: LabConfig, image: str) -> Object:
-    """A small cluster whose members have time to get a state transfer, which no factor shortens."""
+    """A small cluster whose timeouts allow for a state transfer, which `time_scale` does not speed up."""
     return {
         "image": image,
         "replicas": lab.members,
@@ -230,7 +230,7 @@ def default_spec(lab: LabConfig, image: str) -> Object:
 
 
 def merged(base: Object, more: Object) -> Object:
-    """A spec with another laid over it."""
+    """Deep-merge `more` into `base`."""
     result = dict(base)
     for key, value in more.items():
         both = isinstance(value, dict) and isinstance(result.get(key), dict)

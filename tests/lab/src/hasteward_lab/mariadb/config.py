@@ -9,13 +9,13 @@ from hasteward_lab.mariadb.names import Names
 
 Object = dict[str, Any]
 
-# Less, and a busy machine suspects its neighbours of being dead.
+# With a shorter timeout, members on a busy machine suspect each other of being dead.
 _LEAST_SUSPECT = 2.0
 LIBRARY = "/usr/lib/galera/libgalera_smm.so"
-#: an image's own file: the server and its clients read what is mounted there
+#: The image's my.cnf, which includes the mounted configuration directories.
 BASE_CNF = "[client-server]\n!includedir /etc/mysql/conf.d/\n!includedir /etc/mysql/mariadb.conf.d/\n"
 DEFAULT_CNF = "[mariadb]\nskip-name-resolve\ntemp-pool\nignore_db_dirs = 'lost+found'\n"
-#: small and quick: a lab has little memory, and ends anyway
+#: Tuned for low memory use and speed, not durability.
 MY_CNF = """[mariadb]
 innodb_buffer_pool_size=24M
 innodb_log_file_size=8M
@@ -31,7 +31,7 @@ max_connections=60
 
 
 def provider_options(scale: float) -> dict[str, str]:
-    """What a lab sets by `providerOptions`: a small gcache, and group communication as quick as its clock."""
+    """The lab's `providerOptions`: a small gcache, and timeouts scaled by `time_scale`."""
     period = max(5.0 * scale, _LEAST_SUSPECT)
     return {
         "gcache.size": "16M",
@@ -81,7 +81,7 @@ def galera_cnf(mariadb: Object, names: Names, pod: str, address: str, password: 
     return text + (tls.SST if secure and spec["tls"].get("galeraSSTEnabled") else "")
 
 
-#: the image's entry point: an empty data directory becomes a server with root's accounts
+#: The image's entry point: initializes an empty data directory and creates the root accounts.
 ENTRYPOINT = r"""
 set -eu
 case "${1:-}" in

@@ -15,7 +15,7 @@ _RECOVERED = re.compile(r"WSREP: Recovered position: ([0-9a-f-]{36}):(-?\d+)")
 
 
 class CorruptError(ValueError):
-    """A state file is there and says nothing sensible."""
+    """A state file exists but cannot be parsed."""
 
 
 @dataclass(frozen=True)
@@ -29,7 +29,7 @@ class GaleraState:
 
     @classmethod
     def parse(cls, text: str) -> GaleraState:
-        """Read the file; CorruptError when one of the four keys is missing or makes no sense."""
+        """Parse the file; CorruptError if one of the four keys is missing or invalid."""
         rows = (line.partition(":") for line in text.splitlines() if not line.startswith("#"))
         found = {key.strip(): value.strip() for key, colon, value in rows if colon}
         try:
@@ -46,7 +46,7 @@ class GaleraState:
         )
 
     def to_json(self) -> dict[str, str | int | bool]:
-        """As the agent tells it."""
+        """The state as the agent's API returns it."""
         return {
             "version": self.version,
             "uuid": self.uuid,
@@ -65,7 +65,7 @@ def read_state(data: Path) -> GaleraState | None:
 
 
 def write_bootstrap(config: Path) -> None:
-    """Let the next start of the server begin a cluster."""
+    """Make the server bootstrap a new cluster at its next start."""
     (config / BOOTSTRAP_CNF).write_text(_BOOTSTRAP, encoding="ascii")
 
 

@@ -1,4 +1,4 @@
-"""What a test does to a Galera cluster, and what it looks at, beyond what every lab can."""
+"""Galera-specific helpers for tests: manipulate and inspect a cluster."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def wsrep(lab: Lab, pod: str) -> dict[str, str]:
 
 
 def told(lab: Lab, pod: str) -> str:
-    """`Synced 3`, `non-Primary 1` and the like; empty when a member cannot be asked."""
+    """A member's state and cluster size, such as `Synced 3` or `non-Primary 1`; empty if unreachable."""
     with contextlib.suppress(LabError):
         seen = wsrep(lab, pod)
         state = seen["local_state_comment"] if seen["cluster_status"] == "Primary" else seen["cluster_status"]
@@ -40,7 +40,7 @@ def state(lab: Lab, pod: str) -> Object:
 
 
 def position(lab: Lab, pod: str) -> tuple[str, int]:
-    """What `--wsrep-recover` finds in a copy of a member's data; LabError when there is no way in."""
+    """Run `--wsrep-recover` on a copy of a member's data; LabError if that fails."""
     found = _galera(lab, "position", pod)
     if "reason" in found:
         raise LabError(f"{pod}: {found['reason']}")
@@ -48,7 +48,7 @@ def position(lab: Lab, pod: str) -> tuple[str, int]:
 
 
 def rows(lab: Lab, pod: str, schema: str, table: str, column: str) -> list[str]:
-    """A column's different values in a recovered copy of a member's data; LabError if there is no way in."""
+    """The distinct values of a column in a recovered copy of a member's data; LabError if unreadable."""
     found = _galera(lab, "rows", pod, schema=schema, table=table, column=column)
     if "reason" in found:
         raise LabError(f"{pod}: {found['reason']}")
@@ -69,7 +69,7 @@ def suspend(lab: Lab, *, on: bool = True) -> None:
 
 
 def webhook(lab: Lab, *, up: bool) -> None:
-    """Let the operator's webhook answer, or not."""
+    """Start or stop the operator's webhook."""
     lab.client.lab("POST", "webhook", {"up": up})
 
 
@@ -80,7 +80,7 @@ def condition(lab: Lab, kind: str, field: str = "status") -> str:
 
 
 def latch(lab: Lab, *, on: bool = True) -> None:
-    """Set the latch of the recovery, or open it: the condition GaleraReady."""
+    """Set GaleraReady=False, which puts the operator into recovery, or clear it with `on=False`."""
     listed = lab.cluster_object()["status"]["conditions"]
     for row in listed:
         if row["type"] == "GaleraReady":
@@ -94,10 +94,10 @@ def latch(lab: Lab, *, on: bool = True) -> None:
 
 
 def healthy(lab: Lab, timeout: float = 60.0) -> None:
-    """Wait till the operator calls the cluster healthy, and every member agrees.
+    """Wait until the operator reports the cluster healthy and every member is Synced.
 
-    On a busy machine a joiner may be ended while it is sent the data, and MariaDB's donor then waits for
-    somebody who will not come. Such a donor is killed once, as one on call would do it.
+    On a busy machine a joiner may be killed during a state transfer, and its donor then hangs. Such a donor
+    is killed once.
     """
     members = int(lab.cluster_object()["spec"]["replicas"])
     deadline = time.monotonic() + timeout
@@ -121,7 +121,7 @@ def healthy(lab: Lab, timeout: float = 60.0) -> None:
 
 @contextlib.contextmanager
 def well(**wishes: Any) -> Iterator[Lab]:
-    """A Galera lab that is healthy."""
+    """Start a Galera lab and wait until it is healthy."""
     from hasteward_lab.lab import Lab
 
     with Lab.up(part="mariadb", **wishes) as lab:

@@ -30,8 +30,8 @@ _IST = re.compile(r"ist\.recv_addr=[0-9.]+:4568")
 class Init:
     """`mariadb-operator init galera`.
 
-    One thing no real one does, while the lab itself comes up: a joiner finds a copy of the first member's
-    database on its volume, and needs no state transfer, which takes five seconds whatever the data.
+    One deviation speeds up the lab's start: joiners get a copy of the first member's data, which avoids a
+    state transfer that takes five seconds regardless of size.
     """
 
     def __init__(self, store: Store, volumes: Volumes) -> None:
@@ -40,11 +40,11 @@ class Init:
         self._quick = True
 
     def born(self) -> None:
-        """The lab is up: from now on nobody is helped."""
+        """Stop seeding joiners, now that the lab is up."""
         self._quick = False
 
     async def __call__(self, place: Place) -> None:
-        """Do all of it, then end. It never takes a stale 1-bootstrap.cnf away."""
+        """Run the init container. It never removes a stale 1-bootstrap.cnf."""
         names = Names(place.env["MARIADB_NAME"], place.namespace)
         data, folder = place.mounts[DATA], place.mounts[CONFIG]
         found = self._store.find(MARIADBS, names.namespace, names.cluster)
@@ -63,12 +63,12 @@ class Init:
             else:
                 await self._until_ready(names, number - 1, place)
                 if self._quick:
-                    await self._help(place, names)
+                    await self._seed(place, names)
         for name in _LEFT_OVER:
             (data / name).unlink(missing_ok=True)
 
-    async def _help(self, place: Place, names: Names) -> None:
-        """Let a first joiner begin where the first member is."""
+    async def _seed(self, place: Place, names: Names) -> None:
+        """Seed a joiner's volume with a copy of the first member's data."""
         first, target = names.pod(0), place.mounts[DATA]
         address = str(self._store.get(PODS, names.namespace, first)["status"]["podIP"])
         source = self._volumes.path(names.namespace, f"storage-{first}") / target.name
@@ -87,12 +87,12 @@ class Init:
     async def _until_ready(self, names: Names, number: int, place: Place) -> None:
         pod = names.pod(number)
         place.say(f"waiting for {pod}")
-        while not is_ready(self._store.find(PODS, names.namespace, pod) or {}):  # noqa: ASYNC110 - only asking tells
+        while not is_ready(self._store.find(PODS, names.namespace, pod) or {}):  # noqa: ASYNC110 - polled
             await asyncio.sleep(_LOOK)
 
 
 def configured(mariadb: Object) -> bool:
-    """Say whether the cluster was whole once."""
+    """Whether the cluster has ever been fully formed (GaleraConfigured)."""
     return condition(mariadb, "GaleraConfigured") == "True"
 
 

@@ -23,7 +23,7 @@ MARIADBS = Resource(
 USERS = Resource(GROUP, VERSION, "users", "User", short_names=("umdb",), has_status=True)
 GRANTS = Resource(GROUP, VERSION, "grants", "Grant", short_names=("gmdb",), has_status=True)
 DATABASES = Resource(GROUP, VERSION, "databases", "Database", short_names=("dmdb",), has_status=True)
-# The operator's other kinds: they can be written and read, and nobody acts on them.
+# The operator's other kinds. Stored only: no controller acts on them.
 _OTHERS = (
     ("backups", "Backup", "bmdb"),
     ("restores", "Restore", "rmdb"),

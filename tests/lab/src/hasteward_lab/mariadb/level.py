@@ -1,4 +1,4 @@
-"""How the operator's versions differ where it matters to others."""
+"""The visible differences between versions of mariadb-operator."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from hasteward_lab.state import LabError
 
 @dataclass(frozen=True)
 class Level:
-    """What one version does."""
+    """The behaviour of one version."""
 
     version: str
-    #: a pod of no history is left out, and the flag of a clean stop no longer chooses by itself
+    #: Recovery skips pods without data, and safe_to_bootstrap alone no longer selects the source.
     skips_empty: bool
-    #: when a bootstrap took too long, what was found before is kept
+    #: The recovered positions are kept when a bootstrap times out.
     keeps_findings: bool
 
 
@@ -25,7 +25,7 @@ _LEVELS = {
 
 
 def level(name: str) -> Level:
-    """The level of a name; LabError with the names there are."""
+    """Look up a version; LabError lists the supported ones."""
     if name not in _LEVELS:
         raise LabError(f"mariadb-operator {name!r} is not modelled: {', '.join(_LEVELS)}")
     return _LEVELS[name]

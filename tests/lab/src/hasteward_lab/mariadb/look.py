@@ -1,4 +1,4 @@
-"""What lies on a member's volumes, read from outside, in whatever state its pod is."""
+"""Inspects a member's volumes from the host, whatever the state of its pod."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _NO_DATABASE = "there is no database"
 
 
 class UnreadableError(ValueError):
-    """The data tells nothing; the message is the server's or ours."""
+    """The data cannot be read; the message says why."""
 
 
 class Look:
@@ -40,7 +40,9 @@ class Look:
         self._scratch = scratch
 
     def state(self, data: Path, config: Path) -> Object:
-        """Galera's files: `grastate` (None, `corrupt` or fields), and whether `view` and `bootstrap` are."""
+        """Galera's files: `grastate` (None, `corrupt` or its fields), and whether `view` and `bootstrap`
+        exist.
+        """
         try:
             state = files.read_state(data)
             told: Any = state.to_json() if state else None
@@ -63,11 +65,11 @@ class Look:
         return {"uuid": found[0], "seqno": found[1]}
 
     def rows(self, data: Path, schema: str, table: str, column: str) -> list[str]:
-        """A column's different values, as a copy tells them after crash recovery; none without the table."""
+        """The distinct values of a column in a copy, after crash recovery; empty if the table is missing."""
         with self._copy(data) as copy:
             if not (copy / schema / f"{table}.ibd").exists():
                 return []
-            query = f"SELECT DISTINCT {column} INTO OUTFILE '/mnt/out' FROM {schema}.{table};\n"  # noqa: S608 - the lab's own words
+            query = f"SELECT DISTINCT {column} INTO OUTFILE '/mnt/out' FROM {schema}.{table};\n"  # noqa: S608 - trusted names
             said = self._run(copy, "--bootstrap", "--wsrep-on=OFF", "--secure-file-priv=", stdin=query)
             out = copy.parent / "out"
             if not out.exists():
@@ -115,7 +117,7 @@ class Look:
 
 
 def _reason(said: str) -> str:
-    """The line of a server's log that tells best why it failed."""
+    """The line of a server's log that best explains why it failed."""
     lines = [line for line in said.strip().splitlines() if line]
     telling = [line for line in lines if "[ERROR]" in line or "got signal" in line]
     return (telling or lines or ["it said nothing"])[0]

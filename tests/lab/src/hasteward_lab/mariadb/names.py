@@ -1,4 +1,4 @@
-"""What everything of one MariaDB is called, and the paths inside its pods."""
+"""The names of a MariaDB's objects, and the paths inside its pods."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ PVC_ROLE = "pvc.k8s.mariadb.com/role"
 
 @dataclass(frozen=True)
 class Names:
-    """The names around one MariaDB."""
+    """The names derived from one MariaDB."""
 
     cluster: str
     namespace: str
 
     @property
     def labels(self) -> dict[str, str]:
-        """What selects the pods."""
+        """The pod selector."""
         return {"app.kubernetes.io/name": "mariadb", "app.kubernetes.io/instance": self.cluster}
 
     @property
@@ -36,7 +36,7 @@ class Names:
         return f"{self.cluster}-{number}"
 
     def pods(self, replicas: int) -> list[str]:
-        """All pods there are to be."""
+        """The names of all desired pods."""
         return [self.pod(number) for number in range(replicas)]
 
     def host(self, pod: str) -> str:

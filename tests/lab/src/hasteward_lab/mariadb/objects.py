@@ -34,7 +34,7 @@ _PORTS = (
     ("agent", AGENT_PORT),
     ("agent-probe", PROBE_PORT),
 )
-#: volumes that Jobs have no use for
+#: volumes that Jobs do not mount
 _OF_MEMBERS = ("agent-auth", "serviceaccount")
 _SECURITY = {"runAsNonRoot": True, "runAsUser": 999, "runAsGroup": 999, "fsGroup": 999}
 
@@ -48,7 +48,7 @@ class Maker:
 
     @property
     def names(self) -> Names:
-        """What they are called."""
+        """The names of the objects."""
         meta = self.mariadb["metadata"]
         return Names(meta["name"], meta["namespace"])
 
@@ -65,12 +65,12 @@ class Maker:
 
     @property
     def secure(self) -> bool:
-        """Say whether servers, group communication and agents speak TLS."""
+        """Whether servers, group communication and agents use TLS."""
         return bool(self.spec.get("tls", {}).get("enabled"))
 
     @property
     def password(self) -> Object | None:
-        """Where the agents' password is; None when they ask for the operator's token."""
+        """The Secret reference of the agents' password; None if they authenticate by token."""
         found: Object | None = self.spec["galera"]["agent"].get("basicAuth", {}).get("passwordSecretKeyRef")
         return found
 
@@ -101,7 +101,7 @@ class Maker:
         return [{"metadata": self.meta(name), "data": {key: text}} for name, key, text in rows]
 
     def services(self, primary: int) -> list[Object]:
-        """All pods, the headless one, and the one of the primary; the secondaries' has no selector."""
+        """The Services: for all pods, headless, for the primary, and for secondaries (no selector)."""
         names = self.names
         sql: Object = {"name": "mariadb", "port": PORT, "appProtocol": "mysql"}
         all_ports: list[Object] = [
@@ -126,7 +126,7 @@ class Maker:
         return [{"metadata": self.meta(name), "spec": spec} for name, spec in rows]
 
     def delegation(self) -> Object:
-        """The right of the agents to ask who a token belongs to."""
+        """The auth-delegator binding that lets the agents create TokenReviews."""
         names, meta = self.names, self.mariadb["metadata"]
         own = f"{names.cluster}-{names.namespace}-{meta['uid'].partition('-')[0]}"
         agent = self.spec["galera"]["agent"].get("kubernetesAuth", {})
@@ -139,7 +139,7 @@ class Maker:
         }
 
     def budget(self) -> Object:
-        """Half of the pods are to stay."""
+        """The PodDisruptionBudget: half of the pods must stay available."""
         spec = {"minAvailable": "50%", "selector": {"matchLabels": self.names.labels}}
         return {"metadata": self.meta(self.names.cluster), "spec": spec}
 
@@ -154,11 +154,11 @@ class Maker:
 
     @property
     def claim_kinds(self) -> tuple[str, ...]:
-        """The volumes of a pod."""
+        """The kinds of claim that each pod has."""
         return ("storage",) if self.reuse else ("storage", "galera")
 
     def mounts(self) -> list[Object]:
-        """What mariadb, agent and init see alike."""
+        """The volume mounts shared by the mariadb, agent and init containers."""
         galera = {"name": "storage", "subPath": "galera"} if self.reuse else {"name": "galera"}
         storage = {"name": "storage", **({"subPath": "storage"} if self.reuse else {})}
         return [
@@ -171,7 +171,7 @@ class Maker:
         ]
 
     def volumes(self) -> list[Object]:
-        """The volumes that are no claims."""
+        """The volumes that are not claims."""
         own = self.spec["myCnfConfigMapKeyRef"]
         default = {"name": f"{self.names.cluster}-config-default"}
         file = {"name": own["name"], "items": [{"key": own["key"], "path": "my.cnf"}]}
@@ -190,7 +190,7 @@ class Maker:
         ]
 
     def environment(self) -> list[Object]:
-        """The environment of all three."""
+        """The environment shared by the mariadb, agent and init containers."""
         root = self.spec["rootPasswordSecretKeyRef"]
         where = {"secretKeyRef": {"name": root["name"], "key": root["key"]}}
         fields = {
@@ -211,13 +211,13 @@ class Maker:
         ]
 
     def probe(self, kind: str) -> Object:
-        """A probe by the agent's port; thresholds are the user's."""
+        """A probe on the agent's port, with the overrides from the spec."""
         path = "/readiness" if kind == "readinessProbe" else "/liveness"
         usual = {"initialDelaySeconds": 20, "periodSeconds": 10, "timeoutSeconds": 5}
         return {"httpGet": {"path": path, "port": PROBE_PORT}, **usual, **self.spec.get(kind, {})}
 
     def stateful_set(self) -> Object:
-        """The members."""
+        """The StatefulSet of the members."""
         names, strategy = self.names, self.spec["updateStrategy"]["type"]
         shown = {"ReplicasFirstPrimaryLast": "OnDelete", "Never": ""}.get(strategy, strategy)
         marks = {MARIADB: names.cluster, GALERA: ""}
@@ -239,7 +239,7 @@ class Maker:
         return {"metadata": {**self.meta(names.cluster), "annotations": marks}, "spec": spec}
 
     def template(self, marks: Mapping[str, str]) -> Object:
-        """The pods' template; what is in the configuration is part of it by its hash."""
+        """The pod template, which includes a hash of the configuration."""
         spec, names = self.spec, self.names
         common: Object = {"env": self.environment(), "volumeMounts": self.mounts()}
         server: Object = {
@@ -288,7 +288,7 @@ class Maker:
         return {"metadata": {"labels": names.labels, "annotations": {**marks, **hashes}}, "spec": pod}
 
     def init_job(self) -> Object:
-        """`M-init`: the image's entry point makes the first member's database and no Galera."""
+        """The Job `M-init`, which initializes the first member's data directory without Galera."""
         volumes = [self._claimed("storage", 0)]
         if not self.reuse:
             volumes.append(self._claimed("galera", 0))
@@ -304,7 +304,7 @@ class Maker:
         return self._job(f"{self.names.cluster}-init", container, volumes)
 
     def recovery_job(self, number: int, node: str) -> Object:
-        """`M-N-recovery`: opens the data directory of a stopped member and tells its position."""
+        """The Job `M-N-recovery`, which reports the position of a stopped member's data."""
         job = self.spec["galera"]["recovery"].get("job") or {}
         claims = [self._claimed(kind, number) for kind in self.claim_kinds]
         configured = [row for row in self.volumes() if row["name"] not in _OF_MEMBERS]

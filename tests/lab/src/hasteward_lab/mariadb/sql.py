@@ -1,4 +1,4 @@
-"""What the lab itself asks a member by SQL: as root over TCP, as the operator and its agent do."""
+"""The lab's SQL client for members: as root over TCP, like the operator and its agent."""
 
 from __future__ import annotations
 
@@ -20,28 +20,28 @@ _STATUS = (
 
 
 class SqlError(OSError):
-    """The server is not there, does not let us in, or refuses."""
+    """The server is unreachable, or rejected the login or the statement."""
 
 
 @dataclass(frozen=True)
 class Wsrep:
-    """What a member says of its cluster."""
+    """A member's wsrep status."""
 
     values: dict[str, str]
 
     @property
     def primary(self) -> bool:
-        """Say whether it is in a component that takes writes."""
+        """Whether it is in the Primary Component."""
         return self.values.get("wsrep_cluster_status") == PRIMARY
 
     @property
     def synced(self) -> bool:
-        """Say whether it has all there is."""
+        """Whether it is Synced."""
         return self.values.get("wsrep_local_state_comment") == SYNCED
 
     @property
     def donor(self) -> bool:
-        """Say whether it feeds another, or was told to fall behind."""
+        """Whether it is Donor/Desynced."""
         return self.values.get("wsrep_local_state_comment") == DONOR
 
     @property
@@ -51,7 +51,7 @@ class Wsrep:
 
 
 def query(address: str, password: str, statement: str, *, patience: float = 1.0) -> list[tuple[str, ...]]:
-    """The rows of one statement; SqlError when there are none to be had. Blocks."""
+    """Run one statement and return its rows; SqlError on failure. Blocks."""
     with _connected(address, password, patience) as connection:
         return _rows(connection, statement)
 
@@ -90,7 +90,7 @@ def wsrep(address: str, password: str, *, patience: float = 1.0) -> Wsrep:
 
 
 def quiesced(address: str, password: str, work: Callable[[Wsrep], None]) -> None:
-    """Do something while a member writes nothing; its position is told. Blocks."""
+    """Call `work` with the member's wsrep status while holding a global read lock. Blocks."""
     with _connected(address, password, 10.0) as connection:
         _rows(connection, "FLUSH TABLES WITH READ LOCK")
         work(Wsrep({row[0]: row[1] for row in _rows(connection, _STATUS)}))

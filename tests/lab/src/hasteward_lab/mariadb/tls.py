@@ -14,7 +14,7 @@ from hasteward_lab.pki import Authority, Pair
 Object = dict[str, Any]
 
 FOLDER = "/etc/pki"
-#: the secret, what is taken from it, and what it is called in a pod
+#: Secret name suffix, key, and file name in the pod
 _FILES = (
     ("ca-bundle", "ca.crt", "ca.crt"),
     ("server-cert", "tls.crt", "server.crt"),
@@ -36,9 +36,9 @@ SST = f"[sst]\nencrypt=3\ntca={FOLDER}/ca.crt\ntcert={FOLDER}/client.crt\ntkey={
 
 
 def issued(names: Names) -> dict[str, dict[str, str]]:
-    """New Secrets by name: an authority, and what it has signed.
+    """Issue a CA and its certificates, as Secret contents by name.
 
-    In a state transfer servers call each other, and the joiner listens with the client's certificate.
+    During a state transfer the joiner listens with the client certificate.
     """
     cluster = names.cluster
     authority = Authority(f"{cluster}-ca")
@@ -58,7 +58,7 @@ def _pair(pair: Pair) -> dict[str, str]:
 
 
 def environment(cluster: str) -> list[Object]:
-    """Where the certificates are, and whom a donor expects at the other end: the client, by its name."""
+    """Environment variables for the certificate paths, and the peer name that a donor expects."""
     paths = {
         "CA_CERT": "ca.crt",
         "SERVER_CERT": "server.crt",
@@ -81,7 +81,7 @@ def volume(cluster: str) -> Object:
 
 
 def of_agent(folder: Path) -> ssl.SSLContext:
-    """An agent's side: whoever calls shows a certificate of the same authority."""
+    """The agent's TLS context, which requires a client certificate from the same CA."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(folder / "server.crt", folder / "server.key")
     context.load_verify_locations(folder / "ca.crt")
@@ -90,7 +90,7 @@ def of_agent(folder: Path) -> ssl.SSLContext:
 
 
 def of_operator(secret: Callable[[str, str], str], cluster: str) -> ssl.SSLContext:
-    """The operator's side, by the Secrets that it has issued. Pods are called by their addresses."""
+    """The operator's TLS context. It connects to pods by IP address, so host names are not checked."""
     context = ssl.create_default_context(cadata=secret(f"{cluster}-ca-bundle", "ca.crt"))
     context.check_hostname = False
     with tempfile.NamedTemporaryFile("w", suffix=".pem") as file:

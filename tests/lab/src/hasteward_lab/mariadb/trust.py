@@ -1,4 +1,4 @@
-"""Who may call an agent: whoever knows a password, or the operator's own service account."""
+"""Authentication at the agent: by password, or by the operator's service account token."""
 
 from __future__ import annotations
 
@@ -16,24 +16,24 @@ from hasteward_lab.kubelet.network import GATEWAY
 Object = dict[str, Any]
 
 _USER = "mariadb-operator"
-#: whom agents trust: the account of the operator, in its own namespace
+#: namespace and name of the operator's service account, which agents trust
 OPERATOR = ("mariadb-operator", "mariadb-operator")
 _REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 _PATIENCE = 5.0
 
 
 def basic(password: str) -> str:
-    """The `Authorization` header of who knows the password."""
+    """The `Authorization` header for basic authentication."""
     return "Basic " + base64.b64encode(f"{_USER}:{password}".encode()).decode()
 
 
 def by_password(given: str, password: str) -> int:
-    """The HTTP status that such a header earns."""
+    """Check a basic authentication header; returns the HTTP status."""
     return 200 if hmac.compare_digest(given, basic(password)) else 401
 
 
 def by_token(given: str, account: Path) -> int:
-    """The same, by a TokenReview in the name of the pod's own account; it needs the right to make one."""
+    """Check a bearer token with a TokenReview made as the pod's own account; returns the HTTP status."""
     scheme, _, token = given.partition(" ")
     if scheme != "Bearer":
         return 401
@@ -57,10 +57,10 @@ def by_token(given: str, account: Path) -> int:
 
 
 def mount() -> Object:
-    """Where a pod finds its account, which the operator mounts itself."""
+    """The mount of the service account volume, which the operator adds explicitly."""
     return {"name": "serviceaccount", "mountPath": automount.FOLDER}
 
 
 def volume() -> Object:
-    """What is mounted there."""
+    """The service account volume."""
     return {"name": "serviceaccount", "projected": automount.sources()}

@@ -1,4 +1,4 @@
-"""The operator's validating webhook: what it refuses, and what becomes of writes while it is down."""
+"""The operator's validating webhook. Writes fail while it is down."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ _ONCE = (
 
 
 class Webhook:
-    """Checks a MariaDB as a whole, at every create and update of it (its status and scale are others)."""
+    """Validates every create and update of a MariaDB, except of its status and scale subresources."""
 
     def __init__(self) -> None:
         self.up = True
 
     def check(self, new: Object, old: Object | None) -> None:
-        """ApiError when the write may not be."""
+        """Raise ApiError to reject the write."""
         if not self.up:
             raise ApiError(
                 500,

@@ -1,4 +1,4 @@
-"""Stands an OpenBao cluster up on the kubelet, and unseals its servers as long as the lab lasts."""
+"""Creates an OpenBao cluster and keeps its servers unsealed."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 Say = Callable[[str], None]
 
-#: the Secret that hasteward takes its token from when nothing else is said
+#: hasteward's default token Secret
 TOKEN_SECRET = "hasteward-vault"
 _IMAGE = "quay.io/openbao/openbao:2.7.2"
 _PATIENCE = 60.0
@@ -40,7 +40,7 @@ _LOOK = 0.1
 
 
 class OpenBaoCluster:
-    """One release: its objects, and the somebody who types in the unseal keys."""
+    """One Helm release. The lab unseals restarted members until `operator-down`."""
 
     def __init__(self, lab: LabConfig, store: Store, kubelet: Kubelet, _volumes: Volumes) -> None:
         self._lab = lab
@@ -59,7 +59,7 @@ class OpenBaoCluster:
         kubelet.add_image(Image(_IMAGE, "openbao", 100, (folder,), (folder,), writable=True))
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """What a test may ask: whether somebody unseals, and a call of a member's API as root."""
+        """Control endpoints: switch unsealing on or off, and call a member's API as root."""
 
         async def operator(body: Object) -> Object:
             self._unseals = bool(body.get("up", True))
@@ -77,11 +77,11 @@ class OpenBaoCluster:
         return {"operator": operator, "openbao": call}
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """Nobody has a say in its writes."""
+        """No admission webhooks."""
         return {}
 
     async def create(self, say: Say) -> None:
-        """Stand the whole cluster up; returns when every member is unsealed."""
+        """Create the cluster; returns when every member is unsealed."""
         lab, store = self._lab, self._store
         add_nodes(store, lab.members)
         store.create(CONFIG_MAPS, objects.config_map(lab.cluster, lab.namespace, lab.members))
@@ -99,7 +99,7 @@ class OpenBaoCluster:
             await self._initialise(first)
             await self._unseal_one(first)
             await self._active(first)
-            # A joiner has a vote when it was well for so long: ten seconds, if nothing is said.
+            # Autopilot promotes a joiner to voter once it has been stable, by default for ten seconds.
             quick = {"server_stabilization_time": "1s"}
             await self._patiently(first, "POST", "sys/storage/raft/autopilot/configuration", quick)
         say("unsealing the others")
@@ -128,7 +128,7 @@ class OpenBaoCluster:
 
     @contextlib.asynccontextmanager
     async def _patience(self, pod: str) -> AsyncIterator[None]:
-        """As long as one step of standing up may take; a failure shows the pod's last words."""
+        """Time-limit one startup step; the error includes the tail of the pod's log."""
         try:
             async with asyncio.timeout(_PATIENCE):
                 yield
@@ -139,7 +139,7 @@ class OpenBaoCluster:
             raise RuntimeError(message) from None
 
     async def follow(self) -> None:
-        """Type in the unseal key wherever it is asked for, and label the pods as the servers do."""
+        """Unseal sealed members, and label the pods as the servers would."""
         while True:
             await self._round()
             await asyncio.sleep(_LOOK * 3)
@@ -200,11 +200,11 @@ class OpenBaoCluster:
         await self._patiently(pod, "PUT", "sys/unseal", {"key": self._key})
 
     async def _active(self, pod: str) -> None:
-        while (await self._patiently(pod, "GET", "sys/leader")).get("is_self") is not True:  # noqa: ASYNC110 - only asking tells
+        while (await self._patiently(pod, "GET", "sys/leader")).get("is_self") is not True:  # noqa: ASYNC110 - polled
             await asyncio.sleep(_LOOK)
 
     async def _give_rights(self, pod: str) -> None:
-        """The policies of deploy/vault, and a token with them for each of the Secret's keys."""
+        """Install the policies of deploy/vault, and store a token for each in the Secret."""
         await self._patiently(pod, "POST", "sys/mounts/kv", {"type": "kv"})
         fields = {}
         for policy in sorted(_policies().glob("*.hcl")):

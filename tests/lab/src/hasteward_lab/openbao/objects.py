@@ -15,7 +15,7 @@ _CONFIG = "/openbao/config"
 
 
 def labels(cluster: str) -> dict[str, str]:
-    """What selects the servers of one release."""
+    """The pod selector of one release."""
     return {
         "app.kubernetes.io/name": "openbao",
         "app.kubernetes.io/instance": cluster,
@@ -54,7 +54,7 @@ def host(cluster: str, namespace: str, number: int) -> str:
 
 
 def names(cluster: str, namespace: str) -> tuple[str, ...]:
-    """What the servers' certificate is for."""
+    """The subject alternative names of the server certificate."""
     inner = f"{cluster}-internal.{namespace}.svc"
     return ("127.0.0.1", "localhost", cluster, f"{cluster}.{namespace}.svc", inner, f"*.{inner}")
 
@@ -95,7 +95,7 @@ def services(cluster: str, namespace: str) -> list[Object]:
 
 
 def _container(cluster: str, namespace: str, image: str) -> Object:
-    """The server."""
+    """The server container."""
     start = (
         f"export BAO_API_ADDR=https://$POD_IP:{PORT}"
         f" BAO_CLUSTER_ADDR=https://$HOSTNAME.{cluster}-internal.{namespace}.svc:{PORT + 1};"
@@ -132,7 +132,7 @@ def _container(cluster: str, namespace: str, image: str) -> Object:
 
 
 def stateful_set(cluster: str, namespace: str, members: int, image: str, size: str) -> Object:
-    """The servers."""
+    """The StatefulSet of the servers."""
     template = {
         "metadata": {"labels": labels(cluster)},
         "spec": {

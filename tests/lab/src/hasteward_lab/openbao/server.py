@@ -1,4 +1,4 @@
-"""What the lab itself asks of an OpenBao server, straight at the pod's address."""
+"""The lab's HTTP client for OpenBao servers, which connects directly to pod addresses."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ class Servers:
 
     def __init__(self, authority: bytes) -> None:
         self._tls = ssl.create_default_context(cadata=authority.decode())
-        # The address changes with the pod; the authority is the cluster's own.
+        # Pod addresses change, so verify only the cluster's CA.
         self._tls.check_hostname = False
 
     async def call(
         self, address: str, method: str, path: str, body: Object | None = None, token: str = ""
     ) -> Object:
-        """One call below `/v1/`; RefusedError when the server says no, OSError or so when it is not there."""
+        """Call a path under `/v1/`; RefusedError for an error response, a connection error if unreachable."""
         headers = {"X-Vault-Token": token} if token else {}
         url = f"https://{address}:{PORT}/v1/{path}"
         async with (

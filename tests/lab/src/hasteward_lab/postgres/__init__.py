@@ -1,1 +1,1 @@
-"""What stands in for the PostgreSQL operator: three members, their objects and their status."""
+"""An emulation of CloudNativePG: operator, instance manager and their objects."""

@@ -1,4 +1,4 @@
-"""Stands up a PostgreSQL cluster on the kubelet, then leaves it to its operator and instance managers."""
+"""Creates a PostgreSQL cluster, then hands it over to the operator and the instance managers."""
 
 from __future__ import annotations
 
@@ -48,14 +48,14 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 Say = Callable[[str], None]
 
-#: what this machine may have and a database image has not
+#: host programs that the database image lacks
 _NOT_IN_IMAGE = ("jq", "rsync", "zstd")
-#: seconds for one step of standing up, at a tenth of real time and less; slower clocks get longer
+#: Seconds allowed for one startup step at `time_scale` 0.1 or less; larger scales get longer.
 _READY_WITHIN = 30.0
 
 
 class PostgresCluster:
-    """One Cluster: its objects, its operator, and what its pods are made of."""
+    """One Cluster: its objects, its operator and its image."""
 
     def __init__(self, lab: LabConfig, store: Store, kubelet: Kubelet, volumes: Volumes) -> None:
         self._lab = lab
@@ -74,7 +74,7 @@ class PostgresCluster:
             "version": self._level.version,
         }
         self._door = Door(store, lab.namespace, lab.cluster, self._token, told)
-        self._image = self._picture()
+        self._image = self._build_image()
         kubelet.add_image(self._image)
         self._desk = Desk(store, lab.namespace, lab.cluster)
         self._instances = Instances(self._desk, self._level, self.maker, self._provision)
@@ -86,7 +86,7 @@ class PostgresCluster:
         self._schedules = Scheduler(self._desk, self._loop)
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
-        """What a test may ask of the operator, by path below `/lab/`."""
+        """The operator's control endpoints, by path under `/lab/`."""
 
         async def operator(body: Object) -> Object:
             self._admission.up = bool(body.get("up", True) or body.get("webhooks"))
@@ -99,11 +99,11 @@ class PostgresCluster:
         return {"operator": operator}
 
     def webhooks(self) -> dict[Resource, Webhook]:
-        """Those of the operator."""
+        """The operator's admission webhooks."""
         return self._admission.webhooks()
 
     async def create(self, say: Say) -> None:
-        """Stand the whole cluster up; returns when every member is ready and the status says so."""
+        """Create the cluster; returns when every member is ready and the status says so."""
         await self._door.open()
         spec = objects.default_spec(self._lab.members, self._image.name, self._lab.volume_size)
         self._create_objects(objects.merge(spec, self._lab.spec))
@@ -116,10 +116,10 @@ class PostgresCluster:
         self._label(first)
         if rest:
             say(f"cloning {' and '.join(rest)} from {first}")
-            # With their names known the primary makes their slots: they stream from their first second on.
+            # Publish the names first, so that the primary creates the slots before the replicas start.
             self._status("Creating a new replica", instanceNames=[first, *rest])
             await self._until_reachable()
-            # One after the other is the operator's way; a lab is to be up in seconds.
+            # The operator joins replicas one at a time; do it in parallel to start the lab faster.
             await asyncio.gather(*(self._make(member, "join") for member in rest))
             await asyncio.gather(*(self._until_ready(member) for member in rest))
         if not self._level.serial_reuse:
@@ -130,9 +130,9 @@ class PostgresCluster:
     async def settled(self) -> None:
         """Wait for the operator's first healthy pass, and till every replica streams."""
         async with asyncio.timeout(self._patience):
-            while self._cluster()["status"].get("phase") != HEALTHY:  # noqa: ASYNC110 - no event is nearer
+            while self._cluster()["status"].get("phase") != HEALTHY:  # noqa: ASYNC110 - no event to wait on
                 await asyncio.sleep(0.02)
-            while not await self._all_stream():  # noqa: ASYNC110 - only asking tells
+            while not await self._all_stream():  # noqa: ASYNC110 - no event to wait on
                 await asyncio.sleep(0.1)
 
     async def _all_stream(self) -> bool:
@@ -142,11 +142,11 @@ class PostgresCluster:
         return len([row for row in rows if row["state"] == "streaming"]) >= len(reports) - 1
 
     async def follow(self) -> None:
-        """Be the operator till the lab ends."""
+        """Run the operator until the lab stops."""
         await asyncio.gather(self._loop.run(), self._backups.run(), self._schedules.run())
 
     def maker(self, cluster: Object) -> objects.Maker:
-        """What makes the objects of the Cluster as it is now; its image is made known to the kubelet."""
+        """The object factory for the current Cluster; also registers its image with the kubelet."""
         name = str(cluster["spec"].get("imageName") or self._image.name)
         if "imageCatalogRef" in cluster["spec"]:
             name = f"{self._image.name}-catalog"
@@ -154,7 +154,7 @@ class PostgresCluster:
         major = Path(self._lab.postgres_bin).parent.name
         return objects.Maker(cluster, name, int(major) if major.isdigit() else 0, self._level.version)
 
-    def _picture(self) -> Image:
+    def _build_image(self) -> Image:
         """The image of a database pod: this machine's PostgreSQL and the instance manager."""
         python, prefix = package.interpreter()
         with tempfile.TemporaryDirectory() as folder:
@@ -233,7 +233,7 @@ class PostgresCluster:
         self._door.initial_sql = initial_sql(passwords)
 
     async def _make(self, member: str, role: str) -> None:
-        """Fill an instance's volumes and start its pod, without a job: nobody is there to see one yet."""
+        """Initialize an instance's volumes and start its pod, skipping the Job during lab startup."""
         maker = self.maker(self._cluster())
         self._instances.make_claims(maker, member)
         pod = objects.pod(maker, member)
@@ -241,7 +241,7 @@ class PostgresCluster:
         command = job["template"]["spec"]["containers"][0]["command"]
         for left in reversed(
             range(job["backoffLimit"] + 1)
-        ):  # as the job would: a clone may lose its primary
+        ):  # retry as the Job would: a clone can lose its connection to the primary
             try:
                 await self._kubelet.run_once(pod, f"{member}-{role}", command)
                 break
@@ -261,7 +261,7 @@ class PostgresCluster:
                 set_role(self._desk, resource, item, role_of(view, item))
 
     async def _until_reachable(self) -> None:
-        """Wait till the primary's service leads to it."""
+        """Wait until the `-rw` Service has an endpoint."""
         async with asyncio.timeout(self._patience):
             while True:
                 name = f"{self._lab.cluster}-rw"
@@ -274,7 +274,7 @@ class PostgresCluster:
         namespace = self._lab.namespace
         try:
             async with asyncio.timeout(self._patience):
-                while not is_ready(self._store.find(PODS, namespace, member) or {}):  # noqa: ASYNC110 - only asking tells
+                while not is_ready(self._store.find(PODS, namespace, member) or {}):  # noqa: ASYNC110 - polled
                     await asyncio.sleep(0.02)
         except TimeoutError:
             path = self._kubelet.log_file(namespace, member, previous=False)

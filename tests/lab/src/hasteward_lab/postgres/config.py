@@ -21,14 +21,14 @@ class Certificates:
 
     @classmethod
     def make(cls, cluster: str, namespace: str) -> Certificates:
-        """Make new ones."""
+        """Issue new certificates."""
         authority = Authority(cluster)
         server = authority.issue(f"{cluster}-rw", tuple(service_names(cluster, namespace)))
         operator = authority.issue("cnpg-operator")
         return cls(authority.pair, server, authority.issue(REPLICATION_USER), operator)
 
     def write(self, scratch: Path) -> None:
-        """Put them where the server of a pod looks for them."""
+        """Write them into a pod's scratch volume, where its server expects them."""
         folder = scratch / "controller/certificates"
         folder.mkdir(parents=True, exist_ok=True)
         files = {

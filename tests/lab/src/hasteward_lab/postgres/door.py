@@ -1,7 +1,7 @@
-"""The API as instance managers reach it: on the bridge, by the pod's own network, straight to the store.
+"""A private API for the instance managers, served on the bridge directly from the store.
 
-Not the public API server: faults and the audit of a test are about the tool, not about the operator's own
-programs. Optimistic concurrency is the same, and so is a partition: without network there is no API.
+It is separate from the public API server so that injected faults and the audit log concern only the tool
+under test. Optimistic concurrency and network partitions still apply.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Door:
         store.on_change(self._changed)
 
     async def open(self) -> None:
-        """Begin to answer."""
+        """Start serving."""
         application = web.Application()
         application.router.add_get("/v1/cluster", self._wrap(self._cluster))
         application.router.add_get("/v1/lease", self._wrap(self._lease))

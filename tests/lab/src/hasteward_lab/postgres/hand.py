@@ -1,4 +1,4 @@
-"""What a person does to a Cluster with kubectl or its plugin, for tests."""
+"""Test helpers that do what `kubectl` and its cnpg plugin do to a Cluster."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def _path(lab: Lab) -> str:
 
 
 def _patch(lab: Lab, path: str, body: Callable[[dict[str, Any]], dict[str, Any]]) -> None:
-    """Patch what was read, with its version; read again when somebody was faster."""
+    """Patch with a resourceVersion precondition, retrying on conflict."""
     for attempt in range(_TRIES):
         cluster = lab.cluster_object()
         wanted = body(cluster)
@@ -37,7 +37,7 @@ def _patch(lab: Lab, path: str, body: Callable[[dict[str, Any]], dict[str, Any]]
 
 
 def promote(lab: Lab, pod: str) -> None:
-    """Write what the plugin's promote writes."""
+    """Write the status as `kubectl cnpg promote` does."""
     if pod not in lab.pods:
         raise LabError(f"there is no pod {pod!r}")
     status = {
@@ -74,12 +74,12 @@ def _write(lab: Lab, change: Callable[[frozenset[str]], frozenset[str]]) -> None
 
 
 def fence(lab: Lab, pod: str) -> None:
-    """Add a name; where all are fenced already it changes nothing."""
+    """Add an instance to the fencing annotation; does nothing if all are already fenced."""
     _write(lab, lambda names: names if ALL in names else (frozenset({ALL}) if pod == ALL else names | {pod}))
 
 
 def unfence(lab: Lab, pod: str) -> None:
-    """Take a name away; a single one cannot be while all are fenced."""
+    """Remove an instance from the fencing annotation; LabError for a single one while `*` is set."""
 
     def change(names: frozenset[str]) -> frozenset[str]:
         if pod == ALL:

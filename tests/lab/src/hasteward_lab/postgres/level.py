@@ -66,7 +66,7 @@ LEVELS = {
 
 
 def level(name: str) -> Level:
-    """The level of that name."""
+    """Look up an operator version; LabError lists the supported ones."""
     try:
         return LEVELS[name]
     except KeyError:

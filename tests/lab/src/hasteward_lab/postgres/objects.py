@@ -14,7 +14,7 @@ Object = dict[str, Any]
 API_VERSION = "postgresql.cnpg.io/v1"
 PGDATA = "/var/lib/postgresql/data/pgdata"
 MANAGER = "/controller/manager"
-#: when a restart of all instances was asked for; a pod tells which of them it has had
+#: The time of the last requested restart; on a pod, the last request that it has honoured.
 RESTARTED = "kubectl.kubernetes.io/restartedAt"
 OPERATOR_HASH = hashlib.sha256(b"hasteward-lab").hexdigest()
 _PROBE = {"periodSeconds": 10, "timeoutSeconds": 5, "failureThreshold": 3, "successThreshold": 1}
@@ -85,7 +85,7 @@ def cluster(name: str, namespace: str, spec: Object) -> Object:
 
 
 def default_spec(members: int, image: str, volume_size: str) -> Object:
-    """What the lab's Cluster asks for when the test asks for nothing else."""
+    """The default spec of the lab's Cluster."""
     return {
         "instances": members,
         "imageName": image,
@@ -106,7 +106,7 @@ def default_spec(members: int, image: str, volume_size: str) -> Object:
 
 
 def merge(base: Object, wish: Mapping[str, Any]) -> Object:
-    """The base with the wish laid over it: objects are merged, None takes away, all else replaces."""
+    """Merge `wish` into `base`: objects merge, None deletes, anything else replaces."""
     merged = dict(base)
     for key, value in wish.items():
         if value is None:
@@ -119,7 +119,7 @@ def merge(base: Object, wish: Mapping[str, Any]) -> Object:
 
 
 def claim_names(cluster: Object, instance: str) -> list[str]:
-    """The claims an instance needs: data, and where wished for the log's and those of tablespaces."""
+    """The claims of an instance: data, plus WAL and tablespaces if configured."""
     spec = cluster["spec"]
     names = [instance]
     if spec.get("walStorage"):
@@ -128,7 +128,7 @@ def claim_names(cluster: Object, instance: str) -> list[str]:
 
 
 def in_names(tablespace: str) -> str:
-    """A tablespace's name as it stands in the names of claims and volumes."""
+    """A tablespace name, normalized for use in claim and volume names."""
     first = "1" if tablespace.startswith("_") else tablespace[:1]
     return (first + tablespace[1:]).translate({ord("$"): "-", ord("_"): "-"}).lower()
 
@@ -198,7 +198,7 @@ def pod(maker: Maker, instance: str) -> Object:
 
 
 def _probe(spec: Object, kind: str) -> Object:
-    """The numbers of a probe: the operator's, with what `spec.probes` says laid over them."""
+    """A probe's timings: the operator's defaults, overridden by `spec.probes`."""
     wished = (spec.get("probes") or {}).get(kind) or {}
     numbers = {**_PROBE, **{key: value for key, value in wished.items() if key in _PROBE}}
     if kind == "startup" and "failureThreshold" not in wished:

@@ -12,7 +12,7 @@ _RBAC = "rbac.authorization.k8s.io"
 
 
 def meta(maker: Maker, name: str = "") -> Object:
-    """The metadata of something that carries the cluster's name, or one of its own."""
+    """Metadata for an owned object, named after the cluster by default."""
     return {
         "name": name or maker.name,
         "namespace": maker.namespace,
@@ -45,7 +45,7 @@ def account(maker: Maker) -> Object:
 
 
 def role(maker: Maker) -> Object:
-    """What an instance manager may do: follow its Cluster, tell its state, read what it is made of."""
+    """The instance manager's Role: watch its Cluster, write its status, read its Secrets."""
     name = maker.name
     secrets = [f"{name}-{suffix}" for suffix in ("app", "ca", "replication", "server", "superuser")]
     group = "postgresql.cnpg.io"
@@ -69,14 +69,14 @@ def _rule(group: str, resource: str, verbs: str, names: list[str] | None = None)
 
 
 def binding(maker: Maker) -> Object:
-    """The account's role, bound."""
+    """The RoleBinding of the instances' service account."""
     subject = {"kind": "ServiceAccount", "name": maker.name, "namespace": maker.namespace}
     reference = {"apiGroup": _RBAC, "kind": "Role", "name": maker.name}
     return {"metadata": meta(maker), "subjects": [subject], "roleRef": reference}
 
 
 def budgets(maker: Maker) -> list[Object]:
-    """The primary may not be evicted, and of three and more instances only so many replicas."""
+    """The PodDisruptionBudgets: one for the primary, and one for replicas from three instances on."""
     spec = maker.cluster["spec"]
     members = int(spec["instances"])
     window = spec.get("nodeMaintenanceWindow") or {}
@@ -88,7 +88,7 @@ def budgets(maker: Maker) -> list[Object]:
 
 
 def quorum(maker: Maker) -> list[Object]:
-    """Where the primary tells what a failover must be sure of; only if the Cluster asks for it."""
+    """The FailoverQuorum object, if the Cluster enables quorum failover."""
     synchronous = maker.cluster["spec"].get("postgresql", {}).get("synchronous") or {}
     return [{"metadata": meta(maker)}] if synchronous.get("failoverQuorum") else []
 

@@ -10,8 +10,8 @@ import zipfile
 from pathlib import Path
 
 _MAIN = "import sys\nfrom instance.main import main\nsys.exit(main())\n"
-# PostgreSQL asks for every segment it lacks, and there is no archive: that answer must not cost a Python.
-# Isolated and without site: nothing of the machine's Python gets in, and it starts in half the time.
+# PostgreSQL calls wal-restore for every missing segment, so the shell fails it without starting Python. `-IS`
+# isolates the interpreter from the host's packages and halves its startup time.
 _STUB = """#!/bin/sh
 [ "${{1:-}}" != wal-restore ] || exit 1
 exec {python} -IS "$0" "$@"
@@ -20,7 +20,7 @@ _DEBIAN = "/usr/bin/python3"
 
 
 def interpreter() -> tuple[str, str | None]:
-    """A Python that pods can run, and the folder they must see for it; the system's own needs none."""
+    """A Python that pods can run, and the directory to mount for it (None for the system's)."""
     if Path(_DEBIAN).exists():
         ask = "import sys; print(*sys.version_info[:2])"
         done = subprocess.run([_DEBIAN, "-ISc", ask], capture_output=True, text=True, check=False)
@@ -31,7 +31,7 @@ def interpreter() -> tuple[str, str | None]:
 
 
 def build(scratch: Path, python: str) -> bytes:
-    """The file: a line of shell that starts the interpreter, and a zip with what that runs."""
+    """Build the executable: a shell stub that starts the interpreter, followed by a zip of the code."""
     packed = io.BytesIO()
     compiled = _same_version(python)
     with zipfile.ZipFile(packed, "w") as archive:

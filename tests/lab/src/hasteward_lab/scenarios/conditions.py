@@ -1,4 +1,4 @@
-"""What steps wait for and facts claim, looked up in a running lab."""
+"""Evaluates a scenario's wait conditions and facts against a running lab."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def holds(lab: Lab, condition: Condition) -> bool:
 
 
 def proven(lab: Lab, fact: Fact) -> str:
-    """Empty when a fact holds; else what was found instead."""
+    """Check a fact; returns "" if it holds, otherwise what was found instead."""
     kind, wanted = fact.chosen
     if kind == "says":
         return "" if _says(lab, wanted) else f"{wanted.match!r} was never said"
@@ -49,7 +49,7 @@ def proven(lab: Lab, fact: Fact) -> str:
 
 
 def is_streaming(lab: Lab, member: str) -> bool:
-    """Say whether a member receives WAL, by its own word."""
+    """Whether a member reports that it is streaming WAL."""
     return lab.psql(member, STREAMING) == "1"
 
 
@@ -92,7 +92,7 @@ def _script(lab: Lab, wanted: Answer) -> str:
 
 
 def ask(lab: Lab, pod: str, sql: str) -> str:
-    """A query's answer, by the client of the lab's part."""
+    """Run a query with the client for the lab's database."""
     return lab.mariadb(pod, sql) if lab.part == "mariadb" else lab.psql(pod, sql)
 
 

@@ -1,4 +1,4 @@
-"""Scenarios of Galera clusters: how rows get in, and what is true of a member."""
+"""Galera scenarios: writing marked rows, and determining the true state of each member."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _LEDGER = (
     f"CREATE DATABASE IF NOT EXISTS {SCHEMA}; USE {SCHEMA}; CREATE TABLE IF NOT EXISTS {TABLE} "
     "(id bigint AUTO_INCREMENT PRIMARY KEY, mark varchar(60) NOT NULL, n int NOT NULL)"
 )
-_MARKS = f"SELECT DISTINCT mark FROM {SCHEMA}.{TABLE} ORDER BY 1"  # noqa: S608 - names of our own
+_MARKS = f"SELECT DISTINCT mark FROM {SCHEMA}.{TABLE} ORDER BY 1"  # noqa: S608 - trusted names
 
 
 def write(lab: Lab, wanted: Write) -> None:
@@ -36,7 +36,7 @@ def caught_up(lab: Lab, pod: str, up: str) -> bool:
 
 @dataclass(frozen=True)
 class Truth:
-    """One member as it is. `marks` is None when nobody can read them."""
+    """The true state of one member. `marks` is None if its data is unreadable."""
 
     server: str
     ready: bool
@@ -59,7 +59,7 @@ def member(lab: Lab, name: str) -> Truth:
 
 
 def differences(lab: Lab, expect: Expect) -> list[str]:
-    """Where the lab is not what is expected, a line each; empty is good."""
+    """How the lab differs from the expectation, one line each."""
     found = {name: member(lab, name) for name in expect.members}
     verdicts = {name: verdict(name, found) for name in found}
     rows = [
@@ -81,7 +81,7 @@ def holders_of(found: dict[str, Truth]) -> set[str]:
 
 
 def verdict(name: str, found: dict[str, Truth]) -> str:
-    """A member in a word, by what it holds and whether it serves."""
+    """Classify a member by the commits it holds and whether it serves."""
     truth = found[name]
     if truth.marks is None:
         return "unreadable"
@@ -91,7 +91,7 @@ def verdict(name: str, found: dict[str, Truth]) -> str:
         return "healthy" if truth.wsrep.startswith(_SERVING) else "stopped"
     if not truth.marks:
         return "empty"
-    # Somebody else may hold its marks too: what it lacks decides, if one member holds all.
+    # It lacks commits: it is only behind if another member has a superset of its marks.
     whole = any(row == every for row in others)
     return "behind" if whole or any(truth.marks < row for row in others) else "diverged"
 
@@ -125,7 +125,7 @@ def _compare(name: str, wanted: Member, found: Truth, word: str) -> list[str]:
 
 
 def _authority(expect: Expect, found: dict[str, Truth], holders: set[str]) -> list[str]:
-    """The verdict must follow from the data: this is what a perfect tool could say."""
+    """Check the expected authority against the data, as a tool with full knowledge would judge it."""
     unread = [name for name, truth in found.items() if truth.marks is None]
     serving = {name for name, truth in found.items() if truth.wsrep.startswith(_SERVING)}
     fits = {

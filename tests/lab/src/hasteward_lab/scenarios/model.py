@@ -1,4 +1,4 @@
-"""What a scenario file may say. Unknown words are errors: a misspelt expectation must not pass as none."""
+"""The schema of scenario files. Unknown keys are errors, so that a misspelt expectation is not ignored."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from pydantic import BaseModel, ConfigDict, Field, model_validator
 Authority = Literal["provable", "leader_not_primary", "diverged", "undeterminable"]
 Server = Literal["up", "down", "frozen", "missing"]
 Engine = Literal["cnpg", "galera"]
-#: a member by what it holds and whether it serves: all and serving, all and not, less, else, nothing, unknown
+#: In order: all commits and serving, all commits but down, a subset, other commits, no data, unknown.
 Verdict = Literal["healthy", "stopped", "behind", "diverged", "empty", "unreadable"]
 Remedy = Literal["none", "wait", "restart", "bootstrap", "reseed"]
-#: what the members of an engine are called, and the number of the first
+#: pod name prefix and first ordinal, by engine
 NAMES: dict[str, tuple[str, int]] = {"cnpg": ("pg", 1), "galera": ("db", 0)}
 
 
@@ -31,13 +31,13 @@ class _OneOf(_Model):
 
     @property
     def chosen(self) -> tuple[str, Any]:
-        """The name that was given, and what was said about it."""
+        """The name and value of the field that was given."""
         (name,) = self.model_fields_set
         return name, getattr(self, name)
 
 
 class Write(_Model):
-    """Commit rows into the ledger under a mark: the truth later asks who has which marks."""
+    """Commit rows labelled with a mark; expectations later check which members have which marks."""
 
     pod: str
     mark: str = Field(pattern=r"^[a-z0-9-]+$")
@@ -97,7 +97,7 @@ class Answer(_Model):
 
 
 class Words(_Model):
-    """A regular expression found in what a member's container has said."""
+    """A regular expression that a member's container log must match."""
 
     pod: str
     match: str
@@ -129,7 +129,7 @@ class Condition(_OneOf):
 
 
 class Wait(_Model):
-    """Wait till something is so."""
+    """Wait until a condition holds."""
 
     until: Condition
     within: float = 20.0
@@ -161,7 +161,7 @@ class Edit(_Model):
 
 
 class Step(_OneOf):
-    """One step on the way. `${pg-2}` in SQL and scripts stands for that pod's address."""
+    """One step of a scenario. `${pg-2}` in SQL and scripts stands for that pod's address."""
 
     settle: str | None = Field(None, description="wait till all others have replayed what this one wrote")
     copy_file: Copy | None = None
@@ -189,7 +189,7 @@ class Step(_OneOf):
 
 
 class Member(_Model):
-    """What is true of one member; what is not said is not checked."""
+    """The expected state of one member; omitted fields are not checked."""
 
     server: Server
     role: Literal["primary", "replica"] | None = None
@@ -203,7 +203,7 @@ class Member(_Model):
 
 
 class Fact(_Model):
-    """A claim in words, and the look that proves it."""
+    """A claim in words, and the check that proves it."""
 
     claim: str
     answer: Answer | None = None
@@ -222,13 +222,13 @@ class Fact(_Model):
 
     @property
     def chosen(self) -> tuple[str, Any]:
-        """The kind of look, and what it must show."""
+        """The kind of check and its expected result."""
         (name,) = self.model_fields_set - {"claim"}
         return name, getattr(self, name)
 
 
 class Expect(_Model):
-    """The truth at the end, checked against the real servers and files."""
+    """The expected final state, checked against the real servers and files."""
 
     authority: Authority
     newest: list[str]
@@ -257,7 +257,7 @@ class Scenario(_Model):
 
     @property
     def heading(self) -> str:
-        """What is wrong, and where it was met."""
+        """The title, followed by the source of the case."""
         return f"{self.title} ({self.source})" if self.source else self.title
 
     @model_validator(mode="after")

@@ -36,7 +36,7 @@ _PROMOTES_WITHIN = 20.0
 
 
 def start(scenario: Scenario, name: str | None, *, keep: bool, say: Say) -> Lab:
-    """Start the lab a scenario plays in; its state is reached by `reach`."""
+    """Start the lab for a scenario; `reach` then runs its steps."""
     more: dict[str, Any] = {}
     if scenario.level:
         more["level"] = scenario.level

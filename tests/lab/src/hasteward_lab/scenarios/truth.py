@@ -21,7 +21,7 @@ _REPLICA_TIMELINE = (
 
 @dataclass(frozen=True)
 class Truth:
-    """One member as it is. `marks` is None when nobody can read them."""
+    """The true state of one member. `marks` is None if its data is unreadable."""
 
     server: str
     role: str | None
@@ -38,7 +38,7 @@ def member(lab: Lab, name: str) -> Truth:
     if not seen["there"]:
         control = _control_timeline(lab, name)
         marks = _replayed(lab, name)
-        return Truth("missing", None, False, False, control, control, marks)  # noqa: FBT003 - a row of facts
+        return Truth("missing", None, False, False, control, control, marks)  # noqa: FBT003 - a record
     ready = conditions.is_ready(lab, name)
     control = _control_timeline(lab, name)
     if seen["frozen"] or not seen["answers"]:
@@ -66,7 +66,7 @@ def member(lab: Lab, name: str) -> Truth:
 
 
 def differences(lab: Lab, expect: Expect) -> list[str]:
-    """Where the lab is not what is expected, a line each; empty is good."""
+    """How the lab differs from the expectation, one line each."""
     rows = galera.differences(lab, expect) if lab.part == "mariadb" else _postgres(lab, expect)
     for fact in expect.facts:
         instead = conditions.proven(lab, fact)
@@ -96,7 +96,7 @@ def _asked(lab: Lab, name: str) -> frozenset[str]:
 
 def _replayed(lab: Lab, name: str) -> frozenset[str] | None:
     if lab.chaos.server(name)["there"] and not any(lab.chaos.digests(name).values()):
-        return frozenset()  # no file is on its claim: it holds nothing, and nothing in it is unread
+        return frozenset()  # the claim has no files: it is empty, not unreadable
     try:
         return frozenset(lab.chaos.replay(name, _MARKS))
     except LabError:
@@ -132,7 +132,7 @@ def _newest(expect: Expect, found: dict[str, Truth]) -> list[str]:
 
 
 def _authority(expect: Expect, found: dict[str, Truth], primary: str) -> list[str]:
-    """The verdict must follow from the data: this is what a perfect tool could say."""
+    """Check the expected authority against the data, as a tool with full knowledge would judge it."""
     holders = _holders(found)
     unread = [name for name, truth in found.items() if truth.marks is None and truth.server != "missing"]
     fits = {

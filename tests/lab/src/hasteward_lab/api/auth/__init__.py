@@ -1,1 +1,1 @@
-"""Who asks, and what may they: identities, RBAC, access reviews."""
+"""Authentication and authorization: identities, RBAC, access reviews."""

@@ -1,4 +1,4 @@
-"""The roles of a fresh cluster, and the three this project ships, as they are in `deploy/rbac`."""
+"""The default roles of a new cluster, and this project's roles from `deploy/rbac`."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ _DEFAULTS: dict[str, tuple[list[Object], tuple[str, ...]]] = {
 
 
 def manifests() -> Path:
-    """The folder `deploy/rbac`: the one the environment names, or that of this checkout."""
+    """Locate `deploy/rbac`: from the environment, or else in this checkout."""
     named = os.environ.get(ENV)
     if named:
         return Path(named)
@@ -103,7 +103,7 @@ KINDS: dict[str, Resource] = {
 
 
 def _service(store: Store) -> None:
-    """The API as pods see it."""
+    """Create the Service `kubernetes`, through which pods reach the API."""
     meta: Object = {"name": "kubernetes", "namespace": "default"}
     meta["labels"] = {"component": "apiserver", "provider": "kubernetes"}
     ports = [{"name": "https", "port": 443, "protocol": "TCP"}]
@@ -114,9 +114,10 @@ def _service(store: Store) -> None:
 
 
 def install(store: Store, namespace: str, authority: str) -> None:
-    """Put the default roles and the shipped ones, bound in the namespace, into a fresh store.
+    """Install the default roles and ours, bound in `namespace`, into a new store.
 
-    So that pods find the API: its authority's certificate in every namespace, and the Service `kubernetes`.
+    Also creates what pods need to reach the API: the CA certificate in every namespace and the Service
+    `kubernetes`.
     """
     for name in ("default", "kube-system", namespace):
         if not store.find(NAMESPACES, "", name):

@@ -24,14 +24,14 @@ ISSUER = "https://kubernetes.default.svc.cluster.local"
 
 @dataclass(frozen=True)
 class User:
-    """Somebody the API knows: a name and the groups that rights may be bound to."""
+    """An authenticated user and its groups."""
 
     name: str
     groups: tuple[str, ...] = ()
 
     @property
     def all_groups(self) -> tuple[str, ...]:
-        """The groups, and the one everybody is in who could be told apart."""
+        """The groups, plus `system:authenticated` or `system:unauthenticated`."""
         if self.name == "system:anonymous":
             return (*self.groups, "system:unauthenticated")
         return (*self.groups, "system:authenticated")
@@ -41,20 +41,20 @@ ANONYMOUS = User("system:anonymous")
 
 
 def service_account(namespace: str, name: str) -> User:
-    """The user a service account is."""
+    """The user of a service account."""
     groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
     return User(f"{_PREFIX}{namespace}:{name}", groups)
 
 
 def named(user: str, groups: tuple[str, ...] = ()) -> User:
-    """The user of that name; a service account's name brings its groups."""
+    """Build a user from its name; a service account gets its implicit groups."""
     if user.startswith(_PREFIX) and not groups:
         return service_account(*user.removeprefix(_PREFIX).split(":", 1))
     return User(user, groups)
 
 
 class Authenticator:
-    """Tells who asks. `tokens` are the static ones of the kubeconfig."""
+    """Authenticates requests. `tokens` are the static tokens of the kubeconfig."""
 
     def __init__(self, store: Store, tokens: dict[str, User], key: str) -> None:
         self._store = store
@@ -62,7 +62,7 @@ class Authenticator:
         self._key = key.encode()
 
     def user(self, request: web.Request) -> User:
-        """The user behind a request: token first, then certificate; 401 for a token nobody has."""
+        """Authenticate by token, then by client certificate; 401 for an unknown token."""
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         if scheme:
             found = self.by_token(token.strip()) if scheme.lower() == "bearer" else None
@@ -79,7 +79,7 @@ class Authenticator:
         return self._issued(token) or self._of_secret(token)
 
     def issue(self, namespace: str, name: str, seconds: int, audiences: list[str]) -> tuple[str, int]:
-        """A token for a service account, and when it ends."""
+        """Issue a service account token; returns it with its expiry time."""
         account = self._store.get(ACCOUNTS, namespace, name)["metadata"]
         now = int(time.time())
         reference = {"name": name, "uid": account["uid"]}
@@ -92,8 +92,8 @@ class Authenticator:
             "nbf": now,
             "sub": f"{_PREFIX}{namespace}:{name}",
         }
-        # A real server signs with RS256 and says so, on which clients that read a token insist. Nobody but
-        # the server itself ever checks the signature.
+        # Clients that parse a token insist on RS256 in its header. Only this server verifies the signature,
+        # so the actual algorithm can differ.
         head = _encode(json.dumps({"alg": "RS256"}).encode()) + "." + _encode(json.dumps(claims).encode())
         return f"{head}.{self._sign(head)}", now + seconds
 
@@ -109,7 +109,7 @@ class Authenticator:
         account = self._store.find(ACCOUNTS, where["namespace"], where["serviceaccount"]["name"])
         if claims["exp"] < time.time() or account is None:
             return None
-        # A token dies with its account, even when another of the same name takes its place.
+        # Deleting an account invalidates its tokens, even if it is recreated with the same name.
         if account["metadata"]["uid"] != where["serviceaccount"]["uid"]:
             return None
         return service_account(where["namespace"], where["serviceaccount"]["name"])
@@ -139,7 +139,7 @@ def _of_certificate(certificate: Any) -> User:
 
 
 def audiences(token: str) -> list[str] | None:
-    """For whom a token was issued; None for one that does not say."""
+    """The audiences of a token; None if it has no such claim."""
     parts = token.split(".")
     if len(parts) != 3:
         return None

@@ -1,4 +1,4 @@
-"""RBAC as the API server evaluates it: allowed is what some rule of some binding allows."""
+"""RBAC authorization: a request is allowed if any rule of any binding allows it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ MASTERS = "system:masters"
 
 @dataclass(frozen=True)
 class Attributes:
-    """What somebody wants to do: to a resource, or to a bare path."""
+    """The attributes of a request, for a resource or a non-resource URL."""
 
     user: User
     verb: str
@@ -36,20 +36,20 @@ class Attributes:
 
 @dataclass(frozen=True)
 class Decision:
-    """Whether it is allowed; the reason speaks only where there is something to say."""
+    """The result of an authorization; `reason` may be empty."""
 
     allowed: bool
     reason: str = ""
 
 
 class Authorizer:
-    """Answers from the role and binding objects as they are now."""
+    """Evaluates the roles and bindings that are currently in the store."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
 
     def decide(self, wanted: Attributes) -> Decision:
-        """Say whether the user may."""
+        """Authorize a request."""
         if MASTERS in wanted.user.groups:
             return Decision(allowed=True)
         lost: list[str] = []
@@ -113,7 +113,7 @@ def _is(subject: Object, user: User, namespace: str) -> bool:
 
 
 def covers(rule: Object, wanted: Attributes) -> bool:
-    """Say whether one rule allows what is wanted."""
+    """Whether a rule allows the request."""
     if not _any(rule.get("verbs"), wanted.verb):
         return False
     if wanted.path:

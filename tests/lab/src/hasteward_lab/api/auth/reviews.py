@@ -1,4 +1,4 @@
-"""Reviews: questions about rights, answered by the same evaluator that enforces them."""
+"""Access reviews, answered by the same authorizer that checks requests."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _SHORTEST, _USUAL = 600, 3600
 
 
 def answer(resource: Resource, body: Object, context: ApiContext, user: User) -> Object:
-    """The review with its status."""
+    """Return the review with its status filled in."""
     spec = body.get("spec") or {}
     if resource == ACCESS_REVIEWS:
         status = _access(spec, context, user)
@@ -47,7 +47,7 @@ def answer(resource: Resource, body: Object, context: ApiContext, user: User) ->
 
 
 def allows(context: ApiContext, wanted: Attributes) -> tuple[bool, str]:
-    """Say whether the roles and the faults in force allow it, and why not."""
+    """Check a request against RBAC and the active faults; returns (allowed, reason)."""
     call = Call(
         user=wanted.user.name,
         verb=wanted.verb,

@@ -1,4 +1,4 @@
-"""What becomes of a CustomResourceDefinition that comes in: checked, completed, established."""
+"""Admission of CustomResourceDefinitions: validation, defaulting and the Established condition."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ Object = dict[str, Any]
 
 
 def admit(item: Object, old: Object | None) -> Object:
-    """Complete the names; refuse one that could not be served."""
+    """Default the names of a definition and reject it if it is invalid."""
     spec = item.get("spec") or {}
     names, causes = spec.setdefault("names", {}), []
     wanted = f"{names.get('plural')}.{spec.get('group')}"
@@ -41,7 +41,7 @@ def admit(item: Object, old: Object | None) -> Object:
 
 
 def establish(store: Store, name: str) -> None:
-    """Say that a definition is served."""
+    """Mark a definition as Established."""
 
     def change(item: Object) -> None:
         spec = item["spec"]
@@ -112,7 +112,7 @@ _CLUSTER_SPEC: Object = {
 
 
 def definition(resource: Resource) -> Object:
-    """The definition behind one of the operator's resources; open where the lab does not model it."""
+    """Build the definition of a CloudNativePG resource; fields that the lab does not model are left open."""
     spec = _CLUSTER_SPEC if resource.kind == "Cluster" else {**_OPEN, "description": "Specification."}
     properties: Object = {
         "apiVersion": {"type": "string"},

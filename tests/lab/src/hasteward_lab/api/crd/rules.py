@@ -1,7 +1,6 @@
-"""The rules of a schema that are written in CEL (``x-kubernetes-validations``).
+"""CEL validation rules (``x-kubernetes-validations``).
 
-They are evaluated by CEL's own library, so its functions are known, and those that Kubernetes has added are
-not. Rules about a change (``oldSelf``) are left out.
+Standard CEL functions work; Kubernetes' extensions do not. Transition rules (``oldSelf``) are skipped.
 """
 
 from __future__ import annotations
@@ -18,9 +17,9 @@ _RULES = "x-kubernetes-validations"
 
 
 def broken(value: Any, schema: Object, path: str = "") -> Iterator[Object]:
-    """Every rule that a value breaks, and those that the values in it break."""
+    """Yield a cause for each rule that the value, or a value nested in it, violates."""
     for one in schema.get(_RULES, ()):
-        if "oldSelf" not in one["rule"] and (why := _against(one, value)):
+        if "oldSelf" not in one["rule"] and (why := _violation(one, value)):
             kind = schema.get("type", "object")
             yield cause(path, f'Invalid value: "{kind}": {why}')
     if isinstance(value, dict):
@@ -34,8 +33,8 @@ def broken(value: Any, schema: Object, path: str = "") -> Iterator[Object]:
             yield from broken(item, schema.get("items") or {}, f"{path}[{index}]")
 
 
-def _against(one: Object, value: Any) -> str:
-    """What the rule says against the value; "" if it is kept."""
+def _violation(one: Object, value: Any) -> str:
+    """Evaluate a rule; returns its failure message, or "" if it passes."""
     found = _compiled(one["rule"]).eval(data={"self": value})
     if found.value() is True:
         return ""
@@ -45,7 +44,7 @@ def _against(one: Object, value: Any) -> str:
 
 @lru_cache(maxsize=256)
 def _compiled(rule: str) -> Any:
-    # no part of the lab needs it before an object comes that has rules
+    # Imported late: only objects with CEL rules need it.
     from cel_expr_python import cel
 
     return cel.NewEnv(variables={"self": cel.Type.DYN}).compile(rule)

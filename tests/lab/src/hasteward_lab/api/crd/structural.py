@@ -32,7 +32,7 @@ def schema_of(version: Object) -> Object:
 
 
 def admit(resource: Resource, version: Object, item: Object, *, strict: bool) -> Object:
-    """The object pruned and with its defaults; 422 for what the schema refuses, 400 for what is unknown."""
+    """Prune and default a custom resource; 422 if it is invalid, 400 for unknown fields when `strict`."""
     schema = schema_of(version)
     below = {key: value for key, value in item.items() if key not in _ALWAYS}
     unknown: list[str] = []
@@ -53,7 +53,7 @@ def admit(resource: Resource, version: Object, item: Object, *, strict: bool) ->
 
 
 def prune(value: Any, schema: Object, unknown: list[str], path: str) -> Any:
-    """Leave out what the schema does not know, and note it."""
+    """Drop the fields that the schema does not define and list them in `unknown`."""
     if isinstance(value, dict):
         known, extra = schema.get("properties", {}), schema.get("additionalProperties")
         if schema.get(_FREE) or schema.get("x-kubernetes-embedded-resource"):
@@ -98,7 +98,7 @@ def default(value: Any, schema: Object) -> Any:
 
 
 def validate(value: Any, schema: Object, path: str) -> Iterator[Object]:
-    """Everything the schema has against a value."""
+    """Yield every schema violation of a value."""
     if schema.get("x-kubernetes-int-or-string"):
         if not isinstance(value, int | str) or isinstance(value, bool):
             yield _wrong_type(path, "integer,string", value)

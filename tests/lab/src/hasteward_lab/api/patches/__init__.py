@@ -1,1 +1,1 @@
-"""The four kinds of patch, and who owns which field."""
+"""The four patch types, and field ownership."""

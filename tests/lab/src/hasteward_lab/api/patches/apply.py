@@ -1,4 +1,4 @@
-"""Server-side apply: a configuration is merged in, conflicts are told, what was left out goes."""
+"""Server-side apply: merges a configuration, reports conflicts and removes omitted fields."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Object = dict[str, Any]
 
 
 def apply(live: Object, wanted: Object, owner: Owner, shapes: Shapes, *, force: bool) -> Object:
-    """The object after an apply, its entries included; 409 when others own what it would change."""
+    """Return the applied object with its managedFields; 409 on a conflict with another manager."""
     spoken_of = fields.of_object(wanted, shapes)
     merged: Object = _merge(managed.bare(live), wanted, shapes, ())
     changed, _ = fields.compare(managed.bare(live), merged, shapes)
@@ -35,7 +35,7 @@ def apply(live: Object, wanted: Object, owner: Owner, shapes: Shapes, *, force: 
         raise _conflict(conflicts)
     others = [entry.without(changed & spoken_of) if force else entry for entry in others]
     held_by_others = frozenset().union(*(entry.held for entry in others))
-    # The outermost first: an item of a list is found by its key, which is one of its fields.
+    # Remove outer paths first: a list item is found by its key, which is one of its own fields.
     for path in sorted(mine - spoken_of, key=len):
         if not any(held[: len(path)] == path for held in held_by_others | spoken_of):
             _remove(merged, path, shapes, ())
@@ -83,7 +83,7 @@ def _merge(live: Any, wanted: Any, shapes: Shapes, names: Path) -> Any:
 
 
 def _remove(target: Any, path: Path, shapes: Shapes, names: Path) -> None:
-    """Take one field away, where it is still there; an emptied parent stays as it would."""
+    """Remove a field if it is present; an emptied parent stays."""
     for part in path[:-1]:
         below = fields.children(target, (), names, shapes) or {}
         if part not in below:

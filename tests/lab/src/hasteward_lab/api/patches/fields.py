@@ -11,8 +11,8 @@ Object = dict[str, Any]
 Path = tuple[str, ...]
 Fields = frozenset[Path]
 
-# What nobody owns: identity, and what the server writes.
-_NOBODYS = {
+# Fields without an owner: the object's identity and what the server sets.
+_UNOWNED = {
     ("f:apiVersion",),
     ("f:kind",),
     ("f:metadata",),
@@ -36,7 +36,7 @@ _NOBODYS = {
 
 
 def encode(fields: Fields) -> Object:
-    """The set as FieldsV1 writes it."""
+    """Encode a field set as FieldsV1."""
     root: Object = {}
     parents = {path[:length] for path in fields for length in range(1, len(path))}
     for path in sorted(fields):
@@ -49,7 +49,7 @@ def encode(fields: Fields) -> Object:
 
 
 def decode(data: Object, path: Path = ()) -> Fields:
-    """The set that FieldsV1 means."""
+    """Decode FieldsV1 into a field set."""
     found: set[Path] = set()
     for key, below in data.items():
         if key == ".":
@@ -62,13 +62,13 @@ def decode(data: Object, path: Path = ()) -> Fields:
 
 
 def item_key(item: Any, keys: tuple[str, ...]) -> str:
-    """How an item of a keyed list is called in a path."""
+    """The path element of an item in a keyed list."""
     named = {key: item.get(key, DEFAULTS.get(key)) for key in keys}
     return "k:" + json.dumps({k: v for k, v in sorted(named.items()) if v is not None}, separators=(",", ":"))
 
 
 def spoken(path: Path) -> str:
-    """A path as messages write it: `.spec.containers[name="c"].image`."""
+    """Format a path as in error messages: `.spec.containers[name="c"].image`."""
     text = ""
     for part in path:
         kind, rest = part[:2], part[2:]
@@ -83,7 +83,7 @@ def spoken(path: Path) -> str:
 
 
 def children(value: Any, path: Path, names: Path, shapes: Shapes) -> dict[str, Any] | None:
-    """What is below a value as separate fields; None when it is owned as one."""
+    """The separately owned children of a value; None if it is atomic."""
     if isinstance(value, dict):
         return None if shapes.atomic_map(names) else {f"f:{key}": below for key, below in value.items()}
     if isinstance(value, list):
@@ -101,7 +101,7 @@ def names_below(names: Path, part: str) -> Path:
 
 
 def of_object(item: Object, shapes: Shapes) -> Fields:
-    """Every field an applied configuration speaks about."""
+    """Every field that an applied configuration sets."""
     found: set[Path] = set()
 
     def walk(value: Any, path: Path, names: Path) -> None:
@@ -115,7 +115,7 @@ def of_object(item: Object, shapes: Shapes) -> Fields:
             walk(inner, (*path, part), names_below(names, part))
 
     walk(item, (), ())
-    return frozenset(found - _NOBODYS - {()})
+    return frozenset(found - _UNOWNED - {()})
 
 
 def compare(old: Any, new: Any, shapes: Shapes) -> tuple[Fields, Fields]:
@@ -148,4 +148,4 @@ def compare(old: Any, new: Any, shapes: Shapes) -> tuple[Fields, Fields]:
 
     walk(old, new, (), ())
     top = {path for path in changed if len(path) < 2 and path != ()} & {("f:spec",), ("f:status",)}
-    return frozenset(changed - _NOBODYS - top - {()}), frozenset(gone - _NOBODYS - {()})
+    return frozenset(changed - _UNOWNED - top - {()}), frozenset(gone - _UNOWNED - {()})

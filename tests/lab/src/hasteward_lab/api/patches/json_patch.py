@@ -1,4 +1,4 @@
-"""RFC 6902, with the server's words when an operation fails."""
+"""JSON Patch (RFC 6902), with the API server's error messages."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _MOST = 10_000
 
 
 def apply(target: Object, patch: Any) -> Object:
-    """Carry out all operations on a copy, or none."""
+    """Apply all operations atomically to a copy."""
     if not isinstance(patch, list):
         raise ApiError(400, "json: cannot unmarshal object into Go value of type jsonpatch.Patch")
     if len(patch) > _MOST:
@@ -23,7 +23,7 @@ def apply(target: Object, patch: Any) -> Object:
         try:
             _operate(result, operation)
         except (KeyError, IndexError, ValueError, TypeError):
-            # The server keeps the reason to itself.
+            # The real server does not reveal the reason.
             message = "the server rejected our request due to an error in our request"
             raise ApiError(422, message, details={}) from None
     return result

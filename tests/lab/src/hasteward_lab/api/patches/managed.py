@@ -1,4 +1,4 @@
-"""Who owns which field: the entries of `metadata.managedFields`, kept by every write."""
+"""Field ownership: maintains `metadata.managedFields` on every write."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ APPLY, UPDATE = "Apply", "Update"
 
 @dataclass(frozen=True)
 class Owner:
-    """Whose fields an entry tells: a manager, by the way it writes."""
+    """The identity of a managedFields entry: manager, operation, API version and subresource."""
 
     manager: str
     operation: str
@@ -26,7 +26,7 @@ class Owner:
     subresource: str = ""
 
     def spoken(self) -> str:
-        """The owner as a conflict names it."""
+        """Format the owner as in a conflict message."""
         text = f'"{self.manager}"'
         if self.subresource:
             text += f' with subresource "{self.subresource}"'
@@ -35,14 +35,14 @@ class Owner:
 
 @dataclass(frozen=True)
 class Entry:
-    """What an owner owns, and since when."""
+    """One managedFields entry: owner, fields and time."""
 
     owner: Owner
     held: Fields
     time: str
 
     def without(self, taken: Fields) -> Entry:
-        """The entry after somebody else took fields."""
+        """The entry without the fields that another manager took over."""
         return replace(self, held=self.held - taken)
 
 
@@ -59,7 +59,7 @@ def read(item: Object) -> list[Entry]:
 
 
 def write(item: Object, entries: list[Entry]) -> None:
-    """Put entries into an object; those who own nothing are left out."""
+    """Store the entries in an object, dropping those that own no field."""
     rows = []
     order = sorted(
         entries, key=lambda entry: (entry.owner.operation != APPLY, entry.time, entry.owner.manager)
@@ -78,20 +78,20 @@ def write(item: Object, entries: list[Entry]) -> None:
 
 
 def bare(item: Object) -> Object:
-    """The object without its entries."""
+    """The object without its managedFields."""
     found = copy.copy(item)
     found["metadata"] = {k: v for k, v in item.get("metadata", {}).items() if k != "managedFields"}
     return found
 
 
 def updated(old: Object | None, new: Object, owner: Owner, shapes: Shapes) -> None:
-    """Note a write that was no apply: what it changed is now its writer's."""
+    """Record an Update operation: its manager now owns the changed fields."""
     before = bare(old) if old else {}
     changed, gone = fields.compare(before, bare(new), shapes)
     if owner.subresource == "status":
         changed = frozenset(path for path in changed if path[0] == "f:status")
     entries, mine = [], Entry(owner, frozenset(), now())
-    # A client may clear the list to begin afresh, and else has no say in it.
+    # A client may reset the list with `[{}]`; any other value that it sends is ignored.
     kept = read(old) if old and new["metadata"].get("managedFields", None) != [{}] else []
     for entry in kept:
         if entry.owner == owner:

@@ -14,7 +14,7 @@ _DELETE_VALUES, _ORDER, _RETAIN = "$deleteFromPrimitiveList/", "$setElementOrder
 
 
 def merge(target: Any, patch: Any) -> Any:
-    """RFC 7396: null takes away, objects merge, all else replaces."""
+    """RFC 7396: null deletes, objects merge, anything else replaces."""
     if not isinstance(patch, dict):
         return copy.deepcopy(patch)
     result = dict(target) if isinstance(target, dict) else {}
@@ -27,7 +27,7 @@ def merge(target: Any, patch: Any) -> Any:
 
 
 def strategic(target: Any, patch: Any, shapes: Shapes, path: tuple[str, ...] = ()) -> Any:
-    """A merge that knows which lists are merged by a key, with its `$` directives."""
+    """Strategic merge: merges keyed lists by their key and honours `$` directives."""
     if isinstance(patch, list):
         return _list(target or [], patch, shapes, path)
     if not isinstance(patch, dict):
@@ -49,7 +49,7 @@ def strategic(target: Any, patch: Any, shapes: Shapes, path: tuple[str, ...] = (
 
 
 def _directives(result: Object, patch: Object) -> None:
-    """Carry out what a patch says about its own lists."""
+    """Apply the directives that delete from lists and order them."""
     for name, value in patch.items():
         base = name.partition("/")[2]
         if name.startswith(_DELETE_VALUES):
@@ -83,7 +83,7 @@ def _list(target: list[Any], patch: list[Any], shapes: Shapes, path: tuple[str, 
 
 
 def _ordered(items: Any, order: list[Any]) -> Any:
-    """Bring items into the order the client has them in; those it does not know keep to the end."""
+    """Sort items in the client's order; those it does not list go last."""
     if not isinstance(items, list):
         return items
 

@@ -1,4 +1,4 @@
-"""What lists and maps mean in the core types: merged by key, as a set, or replaced whole."""
+"""Merge strategies of the lists and maps in the core types: by key, as a set, or atomic."""
 
 from __future__ import annotations
 
@@ -52,19 +52,19 @@ _ATOMIC_MAPS = {
     "roleRef",
     "claimRef",
 }
-# What a key's value is when an item leaves it out.
+# Defaults for list keys that an item omits.
 DEFAULTS = {"protocol": "TCP"}
 
 
 class Shapes:
-    """The shapes below one kind of object; with a definition's schema, what that says."""
+    """The merge strategies of one kind; for a custom resource they come from its schema."""
 
     def __init__(self, schema: Object | None = None, *, custom: bool = False) -> None:
         self._schema = schema or {}
         self._custom = custom
 
     def of_list(self, path: tuple[str, ...]) -> ListShape:
-        """The shape of the list at a path of field names (items of lists leave no trace in it)."""
+        """The merge strategy of the list at a path of field names (without list items)."""
         name = path[-1] if path else ""
         if not self._custom or path[:1] == ("metadata",):
             if name == "ports":

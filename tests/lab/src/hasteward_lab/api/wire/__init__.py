@@ -1,1 +1,1 @@
-"""Bodies on the wire: JSON, YAML, and the little protobuf that stock kubectl insists on."""
+"""Wire formats: JSON, YAML, SPDY, and the protobuf messages that stock kubectl sends."""

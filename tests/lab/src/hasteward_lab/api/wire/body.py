@@ -17,7 +17,7 @@ _TYPES = "application/json, application/yaml, application/vnd.kubernetes.protobu
 
 
 def unsupported(resource: str = "") -> ApiError:
-    """The server does not read that format."""
+    """415 Unsupported Media Type."""
     del resource
     return ApiError(
         415,
@@ -26,7 +26,7 @@ def unsupported(resource: str = "") -> ApiError:
 
 
 async def read(request: web.Request, *, required: bool = True) -> Object:
-    """The object in the body; 400 and 415 as the server has them."""
+    """Decode the request body; 400 if it is malformed, 415 for an unknown format."""
     data = await request.read()
     if not data and not required:
         return {}

@@ -1,4 +1,4 @@
-"""SPDY/3.1 as far as Kubernetes speaks it: frames, and headers that are compressed along one connection."""
+"""The subset of SPDY/3.1 that Kubernetes uses: framing and header compression."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ FIN = 0x01
 _VERSION = 0x8003
 _HEAD = 8
 
-# The dictionary both sides know, from the specification of SPDY/3: words with their lengths, then plain text.
+# The zlib dictionary from the SPDY/3 specification: length-prefixed words, then plain text.
 _LIST = (
     "options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges "
     "age allow authorization cache-control connection content-base content-encoding content-language "
@@ -90,7 +90,7 @@ class Codec:
         return {name.lower(): value for name, value in zip(words[::2], words[1::2], strict=True)}
 
     def reply(self, stream: int) -> bytes:
-        """The answer that takes a stream, without headers."""
+        """A SYN_REPLY without headers, which accepts a stream."""
         packed = self._deflate.compress(struct.pack("!I", 0)) + self._deflate.flush(zlib.Z_SYNC_FLUSH)
         return control(SYN_REPLY, struct.pack("!I", stream) + packed)
 

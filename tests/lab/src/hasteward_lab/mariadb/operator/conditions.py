@@ -1,4 +1,4 @@
-"""The conditions of a MariaDB and the words that stand in them."""
+"""The conditions of a MariaDB, with the operator's reasons and messages."""
 
 from __future__ import annotations
 
@@ -22,17 +22,17 @@ def set_condition(status: Object, kind: str, value: str, reason: str, message: s
 
 
 def galera_ready(status: Object) -> None:
-    """The cluster is whole: the latch is open."""
+    """Mark the cluster as healthy, which ends recovery."""
     set_condition(status, "GaleraReady", "True", "GaleraReady", "Galera ready")
     set_condition(status, "GaleraConfigured", "True", "GaleraConfigured", "Galera configured")
 
 
 def latch(status: Object) -> None:
-    """The cluster is to be recovered."""
+    """Set GaleraReady=False, which keeps the operator in recovery until it is cleared."""
     set_condition(status, "GaleraReady", "False", "GaleraNotReady", "Galera not ready")
     set_condition(status, "Ready", "False", "GaleraNotReady", "Galera not ready")
 
 
 def ready(status: Object, value: str, reason: str, message: str) -> None:
-    """What the columns of `kubectl get mariadb` show."""
+    """Set the Ready condition, which `kubectl get mariadb` shows."""
     set_condition(status, "Ready", value, reason, message)

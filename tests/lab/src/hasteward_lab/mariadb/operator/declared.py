@@ -1,4 +1,4 @@
-"""Users, grants and databases that are declared as objects: the operator's statements, and its finalizers."""
+"""Reconciles User, Grant and Database objects: their SQL statements and finalizers."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ if TYPE_CHECKING:
 
 Object = dict[str, Any]
 
-#: in the order in which they need each other
+#: in dependency order
 KINDS = (DATABASES, USERS, GRANTS)
 _REQUEUE, _SOON = 30.0, 1.0
-# What is declared is written each time, and every member applies it.
+# Lower bounds for requeues: every pass writes, and every member has to apply that.
 _LEAST_REQUEUE, _LEAST = 10.0, 0.2
 
 
 class Declared:
-    """Brings what is declared into the server, again and again; suspended or not."""
+    """Periodically applies the declared objects to the server, even while the MariaDB is suspended."""
 
     def __init__(self, desk: Desk) -> None:
         self._desk = desk
@@ -35,7 +35,7 @@ class Declared:
         desk.store.on_change(self._changed)
 
     async def run(self) -> None:
-        """Look till the operator goes down."""
+        """Reconcile until the operator stops."""
         while True:
             self._wake.clear()
             done = [await self._one(kind, item) for kind in KINDS for item in self._listed(kind)]
@@ -50,7 +50,7 @@ class Declared:
             self._wake.set()
 
     async def _one(self, kind: Resource, item: Object) -> bool:
-        """Whether nothing is left to be done for it."""
+        """Reconcile one object; True if nothing is left to do."""
         mariadb, wanted = self._desk.mariadb(), item["spec"]["mariaDbRef"]["name"]
         if mariadb is not None and wanted != self._desk.names.cluster:
             mariadb = None
@@ -72,7 +72,9 @@ class Declared:
         return True
 
     async def _leave(self, kind: Resource, item: Object, mariadb: Object | None) -> bool:
-        """What was declared goes with its object, unless it is to stay or there is nothing to go from."""
+        """Finalize a deleted object: drop it from the server, unless cleanupPolicy or a missing MariaDB
+        prevents that.
+        """
         if mariadb is not None and "deletionTimestamp" not in mariadb["metadata"]:
             if not self._healthy(mariadb):
                 return False
@@ -99,7 +101,7 @@ class Declared:
             await self._ask(mariadb, statement)
 
     async def _ask(self, mariadb: Object, statement: str) -> list[tuple[str, ...]]:
-        """Through the primary, as root."""
+        """Run a statement on the primary as root."""
         primary = mariadb.get("status", {}).get("currentPrimary") or self._desk.names.pod(0)
         address = self._desk.kubelet.address(self._desk.names.namespace, primary)
         if address is None:

@@ -27,7 +27,7 @@ _UNITS = {"h": "hours", "m": "minutes", "s": "seconds", "ms": "milliseconds"}
 
 
 def defaulted(name: str, spec: Object, image: str, operator_image: str) -> Object:
-    """A spec with everything filled in that was left out."""
+    """The spec with all defaults filled in."""
     own = copy.deepcopy(spec)
     own.setdefault("image", image)
     own.setdefault("port", PORT)
@@ -57,7 +57,7 @@ def defaulted(name: str, spec: Object, image: str, operator_image: str) -> Objec
         auth = agent["basicAuth"]
         auth.setdefault("username", "mariadb-operator")
         auth.setdefault("passwordSecretKeyRef", {"name": f"{name}-agent-auth", "key": "password"})
-    # Only a block that is left out is a recovery; one that is there and says nothing is none.
+    # Recovery is enabled by default only if the whole block is omitted.
     recovery = galera.setdefault("recovery", {"enabled": True})
     recovery.setdefault("enabled", False)
     if recovery["enabled"]:
@@ -68,7 +68,7 @@ def defaulted(name: str, spec: Object, image: str, operator_image: str) -> Objec
 
 
 def seconds(text: str) -> float:
-    """A duration as `5m` or `1h30m` has it."""
+    """Parse a duration such as `5m` or `1h30m` into seconds."""
     rows = re.findall(r"(\d+(?:\.\d+)?)(ms|h|m|s)", text)
     return sum((dt.timedelta(**{_UNITS[unit]: float(n)}) for n, unit in rows), dt.timedelta()).total_seconds()
 

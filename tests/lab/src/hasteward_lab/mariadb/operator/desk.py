@@ -1,4 +1,4 @@
-"""The operator's eyes and hands: the store, the agents, and SQL as root."""
+"""The operator's access to the store, the agents and SQL."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class Desk:
         return self.store.find(MARIADBS, self.names.namespace, self.names.cluster)
 
     def maker(self, mariadb: Object) -> Maker:
-        """What makes the objects it is to have."""
+        """The factory for the MariaDB's objects."""
         return Maker(mariadb, self.level.version)
 
     def stateful_set(self) -> Object | None:
@@ -52,7 +52,7 @@ class Desk:
         return self.store.find(STATEFUL_SETS, self.names.namespace, self.names.cluster)
 
     def pods(self) -> list[Object]:
-        """Its members' pods by number; ValueError for a stranger with its labels, but for Jobs' pods."""
+        """The members' pods by ordinal, without Job pods; ValueError if a foreign pod has their labels."""
         wanted = self.names.labels.items()
         found = [
             pod
@@ -68,7 +68,7 @@ class Desk:
         return sorted(found, key=lambda pod: ordinal(pod["metadata"]["name"]))
 
     def status(self, change: Callable[[Object], None]) -> None:
-        """Change the status: a merge patch that asks for no version."""
+        """Change the status without a resourceVersion check, as a merge patch does."""
 
         def write(item: Object) -> None:
             change(item.setdefault("status", {}))
@@ -96,7 +96,7 @@ class Desk:
                 raise
 
     def delete(self, resource: Resource, name: str, *, propagation: str = "Background") -> None:
-        """Delete an object; gone ones are no error."""
+        """Delete an object if it exists."""
         try:
             self.store.delete(resource, self.names.namespace, name, propagation=propagation)
         except ApiError as error:
@@ -114,7 +114,7 @@ class Desk:
         return self.secret(reference["name"], reference["key"])
 
     async def wsrep(self, pod: str, mariadb: Object) -> sql.Wsrep | None:
-        """What a pod says of its cluster; None when it cannot be asked."""
+        """A pod's wsrep status; None if it is unreachable."""
         address, password = self.kubelet.address(self.names.namespace, pod), self.password(mariadb)
         if address is None:
             return None
@@ -124,7 +124,7 @@ class Desk:
             return None
 
     async def agent(self, pod: str, method: str, path: str, body: Object | None = None) -> tuple[int, Object]:
-        """A call of a pod's agent: status and answer; OSError when it is not there."""
+        """Call a pod's agent; returns status and body, or raises OSError if it is unreachable."""
         address = self.kubelet.address(self.names.namespace, pod)
         if address is None:
             raise OSError("no route to host")

@@ -1,4 +1,4 @@
-"""The operator's process: passes and the health monitor, and a test may take both down at once."""
+"""The operator process: the reconcile loop and the health monitor, which a test can stop together."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _LEAST_WAIT, _LEAST_GAP, _RESYNC = 0.2, 0.05, 10.0
 
 
 class Loop:
-    """Keeps passes and monitor going; when it goes down, whatever they were doing ends there."""
+    """Runs the reconcile loop and the monitor; stopping it cancels them wherever they are."""
 
     def __init__(self, desk: Desk, one: Pass) -> None:
         self._desk = desk
@@ -40,7 +40,7 @@ class Loop:
         return bool(self._tasks)
 
     def up(self) -> None:
-        """Let it run; it looks at everything anew."""
+        """Start the operator; it reconciles everything afresh."""
         if not self._tasks:
             loop = asyncio.get_running_loop()
             self._tasks = [
@@ -61,7 +61,7 @@ class Loop:
             try:
                 await work()
             except (ApiError, OSError, RuntimeError, KeyError, ValueError):
-                # A test may have put anything into the objects; the next look is another chance.
+                # A test may have written invalid objects; log the error and retry.
                 traceback.print_exc()
             await asyncio.sleep(_LEAST_WAIT)
 
@@ -71,7 +71,7 @@ class Loop:
             due = await self._pass.run()
             wait = _RESYNC if due is None else max(due * self._desk.scale, _LEAST_WAIT)
             await woken(self._wake, wait)
-            # What happens together is looked at together.
+            # Debounce a burst of events.
             await asyncio.sleep(_LEAST_GAP)
 
     def _changed(self, event: Event) -> None:

@@ -1,4 +1,4 @@
-"""The health monitor: finds a broken cluster and sets the latch, suspended or not."""
+"""The health monitor: sets GaleraReady=False on a broken cluster, even while it is suspended."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 
 _LEAST = 0.2
-# A cluster that comes back by its own means needs some seconds, whatever the factor.
+# A cluster needs a few seconds to re-form by itself, regardless of `time_scale`.
 _LEAST_PATIENCE = 5.0
 
 
 class Monitor:
-    """Looks at one StatefulSet now and then."""
+    """Periodically checks the health of one StatefulSet."""
 
     def __init__(self, desk: Desk) -> None:
         self._desk = desk
 
     async def run(self) -> None:
-        """Look till the operator goes down."""
+        """Monitor until the operator stops."""
         while True:
             found = self._desk.mariadb()
             wait = 10.0
@@ -51,8 +51,9 @@ class Monitor:
         )
 
     async def _check(self, mariadb: Object) -> None:
-        """One healthy look ends it; none till the deadline is the latch. Some ready pod that takes no login
-        is neither.
+        """Set GaleraReady=False unless one check passes before the deadline.
+
+        A ready pod that refuses the login ends the check without a verdict.
         """
         limit = seconds(mariadb["spec"]["galera"]["recovery"].get("clusterHealthyTimeout", "30s"))
         deadline = time.monotonic() + max(limit * self._desk.scale, _LEAST_PATIENCE)

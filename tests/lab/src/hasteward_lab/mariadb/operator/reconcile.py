@@ -1,4 +1,4 @@
-"""One pass over a MariaDB, phase by phase, in the operator's order."""
+"""One reconcile pass over a MariaDB, with the phases in the real operator's order."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 Object = dict[str, Any]
 
 _SUSPENDED, _SOON, _UPDATING = 10.0, 1.0, 3.0
-# What a pass puts back in a StatefulSet that others have changed.
+# The StatefulSet fields that a pass reverts if someone else changed them.
 _OURS = ("template", "updateStrategy", "replicas")
 
 
@@ -48,7 +48,7 @@ class Pass:
         self._status = Status(desk)
 
     async def run(self) -> float | None:
-        """One pass; RecoveryError is the recovery's own failure, told in the status."""
+        """Run one pass; a RecoveryError is reported in the status."""
         desk = self._desk
         found = desk.mariadb()
         if found is None or "deletionTimestamp" in found["metadata"]:
@@ -89,7 +89,7 @@ class Pass:
         return self._desk.mariadb() or mariadb
 
     def _owned_objects(self, mariadb: Object) -> None:
-        """Secrets, configuration, account, services, budget: made once."""
+        """Create the Secrets, ConfigMaps, service account, Services and budget if they are missing."""
         desk, maker = self._desk, self._desk.maker(mariadb)
         name, root = desk.names.cluster, mariadb["spec"]["rootPasswordSecretKeyRef"]
         if not desk.secret(root["name"], root["key"]) and root.get("generate"):
@@ -146,7 +146,7 @@ class Pass:
         return None
 
     def _first_database(self, mariadb: Object) -> float | None:
-        """Let a Job make the first member's database; None when it has."""
+        """Run the Job that initializes the first member's data; None once it has completed."""
         desk, maker, names = self._desk, self._desk.maker(mariadb), self._desk.names
         job = f"{names.cluster}-init"
         running = desk.store.find(JOBS, names.namespace, job)
@@ -186,7 +186,7 @@ class Pass:
         desk.store.modify(STATEFUL_SETS, desk.names.namespace, desk.names.cluster, change)
 
     def _labels(self, mariadb: Object) -> None:
-        """Ready pods are told which one is the primary."""
+        """Label the ready pods as primary or replica."""
         primary = int(mariadb.get("status", {}).get("currentPrimaryPodIndex", 0))
         for pod in self._desk.pods():
             name = pod["metadata"]["name"]
@@ -202,7 +202,7 @@ class Pass:
         self._desk.store.modify(PODS, self._desk.names.namespace, pod, change)
 
     async def _galera(self) -> float | None:
-        """Recover if latched; open the latch when everybody is ready."""
+        """Run recovery while GaleraReady=False; set it to True once all pods are ready."""
         desk = self._desk
         found = desk.mariadb()
         assert found is not None
@@ -227,7 +227,7 @@ class Pass:
         return None
 
     def _failover(self) -> None:
-        """The lowest ready pod is named as the primary if the named one is not ready, also in an update."""
+        """If the primary is not ready, name the lowest ready pod instead, even during an update."""
         found = self._desk.mariadb()
         if found is None or condition(found, "GaleraReady") != "True" or found["spec"].get("maxScaleRef"):
             return
@@ -239,7 +239,7 @@ class Pass:
             self._desk.spec(lambda spec: spec["galera"]["primary"].update(podIndex=target))
 
     def _switchover(self) -> None:
-        """The one that is named becomes the primary, but not with MaxScale, nor in an update or a resize."""
+        """Switch to the named primary, except with MaxScale or during an update or resize."""
         found = self._desk.mariadb()
         if found is None or condition(found, "GaleraReady") != "True" or found["spec"].get("maxScaleRef"):
             return
@@ -259,10 +259,10 @@ class Pass:
         )
 
     def _update(self) -> float | None:
-        """ReplicasFirstPrimaryLast: one stale pod at a time, while all are ready.
+        """ReplicasFirstPrimaryLast: replace one outdated pod at a time, while all are ready.
 
-        It comes before Galera's phase, and holds that up: a cluster that was never whole is updated too, and
-        its first member is then restarted while it is still told to begin a cluster.
+        This phase precedes and blocks the Galera phase. So a cluster that never fully formed is updated too,
+        and its first member restarts while it is still configured to bootstrap.
         """
         desk, found = self._desk, self._desk.mariadb()
         item = desk.stateful_set()

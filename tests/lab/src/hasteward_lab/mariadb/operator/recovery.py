@@ -1,6 +1,6 @@
-"""One pass of the recovery of a Galera cluster: blocking, as it is in the operator.
+"""One pass of Galera cluster recovery; it blocks, as in the real operator.
 
-It looks at no `suspend` once it has begun, and forgets nothing it has written.
+Once started it ignores `suspend`, and it never discards the state that it has recorded.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ _LOOK = 0.1
 
 
 class Recovery:
-    """Brings a latched cluster back from the member that the operator takes for the newest."""
+    """Bootstraps a cluster from the member that the operator believes is the most advanced."""
 
     def __init__(self, desk: Desk) -> None:
         self._desk = desk
 
     async def run(self, mariadb: Object) -> float | None:
-        """One pass; seconds till the next when there is nothing to be done yet. RecoveryError if it fails."""
+        """Run one pass; returns seconds to wait if it cannot start yet, or raises RecoveryError."""
         pods = [pod["metadata"]["name"] for pod in self._desk.pods() if pod["spec"].get("nodeName")]
         if not pods:
             return _AGAIN
@@ -94,7 +94,7 @@ class Recovery:
         return choose(self._state(), names, self._desk.level)
 
     def _source(self, mariadb: Object) -> tuple[str, Object | None]:
-        """Chosen anew from what was found, and not taken from what was written down."""
+        """Choose the bootstrap source again from the recorded positions, ignoring the recorded choice."""
         forced = _option(mariadb, "forceClusterBootstrapInPod", "")
         if forced:
             return forced, None
@@ -130,7 +130,7 @@ class Recovery:
         await _all(todo, fetch, "error getting state", "error getting Galera state for Pod '{}'")
 
     async def _open_all(self, mariadb: Object, pods: list[str]) -> None:
-        """Stop everybody, let a Job open each data directory, and start everybody again."""
+        """Scale to zero, recover each member's position with a Job, and scale up again."""
         down = seconds(_option(mariadb, "clusterDownscaleTimeout", "5m")) * self._desk.scale
         up = seconds(_option(mariadb, "clusterUpscaleTimeout", "5m")) * self._desk.scale
         nodes = {pod["metadata"]["name"]: pod["spec"].get("nodeName", "") for pod in self._desk.pods()}
@@ -157,7 +157,7 @@ class Recovery:
         desk.ensure(JOBS, job)
         try:
             async with asyncio.timeout(max(limit, AGENT_WITHIN * desk.scale)):
-                while not _complete(desk.store.find(JOBS, namespace, name)):  # noqa: ASYNC110 - only asking tells
+                while not _complete(desk.store.find(JOBS, namespace, name)):  # noqa: ASYNC110 - polled
                     await asyncio.sleep(_LOOK)
             position = files.recovered(self._log(name))
             if position is None:
@@ -192,7 +192,7 @@ class Recovery:
 
 
 async def _all(pods: list[str], work: Callable[[str], Awaitable[None]], doing: str, each: str) -> None:
-    """Do it for all pods at once; one that fails fails the pass, after all have ended."""
+    """Run `work` for all pods concurrently; once all have finished, any failure fails the pass."""
     done = await asyncio.gather(*(work(pod) for pod in pods), return_exceptions=True)
     failed = []
     for pod, error in zip(pods, done, strict=True):

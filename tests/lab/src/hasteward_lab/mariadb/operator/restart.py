@@ -1,4 +1,4 @@
-"""The second half of a recovery: the source begins a cluster, and the others are made to join it."""
+"""The second half of a recovery: bootstrap the source, then make the other members join."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ Object = dict[str, Any]
 
 #: seconds of real time an agent may be silent before its pod is deleted
 AGENT_WITHIN = 30.0
-#: not scaled: it races with the start of the servers, which no factor makes faster
+#: Not scaled: it races with server startup, which `time_scale` does not speed up.
 _SYNCED_WITHIN = 10.0
-#: a pass that ends before a joiner has started bootstraps the source again, as a second cluster
+#: If a pass times out before a joiner has started, the next bootstraps a second cluster.
 _LEAST_SYNC_SCALE = 0.3
 _LOOK = 0.1
 
@@ -28,7 +28,7 @@ class RecoveryError(Exception):
 
 
 async def healthy(desk: Desk, pod: str, patience: float) -> None:
-    """Wait till a pod runs and its agent answers; one that does not for too long is deleted."""
+    """Wait until a pod runs and its agent answers; delete the pod if that takes too long."""
     since = time.monotonic()
     while True:
         found = desk.store.find(PODS, desk.names.namespace, pod) or {}
@@ -52,7 +52,7 @@ class Restart:
         self._desk = desk
 
     async def run(self, mariadb: Object, source: tuple[str, Object | None]) -> None:
-        """All of it; RecoveryError when one step fails: the next pass begins again from the source."""
+        """Restart all pods. After a RecoveryError, the next pass starts again with the source."""
         chosen, position = source
         others = [pod for pod in self._desk.names.pods(int(mariadb["spec"]["replicas"])) if pod != chosen]
         limit = seconds(mariadb["spec"]["galera"]["recovery"].get("podSyncTimeout") or "5m")
@@ -90,14 +90,14 @@ class Restart:
             raise OSError(str(answer.get("message", code)))
 
     async def _join(self, pod: str, mariadb: Object) -> None:
-        """Leave a pod that is synced in peace; make any other start anew, and wait till it is."""
+        """Give a pod some time to sync; otherwise delete it and wait until its replacement has synced."""
         deadline = time.monotonic() + _SYNCED_WITHIN
         while time.monotonic() < deadline:
             if await self._synced(pod, mariadb):
                 return
             await asyncio.sleep(_LOOK)
         self._desk.delete(PODS, pod)
-        while not await self._synced(pod, mariadb):  # noqa: ASYNC110 - only asking tells
+        while not await self._synced(pod, mariadb):  # noqa: ASYNC110 - no event to wait on
             await asyncio.sleep(_LOOK * 2)
 
     async def _synced(self, pod: str, mariadb: Object) -> bool:

@@ -1,4 +1,4 @@
-"""Which pod a cluster is begun again from: the operator's choice, with what is wrong with it."""
+"""The operator's choice of the bootstrap source, including its flaws."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ Object = dict[str, Any]
 
 
 class NoSourceError(Exception):
-    """Nothing to begin from; the message is the operator's."""
+    """No pod can be the bootstrap source; the message is the operator's."""
 
 
 def choose(recovery: Object, pods: list[str], level: Level) -> tuple[str, Object]:
-    """The pod and its position. UUIDs are never compared between pods, at either level."""
+    """Choose the source pod and its position. No version compares UUIDs between pods."""
     states, found = recovery.get("state") or {}, recovery.get("recovered") or {}
     if not _complete(states, found, pods, level):
         raise NoSourceError("recovery status not completed")

@@ -1,4 +1,4 @@
-"""What the operator tells of a MariaDB."""
+"""The status of a MariaDB."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ Object = dict[str, Any]
 
 
 class Status:
-    """Writes the status and what hangs on it."""
+    """Writes the status and the objects derived from it."""
 
     def __init__(self, desk: Desk) -> None:
         self._desk = desk
 
     def run(self, mariadb: Object) -> None:
-        """The phase Status; of a suspended MariaDB only Ready is written, of a latched one not even that."""
+        """The Status phase. It writes only Ready while suspended, and not even that during recovery."""
         self._desk.status(lambda status: self._change(status, mariadb))
 
     def _change(self, status: Object, mariadb: Object) -> None:
@@ -56,7 +56,7 @@ class Status:
             conditions.ready(status, "False", "StatefulSetNotReady", "Not ready")
 
     def primary(self, status: Object, number: int) -> None:
-        """Who the primary is."""
+        """Record the current primary."""
         status["currentPrimary"] = self._desk.names.pod(number)
         status["currentPrimaryPodIndex"] = number
 

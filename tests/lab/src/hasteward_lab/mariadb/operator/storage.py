@@ -32,7 +32,7 @@ def claims(desk: Desk) -> list[Object]:
 
 
 def admit(store: Store, new: Object, old: Object | None) -> None:
-    """Kubernetes refuses a larger claim unless its class allows that."""
+    """Reject the expansion of a claim unless its storage class allows it."""
     if old is None or parse_size(_size(new)) <= parse_size(_size(old)):
         return
     found = store.find(STORAGE_CLASSES, "", old["spec"].get("storageClassName", "")) or {}
@@ -42,7 +42,7 @@ def admit(store: Store, new: Object, old: Object | None) -> None:
 
 
 def resize(desk: Desk, mariadb: Object) -> float | None:
-    """Seconds to wait, or None to go on. Where a claim cannot grow, no pass gets past this phase any more."""
+    """Returns seconds to wait, or None to go on. A claim that cannot grow blocks all later phases."""
     item = desk.stateful_set()
     if item is None or condition(mariadb, "GaleraReady") == "False":
         return None

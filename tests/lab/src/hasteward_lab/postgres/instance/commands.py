@@ -15,11 +15,11 @@ from . import conf, logs
 from .door import Door, DoorError, request
 from .settings import LOCAL_PORT, WAL_VOLUME, Settings, conninfo, read
 
-#: an annotation of the Cluster that only the lab knows: real clones take minutes, and people look meanwhile
+#: A lab-only Cluster annotation that throttles clones, so that tests can observe one in progress.
 CLONE_RATE = "lab.hasteward/clone-rate"
-#: another one: with the value `failing`, the WAL archive cannot be reached
+#: A lab-only Cluster annotation: the value `failing` makes WAL archiving fail.
 ARCHIVE = "lab.hasteward/archive"
-# Then all is there, and pg_basebackup waits for the disk: half a gigabyte on a busy one.
+# Seconds that pg_basebackup spends in fsync after copying, as for 500 MB on a busy disk.
 _SYNCS = 8.0
 
 _OK_MARK = Path("/controller/tmp/archiving")
@@ -79,7 +79,7 @@ def _mark_initialized(settings: Settings) -> None:
 
 
 def _make_room(settings: Settings) -> None:
-    """A data directory that is one is put aside under another name; anything else is removed."""
+    """Rename a valid data directory out of the way; remove an invalid one."""
     if not settings.pgdata.exists():
         return
     if (settings.pgdata / "PG_VERSION").exists() and conf.control_data(settings.pgdata):

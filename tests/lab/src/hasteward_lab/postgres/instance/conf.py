@@ -31,7 +31,7 @@ _DEFAULTS = {
     "shared_memory_type": "mmap",
     "ssl_max_protocol_version": "TLSv1.3",
     "ssl_min_protocol_version": "TLSv1.3",
-    # Smaller than the operator's, for the lab's volumes are small: its wal_keep_size is 512MB.
+    # Smaller than the operator's defaults (wal_keep_size 512MB), because the lab's volumes are small.
     "shared_buffers": "64MB",
     "wal_keep_size": "64MB",
     "min_wal_size": "48MB",
@@ -63,9 +63,9 @@ host all all all scram-sha-256
 _IDENT = "# Grant local access\nlocal postgres postgres\n{user}\n"
 _INCLUDES = "\n# load CloudNativePG custom.conf\ninclude 'custom.conf'\ninclude 'override.conf'\n"
 _ALTER_SYSTEM_PARAMETER_SINCE = 17
-# PostgreSQL's own 5 s between two tries to get WAL, scaled as every other wait.
+# wal_retrieve_retry_interval: PostgreSQL's default of 5 s, scaled by `time_scale`.
 _RETRY_MS, _RETRY_LEAST_MS = 5000, 250
-# Not below what a busy machine may keep a process waiting.
+# Lower bound for timeouts, above the scheduling delays of a busy machine.
 _SILENCE_LEAST_MS = 2500
 
 
@@ -142,7 +142,7 @@ def write(settings: Settings, told: dict[str, Any]) -> bool:
 
 
 def _guard_alter_system(pgdata: Path, version: int, *, allowed: bool) -> None:
-    """Before 17 the only way to forbid ALTER SYSTEM is to take the right to write its file."""
+    """Before PostgreSQL 17, ALTER SYSTEM can only be disabled by making its file read-only."""
     path = pgdata / "postgresql.auto.conf"
     if version < _ALTER_SYSTEM_PARAMETER_SINCE and path.exists():
         path.chmod(0o600 if allowed else 0o400)

@@ -1,4 +1,4 @@
-"""Is there room for one more segment of write-ahead log? Found out by writing one."""
+"""Checks for free WAL space by writing a file of one segment's size."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def _segment_size(pgdata: Path) -> int:
 
 
 def has_room(pgdata: Path) -> bool:
-    """Write a probe file of one segment next to the log, and take it away again."""
+    """Write a probe file of one segment's size in pg_wal, then remove it."""
     path = pgdata / "pg_wal" / f"_cnpg_probe_{os.urandom(2).hex()}"
     try:
         with path.open("wb", buffering=0) as stream:

@@ -22,7 +22,7 @@ class DoorError(Exception):
 def request(
     address: tuple[str, int], method: str, path: str, body: Object | None = None, **more: Any
 ) -> tuple[int, bytes]:
-    """One plain HTTP exchange; small on purpose: the big libraries double the start-up time."""
+    """A minimal HTTP request; importing an HTTP library would double the startup time."""
     data = b"" if body is None else json.dumps(body).encode()
     token, timeout = more.get("token", ""), more.get("timeout", 5.0)
     head = (
@@ -65,11 +65,11 @@ class Door:
         return None if code == 404 else json.loads(payload)
 
     def put_lease(self, lease: Object) -> None:
-        """Write the Lease; DoorError 409 when another was faster."""
+        """Write the Lease; DoorError 409 on conflict."""
         self._call("PUT", "/v1/lease", lease)
 
     def initial_sql(self) -> list[str]:
-        """What a new primary is told to set up."""
+        """The SQL that initializes a new primary."""
         rows: list[str] = json.loads(self._call("GET", "/v1/initial-sql")[1])
         return rows
 
@@ -83,7 +83,7 @@ class Door:
         self._call("POST", "/v1/phase", {"phase": phase, "reason": reason})
 
     def put_quorum(self, status: Object) -> None:
-        """Tell what a quorum failover has to know; nothing happens where the object is not there."""
+        """Write the FailoverQuorum status, if that object exists."""
         self._call("PUT", "/v1/quorum", status)
 
     def _call(

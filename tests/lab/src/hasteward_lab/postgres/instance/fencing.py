@@ -10,7 +10,7 @@ ALL = "*"
 
 
 def fenced_names(cluster: dict[str, Any]) -> frozenset[str]:
-    """The names in the annotation; what cannot be read counts as nobody fenced."""
+    """The fenced instances; an unparsable annotation fences none."""
     text = cluster.get("metadata", {}).get("annotations", {}).get(ANNOTATION, "")
     try:
         names = json.loads(text) if text else []

@@ -1,4 +1,4 @@
-"""The primary's Lease: whoever is to be primary holds it first; a holder that died is waited out."""
+"""The primary Lease: an instance must hold it before promotion; a dead holder's must expire first."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class PrimaryLease:
             pause(period)
 
     def release(self) -> None:
-        """Let go of it at once, for a clean shutdown."""
+        """Release the Lease at a clean shutdown."""
         if not self._held.is_set():
             return
         self._held.clear()

@@ -1,4 +1,4 @@
-"""One JSON object per line on stdout: the manager's own words, and what PostgreSQL writes."""
+"""JSON-lines logging to stdout, for the manager's messages and PostgreSQL's log."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ def emit(logger: str, message: str, level: str = "info", **more: Any) -> None:
 
 
 def info(message: str, **more: Any) -> None:
-    """Say something as the instance manager."""
+    """Log at info level."""
     emit("instance-manager", message, **more)
 
 
 def error(message: str, **more: Any) -> None:
-    """Complain as the instance manager."""
+    """Log at error level."""
     emit("instance-manager", message, "error", **more)
 
 
@@ -76,7 +76,7 @@ def follow_collector() -> None:
 def _pipe(path: Path) -> IO[bytes]:
     if not path.exists():
         os.mkfifo(path, 0o600)
-    # Opened for writing as well: so opening never blocks and the end of a server is no end of file.
+    # Open read-write, so that the open never blocks and a server's exit causes no EOF.
     return os.fdopen(os.open(path, os.O_RDWR), "rb")
 
 
@@ -91,5 +91,5 @@ def _pump_records(stream: IO[bytes]) -> None:
     for row in csv.reader(lines()):
         record = {name: value for name, value in zip(COLUMNS, row, strict=False) if value}
         if record:
-            # The severity is in the record; the level of the line says nothing about it.
+            # The severity is inside the record; the line's own level is always info.
             emit("postgres", "record", record=record)

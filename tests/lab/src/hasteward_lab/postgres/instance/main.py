@@ -20,7 +20,7 @@ def main() -> int:
         from .manager import Manager
         from .settings import read
 
-        Path("/proc/self/comm").write_text("manager")  # as the real one is called
+        Path("/proc/self/comm").write_text("manager")  # the real manager's process name
         return Manager(read()).run()
     sys.stderr.write(f"unknown command: {' '.join(argv)}\n")
     return 2

@@ -1,4 +1,4 @@
-"""The life of one instance: coherent data first, then the fence, then the server, then whatever is asked."""
+"""The instance lifecycle: make the data consistent, honour fencing, start the server, reconcile."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _IN_PLACE = "Primary instance is being restarted in-place"
 
 
 class End(Exception):
-    """The manager ends with this code."""
+    """Makes the manager exit with this code."""
 
     def __init__(self, code: int) -> None:
         super().__init__(code)
@@ -33,7 +33,7 @@ class End(Exception):
 
 
 class Manager:
-    """PID 1. The main thread alone starts, stops and promotes; others only look and answer."""
+    """PID 1. Only the main thread starts, stops and promotes the server; the others only read."""
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -59,17 +59,17 @@ class Manager:
 
     @property
     def level(self) -> dict[str, bool]:
-        """What this version of the operator does."""
+        """The feature flags of the emulated operator version."""
         found: dict[str, bool] = self.told["level"]
         return found
 
     @property
     def scale(self) -> float:
-        """The factor on every wait."""
+        """The lab's `time_scale`."""
         return float(self.told["scale"])
 
     def api_answers(self, patience: float) -> bool:
-        """Ask the API, now, and wait so many seconds for an answer."""
+        """Whether the API answers within `patience` seconds."""
         try:
             self._door.cluster(patience=patience)
         except DoorError:
@@ -77,7 +77,7 @@ class Manager:
         return True
 
     def run(self) -> int:
-        """Live until told to end, or until the server is no more."""
+        """Run until a stop signal arrives or the server exits."""
         signal.signal(signal.SIGTERM, self._ask_to_end)
         signal.signal(signal.SIGINT, self._ask_to_end)
         logs.follow_collector()
@@ -85,7 +85,7 @@ class Manager:
         try:
             web.serve(Probes(self).answer)
             self._first_look()
-            self._become_coherent()
+            self._rewind_if_needed()
             tablespaces.make_folders(self.cluster)
             if is_fenced(self.cluster, self.settings.pod):
                 logs.info("Instance is fenced, won't start PostgreSQL")
@@ -105,7 +105,7 @@ class Manager:
         self._wake.set()
 
     def _pause(self, seconds: float) -> None:
-        """Wait, scaled already, unless asked to end or the server ended."""
+        """Sleep for `seconds` (already scaled); a stop signal or the server's exit interrupts it."""
         deadline = time.monotonic() + seconds
         while True:
             self._check_end()
@@ -136,20 +136,20 @@ class Manager:
         raise End(1)
 
     def _shut_down(self) -> None:
-        """Asked from outside: clients first get time to go."""
+        """Handle a stop signal with a smart shutdown, which lets clients disconnect first."""
         if self.server.running:
-            self._stop_politely()
+            self._stop_gracefully()
         self._lease.release()
         raise End(0)
 
-    def _stop_politely(self) -> None:
+    def _stop_gracefully(self) -> None:
         spec = self.cluster.get("spec", {})
         if self.settings.holds_primary():
             self.server.checkpoint()
         patience = float(spec.get("smartShutdownTimeout", 180)) * self.scale
         self.server.stop(smart(patience, float(spec.get("stopDelay", 1800)) * self.scale))
 
-    # Looking.
+    # Reading the Cluster.
 
     def _first_look(self) -> None:
         while True:
@@ -180,12 +180,12 @@ class Manager:
 
     # Starting.
 
-    def _become_coherent(self) -> None:
-        """A primary's data directory may start only on the primary; elsewhere it is rewound first."""
+    def _rewind_if_needed(self) -> None:
+        """Rewind a former primary's data directory, unless this instance is the target primary."""
         wait = 1.0
         conf.write(self.settings, self.told)
         while self.settings.holds_primary():
-            # Anew at every try: a pg_rewind that failed half-way leaves these files empty.
+            # Rewrite on every attempt: a failed pg_rewind can leave these files empty.
             conf.write(self.settings, self.told)
             target, current = self._target()
             if target == self.settings.pod:
@@ -237,7 +237,7 @@ class Manager:
             raise _NoLongerTargetError
 
     def _publish_primary(self) -> None:
-        """Tell that this is the primary now; another writer may come in between, so with the version."""
+        """Set currentPrimary to this instance, with a resourceVersion check against concurrent writers."""
         while self._target() != (self.settings.pod, self.settings.pod):
             stamp = dt.datetime.now(dt.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
             fields = {"currentPrimary": self.settings.pod, "currentPrimaryTimestamp": stamp}
@@ -257,7 +257,7 @@ class Manager:
             raise End(disk.EXIT_NO_SPACE)
         self.server.start()
 
-    # Living.
+    # Reconciling.
 
     def _round(self) -> None:
         version = self.cluster["metadata"]["resourceVersion"]
@@ -311,7 +311,7 @@ class Manager:
             self._pause_scaled(_UNFENCE_PAUSE)
 
     def _stay_stuck(self) -> None:
-        """It waits for a server that it has not started, even when there is room again, until it is ended."""
+        """Hang until stopped, even if space is freed: the manager waits for a server it never started."""
         logs.info("Not enough WAL disk space, avoid starting PostgreSQL")
         while not self._asked:
             self._wake.wait(_TICK)
@@ -327,19 +327,19 @@ class Manager:
         raise End(0)
 
     def _restart_in_place(self) -> None:
-        """The server alone, in the container that runs; no other becomes primary meanwhile."""
-        # What the watch has told may be older than the end of such a restart.
+        """Restart the server inside the running container, without a switchover."""
+        # Read again: the watched Cluster may predate the end of an earlier restart.
         self.told = self._door.cluster() or self.told
         if self.cluster["status"].get("phase") != _IN_PLACE:
             return
         logs.info("Restarting the instance in-place")
-        self._stop_politely()
+        self._stop_gracefully()
         self._start()
         self.server.wait_accepting(_PROMOTION)
         self._door.set_phase("Cluster in healthy state", "Primary instance restarted in-place")
 
     def _promote(self) -> None:
-        """Become primary: the Lease, then no more WAL from the old one, then a new timeline."""
+        """Promote: acquire the Lease, wait for the WAL receiver to stop, then start a new timeline."""
         logs.info("I'm the target primary, wait for the wal_receiver to be terminated")
         if self.level.get("lease"):
             self._lease.acquire(self.cluster.get("spec", {}), self.scale, self._pause_as_target)
@@ -357,7 +357,7 @@ class Manager:
         self._keep_slots()
 
     def _keep_tablespaces(self) -> None:
-        """Make the declared ones on a primary, and tell so."""
+        """Create the declared tablespaces on a primary and report them in the status."""
         rows = tablespaces.declared(self.cluster)
         if not rows or self.cluster.get("status", {}).get("tablespacesStatus") == rows:
             return
@@ -381,4 +381,4 @@ class Manager:
 
 
 class _NoLongerTargetError(Exception):
-    """The wish to promote this instance was taken back."""
+    """This instance is no longer the target primary."""

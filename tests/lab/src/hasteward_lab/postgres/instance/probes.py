@@ -16,13 +16,13 @@ if TYPE_CHECKING:
 
 VERSION_FIELD = "instanceManagerVersion"
 _API_SILENCE = 5.0
-# spec.probes.liveness.isolationCheck, both of its timeouts. An API that is slow is not to cost a primary its
-# life: the other instances are asked while the kubelet still waits for the answer.
+# Both timeouts of spec.probes.liveness.isolationCheck. A slow API must not get a primary killed, so the other
+# instances are contacted before the kubelet's probe times out.
 _ISOLATION = 1.0
 
 
 class Probes:
-    """The answers, from the state of one manager."""
+    """Answers probe and status requests from the manager's state."""
 
     def __init__(self, manager: Manager) -> None:
         self._manager = manager
@@ -30,7 +30,7 @@ class Probes:
         self._ready = False
 
     def answer(self, path: str, certified: bool) -> Answer:
-        """One request; some paths are for holders of a client certificate only."""
+        """Handle one request; some paths require a client certificate."""
         fixed = {
             "/startupz": self._startup,
             "/readyz": self._readiness,

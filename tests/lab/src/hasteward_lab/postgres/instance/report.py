@@ -1,4 +1,4 @@
-"""What `/pg/status` tells: the only thing the operator knows about a server."""
+"""The `/pg/status` report, the operator's only source of information about a server."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def ready_wal_files(settings: Settings) -> int:
 
 
 def ask(settings: Settings) -> Report:
-    """Ask the server itself; OSError or ServerError when it cannot tell."""
+    """Query the server; OSError or ServerError on failure."""
     with wire.Connection(timeout=4.0) as connection:
         (row,) = connection.query(_COMMON)
         primary = row[0] == "f"

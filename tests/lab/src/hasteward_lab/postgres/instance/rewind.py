@@ -1,4 +1,4 @@
-"""How an old primary comes back: pg_rewind against the new one, and nothing else when that fails."""
+"""Rejoins a former primary with pg_rewind. There is no fallback if that fails."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _PAUSES = (5.0, 10.0, 20.0)
 
 
 def archive_ready(settings: Settings) -> None:
-    """Hand over every finished segment first: what is rewound away may be needed from the archive."""
+    """Archive all ready segments first: WAL that is rewound may be needed from the archive."""
     folder = settings.wal / "archive_status"
     for path in sorted(folder.glob("*.ready")) if folder.exists() else []:
         code = run(["/controller/manager", "wal-archive", "--force", f"pg_wal/{path.stem}"], "wal-archive")
@@ -27,11 +27,11 @@ class RewindError(Exception):
 
 
 def rewind(settings: Settings, *, retries: bool, pause: Callable[[float], None]) -> None:
-    """Run pg_rewind; some versions try again three times before they give up for now."""
+    """Run pg_rewind; some operator versions retry three times before they fail."""
     control = settings.pgdata / "global/pg_control"
     kept = settings.pgdata / "global/pg_control.orig"
     shutil.copyfile(control, kept)
-    # Read-only for ALTER SYSTEM's sake, and pg_rewind stops half-way at a file it cannot write.
+    # The file may be read-only to block ALTER SYSTEM, which would make pg_rewind fail midway.
     (settings.pgdata / "postgresql.auto.conf").chmod(0o600)
     argv = [
         "pg_rewind",

@@ -18,7 +18,7 @@ _own: set[int] = set()
 
 
 def spawn(argv: list[str], *, merged: bool = True) -> subprocess.Popen[bytes]:
-    """Start a program whose end this process waits for itself."""
+    """Start a child that is waited for explicitly, so `bury_orphans` must not reap it."""
     with _lock:
         process = subprocess.Popen(
             argv,
@@ -42,7 +42,7 @@ def run(argv: list[str], logger: str) -> int:
 
 
 def bury_orphans() -> None:
-    """Be PID 1: reap what was left by processes that ended before their children."""
+    """Reap orphaned zombies, as PID 1 must."""
     me = os.getpid()
     for folder in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError, IndexError, ValueError):
@@ -55,7 +55,7 @@ def bury_orphans() -> None:
 
 
 class Server:
-    """Started, stopped, asked. Only one thread starts and stops it."""
+    """The postmaster process. Only one thread may start and stop it."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -68,13 +68,13 @@ class Server:
         return self._process is not None and self._process.poll() is None
 
     def ended_code(self) -> int | None:
-        """The code of a server that ended without being asked to; None while all is well."""
+        """The exit code of a server that exited unexpectedly; otherwise None."""
         if self._process is None or self.stopping:
             return None
         return self._process.poll()
 
     def forget_stale_files(self) -> None:
-        """In a fresh container no server can be running: what says so was left by a killed one."""
+        """Remove the PID file and sockets of a killed server; none can be running in a new container."""
         with contextlib.suppress(OSError):
             (self._settings.pgdata / "postmaster.pid").unlink()
         for path in SOCKETS.glob(".s.PGSQL.*"):
@@ -104,7 +104,7 @@ class Server:
             self._process.send_signal(signal.SIGHUP)
 
     def stop(self, stages: tuple[tuple[signal.Signals, float], ...]) -> None:
-        """Ask it to stop, each time more firmly, waiting so many seconds in between."""
+        """Stop the server by sending each stage's signal and waiting for its number of seconds."""
         process = self._process
         if process is None:
             return
@@ -127,16 +127,16 @@ class Server:
             return connection.query(statement)
 
     def checkpoint(self) -> None:
-        """Make the shutdown that follows short; it is no harm if that fails."""
+        """Checkpoint to shorten the following shutdown; failure is ignored."""
         with contextlib.suppress(OSError, wire.ServerError):
             self.sql("CHECKPOINT", timeout=60.0)
 
 
 def smart(smart_seconds: float, fast_seconds: float) -> tuple[tuple[signal.Signals, float], ...]:
-    """Wait for clients first, then cut them off, then do without a checkpoint."""
+    """Shutdown stages: smart, fast, immediate."""
     return ((signal.SIGTERM, smart_seconds), *fast(fast_seconds))
 
 
 def fast(seconds: float) -> tuple[tuple[signal.Signals, float], ...]:
-    """Cut clients off, then do without a checkpoint."""
+    """Shutdown stages: fast, immediate."""
     return ((signal.SIGINT, seconds), (signal.SIGQUIT, 10.0))

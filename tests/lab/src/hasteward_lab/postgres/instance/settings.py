@@ -22,7 +22,7 @@ LOCAL_PORT, STATUS_PORT = 8010, 8000
 
 @dataclass(frozen=True)
 class Settings:
-    """Who this instance is."""
+    """The identity and paths of this instance."""
 
     pod: str
     namespace: str
@@ -47,7 +47,7 @@ class Settings:
         return self.pgdata / "standby.signal"
 
     def holds_primary(self) -> bool:
-        """Say whether the data directory is a primary's: the absence of a file is all there is to it."""
+        """Whether the data directory is a primary's, judged only by the absence of standby.signal."""
         return not self.standby_signal.exists()
 
 
@@ -66,7 +66,7 @@ def read() -> Settings:
 
 
 def slot_name(prefix: str, pod: str) -> str:
-    """The name of a member's physical slot: every run of other characters is one underscore."""
+    """A member's slot name; each run of invalid characters becomes one underscore."""
     name, last_was_other = "", False
     for char in pod.lower():
         plain = (char.isascii() and char.isalnum()) or char == "_"
@@ -79,7 +79,7 @@ def slot_name(prefix: str, pod: str) -> str:
 
 
 def conninfo(host: str, application: str) -> str:
-    """How a member reaches the primary."""
+    """The connection string for replication from the primary."""
     parts = {
         "host": host,
         "user": REPLICATION_USER,

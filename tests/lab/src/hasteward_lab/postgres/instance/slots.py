@@ -20,7 +20,7 @@ _REMOTE = (
 
 
 def wish(cluster: dict[str, Any]) -> tuple[bool, str, float]:
-    """Whether there are to be slots, their prefix, and the seconds between two copies."""
+    """The slot settings: enabled, name prefix, and the synchronization interval in seconds."""
     row = cluster.get("spec", {}).get("replicationSlots", {})
     ha = row.get("highAvailability", {})
     return (
@@ -31,7 +31,7 @@ def wish(cluster: dict[str, Any]) -> tuple[bool, str, float]:
 
 
 def on_primary(server: Server, settings: Settings, cluster: dict[str, Any]) -> None:
-    """Make what is missing; drop what belongs to an instance that is gone and is not in use."""
+    """Create missing slots; drop the inactive slots of removed instances."""
     enabled, prefix, _ = wish(cluster)
     members = cluster.get("status", {}).get("instanceNames", [])
     wanted = {slot_name(prefix, name) for name in members if name != settings.pod} if enabled else set()

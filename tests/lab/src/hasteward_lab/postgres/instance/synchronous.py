@@ -1,4 +1,4 @@
-"""Synchronous replication as the Cluster declares it, and what a quorum failover has to know of it."""
+"""Synchronous replication settings, and the status for quorum failover."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 
 def standbys(cluster: dict[str, Any]) -> tuple[str, int, list[str]]:
-    """Method, number and names; no names where nothing is declared or nobody is there."""
+    """Method, number and names of the synchronous standbys; no names if none is configured or exists."""
     wish = cluster.get("spec", {}).get("postgresql", {}).get("synchronous") or {}
     status = cluster.get("status", {})
     if not wish:
@@ -19,7 +19,7 @@ def standbys(cluster: dict[str, Any]) -> tuple[str, int, list[str]]:
     names = [*wish.get("standbyNamesPre", []), *members, *wish.get("standbyNamesPost", [])]
     number = int(wish.get("number", 1))
     if wish.get("dataDurability") == "preferred":
-        # Rather commit alone than not at all.
+        # With `preferred` durability, require no more standbys than are available.
         number = min(number, len(names))
     return str(wish.get("method", "any")).upper(), number, names
 

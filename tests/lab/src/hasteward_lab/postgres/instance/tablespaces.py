@@ -1,4 +1,4 @@
-"""Declared tablespaces: a folder on each instance's own volume, made known on the primary."""
+"""Declared tablespaces: a directory on each instance's volume, and CREATE TABLESPACE on the primary."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def make_folders(cluster: dict[str, Any]) -> None:
 
 
 def declared(cluster: dict[str, Any]) -> list[dict[str, str]]:
-    """The status of all declared ones once they are there."""
+    """The expected `tablespacesStatus` once all declared tablespaces exist."""
     return [
         {
             "name": row["name"],

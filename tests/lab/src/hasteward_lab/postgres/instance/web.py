@@ -1,4 +1,4 @@
-"""The manager's two small servers: probes and status over TLS for all, the rest for its own programs."""
+"""The manager's HTTP servers: probes and status over TLS, and a plain one on localhost."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Just enough of PostgreSQL's protocol to ask a server on its socket: no driver, no fork per question."""
+"""A minimal PostgreSQL protocol client, which needs neither a driver nor a psql process per query."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""The operator: one reconcile loop over one Cluster; only the API store is between it and the rest."""
+"""The operator: one reconcile loop for one Cluster, which communicates through the API store."""

@@ -1,4 +1,4 @@
-"""Volumes of a Cluster that was deleted and left them behind: a Cluster of the same name takes them over."""
+"""Lets a new Cluster adopt the volumes that a deleted Cluster of the same name left behind."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ _SOON = 1.0
 
 
 def step(desk: Desk, maker: Maker, view: View) -> float | None:
-    """One step of the first reconcile of a Cluster; None when there is nothing to adopt, or no more."""
+    """One adoption step of a new Cluster; None if there is nothing left to adopt."""
     orphans = [claim for claim in view.claims if _orphan(claim)]
     if view.status.get("currentPrimary") or view.status.get("targetPrimary") or not orphans:
         return None
     pods = [pod for pod in view.pods if not pod["metadata"].get("ownerReferences")]
     if pods:
-        # They run by the wish of a Cluster that is no more.
+        # These pods belonged to the deleted Cluster.
         for pod in pods:
             if not terminating(pod):
                 desk.delete(PODS, name_of(pod))
@@ -50,6 +50,6 @@ def _orphan(claim: Object) -> bool:
 
 
 def _primary(claims: list[Object]) -> str:
-    """The instance whose volume is labelled so; without such a one the highest serial."""
+    """The instance whose claim is labelled primary, or else the one with the highest serial."""
     marked = [claim for claim in claims if label(claim, "cnpg.io/instanceRole") == "primary"]
     return max((instance_of(claim) for claim in marked or claims), key=serial_of)

@@ -40,7 +40,7 @@ class Backups:
             self._wake.set()
 
     async def run(self) -> None:
-        """Work till the lab ends."""
+        """Process Backups until the lab stops."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -117,7 +117,7 @@ class Backups:
         return False
 
     async def _done(self, backup: Object, method: str) -> Object:
-        """What a completed status tells. Snapshots are made first, and are then waited for to be ready."""
+        """Build the completed status. Volume snapshots first pass through `finalizing`."""
         ended: Object = {"phase": "completed", "stoppedAt": now()}
         if method == "volumeSnapshot":
             element = {"name": name_of(backup), "type": "PG_DATA"}
@@ -128,7 +128,7 @@ class Backups:
         return ended | {"backupId": name, "backupName": name}
 
     def _write(self, backup: Object, fields: Object) -> None:
-        """Merge into the status; a Backup that was deleted meanwhile is let go."""
+        """Merge fields into the status, unless the Backup has been deleted."""
         found = self._desk.store.find(BACKUPS, self._desk.namespace, name_of(backup))
         if found is None:
             return
@@ -146,7 +146,7 @@ class Backups:
 
 
 def _refusal(view: View, spec: Object, method: str) -> tuple[str, str]:
-    """Why a backup cannot even begin: event reason and message, both empty when it can."""
+    """Why a backup cannot start, as Event reason and message; both are empty if it can."""
     if view.annotation("cnpg.io/hibernation") == "on":
         return "ClusterIsHibernated", "cannot backup a hibernated cluster"
     configured: dict[str, Any] = view.spec.get("backup") or {}
@@ -167,7 +167,7 @@ def _preferred(view: View) -> str:
 
 
 def _target(view: View, wish: str) -> Object | None:
-    """The pod a backup runs in; a standby where one is ready and nothing else is asked for."""
+    """The pod that takes a backup: a ready standby with `prefer-standby`, otherwise the primary."""
     primary = view.pod(str(view.status.get("currentPrimary")))
     standbys = [pod for pod in view.pods if pod is not primary and ready(pod)]
     if wish == "prefer-standby" and standbys:

@@ -15,13 +15,13 @@ _NAMED = {
 }
 _RANGES = ((0, 59), (0, 59), (0, 23), (1, 31), (1, 12), (0, 6))
 _PART = re.compile(r"(\*|\?|\d+(?:-\d+)?)(?:/(\d+))?")
-# Four years hold every day there is.
+# Four years contain every date, including 29 February.
 _DAYS = 4 * 366
 
 
 @dataclass(frozen=True)
 class Schedule:
-    """The values each field allows; day and weekday are both to hold unless one of them was left open."""
+    """The values that each cron field allows. If both day and weekday are restricted, either may match."""
 
     fields: tuple[frozenset[int], ...]
     open_day: bool

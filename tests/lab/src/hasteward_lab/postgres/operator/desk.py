@@ -1,4 +1,4 @@
-"""The operator's hands: every write goes to the API store with the version it is based on."""
+"""The operator's access to the store. Every write carries the resourceVersion it is based on."""
 
 from __future__ import annotations
 
@@ -30,14 +30,11 @@ class Desk:
         self.name = name
 
     def look(self) -> View | None:
-        """Everything as it is now."""
+        """Read the Cluster and its objects."""
         return View.take(self.store, self.namespace, self.name)
 
     def write_status(self, view: View, change: Callable[[Object], None]) -> View:
-        """Change the status as seen in the view; ApiError 409 when somebody was faster.
-
-        Returns the view with the Cluster as it is afterwards.
-        """
+        """Change the status; ApiError 409 if the view is stale. Returns the updated view."""
         cluster = {**view.cluster, "status": _copied(view.status)}
         change(cluster["status"])
         if cluster["status"] == view.status:
@@ -50,7 +47,7 @@ class Desk:
         return self.write_status(view, lambda status: set_phase(status, phase, reason))
 
     def change(self, resource: Resource, item: Object, change: Callable[[Object], None]) -> None:
-        """Change an object's metadata or spec; gone objects are no error."""
+        """Change an object's metadata or spec, unless it is gone."""
         new = _copied(item)
         change(new)
         if new == item:
@@ -62,7 +59,7 @@ class Desk:
                 raise
 
     def delete(self, resource: Resource, name: str, *, grace: int | None = None) -> None:
-        """Delete an object; gone ones are no error."""
+        """Delete an object if it exists."""
         try:
             self.store.delete(resource, self.namespace, name, grace=grace)
         except ApiError as error:
@@ -70,7 +67,7 @@ class Desk:
                 raise
 
     def create(self, resource: Resource, body: Object, *, status: bool = False) -> None:
-        """Create an object; one that is there already is no error."""
+        """Create an object unless it exists."""
         try:
             self.store.create(resource, body, status=status)
         except ApiError as error:
@@ -78,7 +75,7 @@ class Desk:
                 raise
 
     def event(self, cluster: Object, reason: str, message: str, kind: str = "Normal") -> None:
-        """Record an Event on the Cluster; the same one again only counts."""
+        """Record an Event on the Cluster; a repeat increments its count."""
         for item in self.store.listing(EVENTS, self.namespace):
             same = (item.get("reason"), item.get("message")) == (reason, message)
             if same and item["involvedObject"].get("uid") == cluster["metadata"]["uid"]:

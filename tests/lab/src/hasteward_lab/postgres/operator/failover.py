@@ -1,4 +1,4 @@
-"""Who is to be primary: decided from live polls, never from what was written down before."""
+"""Failover: chooses the primary from live status polls, never from the stored status."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Failover:
         self._scale = scale
 
     def step(self, view: View, reports: list[Report]) -> float | None:
-        """Look at the first of the sorted reports: if that is not the target, something has to happen."""
+        """Take a step if the first of the sorted reports is not the target primary."""
         status = view.status
         old = str(status.get("currentPrimary", ""))
         first = reports[0] if reports else None
@@ -54,11 +54,11 @@ class Failover:
             return True
         if any(row.name == old and row.unavailable for row in reports):
             return True
-        # Its readiness counts, not what it answers: that is what keeps a slow one from being replaced.
+        # Use pod readiness, not the poll, so that a slow primary is not replaced.
         return pod is not None and ready(pod)
 
     def _quorum_holds(self, view: View, reports: list[Report], old: str) -> bool:
-        """Say whether one who has every commit is surely among those who answer; true where nobody asks."""
+        """Whether a responding standby is sure to have every commit; True without failoverQuorum."""
         asked = (view.spec.get("postgresql", {}).get("synchronous") or {}).get("failoverQuorum")
         if not asked or view.status.get("targetPrimary") == PENDING:
             return True
@@ -114,7 +114,7 @@ class Failover:
 
 
 def set_role(desk: Desk, resource: Any, item: Object, role: str) -> None:
-    """Write both labels that tell an instance's role."""
+    """Set both role labels of an instance."""
 
     def change(new: Object) -> None:
         new["metadata"].setdefault("labels", {}).update({"role": role, "cnpg.io/instanceRole": role})

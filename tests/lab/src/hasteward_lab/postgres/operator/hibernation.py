@@ -1,4 +1,4 @@
-"""Hibernation: the pods go, the primary's first; the volumes stay."""
+"""Hibernation: deletes the pods, the primary first, and keeps the volumes."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def step(desk: Desk, view: View) -> float | None:
         return _SOON
     view = _tell(desk, view, "False", "DeletingPods", "Hibernation is in progress")
     primary = view.status.get("currentPrimary")
-    # The primary first: so the replicas have all of its log when they go.
+    # Stop the primary first, so that the replicas receive all of its WAL.
     victims = [pod for pod in view.pods if name_of(pod) == primary] or list(view.pods)
     for pod in victims:
         desk.delete(PODS, name_of(pod))

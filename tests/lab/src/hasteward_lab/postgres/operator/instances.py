@@ -33,7 +33,7 @@ class Instances:
         self._provision = provision
 
     def unrecoverable(self, view: View) -> float | None:
-        """Remove instances that a person gave up; never the primary."""
+        """Remove instances annotated as unrecoverable, except the primary."""
         if not self._level.unrecoverable:
             return None
         protected = {view.status.get("currentPrimary"), view.status.get("targetPrimary")}
@@ -75,7 +75,7 @@ class Instances:
                 self._desk.change(CLAIMS, claim, _requesting(wanted))
 
     def reattach(self, view: View) -> float | None:
-        """Give a dangling volume its pod back; the primary's first."""
+        """Recreate the pod of a dangling claim, the primary's first."""
         dangling = {
             name
             for name in view.status.get("instanceNames", [])
@@ -92,7 +92,7 @@ class Instances:
         return _SOON
 
     def _usable(self, view: View, name: str) -> bool:
-        """A volume whose job never came to an end is no instance's; before 1.31 it waits for a person."""
+        """Whether a claim is initialized. Before 1.31, one whose Job never finished needs manual action."""
         claim = next(row for row in view.claims if name_of(row) == name)
         state = (claim["metadata"].get("annotations") or {}).get("cnpg.io/pvcStatus")
         if state != "initializing":
@@ -150,7 +150,7 @@ class Instances:
         serial = self._next_serial(view)
         name = f"{view.name}-{serial}"
         if any(name_of(claim).startswith(name) and instance_of(claim) == name for claim in view.claims):
-            # Still on its way out: the name is not free yet.
+            # The old instance is still terminating, so its name is not free yet.
             return _SOON
         self._join(view, name, serial)
         return _CREATED

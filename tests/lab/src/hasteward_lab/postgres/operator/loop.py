@@ -1,4 +1,4 @@
-"""Keeps the passes going: at once when something happens, else when a pass asked for the next one."""
+"""The reconcile loop: runs a pass after each event, or when the previous pass asked for one."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from hasteward_lab.postgres.operator.reconcile import Pass
 
 _WATCHED = (CLUSTERS, PODS, CLAIMS, JOBS, SECRETS)
-# Between two passes, whatever the factor: the machine has other things to do.
+# Minimum delays between passes regardless of `time_scale`, to limit CPU use.
 _LEAST_WAIT, _LEAST_GAP = 0.3, 0.05
 
 
@@ -38,7 +38,7 @@ class Loop:
         return self._up.is_set()
 
     def up(self) -> None:
-        """Let it run; it looks at everything anew."""
+        """Start the operator; it reconciles everything afresh."""
         self._up.set()
         self._wake.set()
 
@@ -59,7 +59,7 @@ class Loop:
             due = await self._once()
             wait = None if due is None else max(due * self._scale, _LEAST_WAIT if due else _LEAST_GAP)
             await woken(self._wake, wait)
-            # What happens together is looked at together.
+            # Debounce a burst of events.
             await asyncio.sleep(_LEAST_GAP)
 
     async def _once(self) -> float | None:
@@ -70,7 +70,7 @@ class Loop:
                 traceback.print_exc()
             return 0.0
         except (OSError, RuntimeError, KeyError, ValueError):
-            # A test may have put anything into the objects; the next event is another chance.
+            # A test may have written invalid objects; log the error and retry.
             traceback.print_exc()
             return 5.0
 

@@ -1,4 +1,4 @@
-"""Keeps what a Cluster owns besides its instances: what is missing is made, what is no longer wanted goes."""
+"""Reconciles the objects that a Cluster owns besides its instances."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from hasteward_lab.postgres.operator.view import Object, View, name_of
 if TYPE_CHECKING:
     from hasteward_lab.postgres.operator.desk import Desk
 
-# Of these the operator tells in events.
-_TOLD = {ACCOUNTS, ROLES, BUDGETS}
+# The operator records Events for these kinds.
+_WITH_EVENTS = {ACCOUNTS, ROLES, BUDGETS}
 
 
 class OwnedObjects:
@@ -53,5 +53,5 @@ class OwnedObjects:
             self._tell(view, "Updating", resource, name_of(item))
 
     def _tell(self, view: View, word: str, resource: Resource, name: str) -> None:
-        if resource in _TOLD:
+        if resource in _WITH_EVENTS:
             self._desk.event(view.cluster, f"{word}{resource.kind}", f"{word} {resource.kind} {name}")

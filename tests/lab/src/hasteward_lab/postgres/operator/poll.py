@@ -20,7 +20,7 @@ _PORT, _TIMEOUT = 8000, 3.0
 
 @dataclass(frozen=True)
 class Report:
-    """What one instance said; `said` is None when it could not be asked or refused."""
+    """The status of one instance; `said` is None if the poll failed."""
 
     name: str
     pod_ready: bool
@@ -34,7 +34,7 @@ class Report:
 
     @property
     def unavailable(self) -> bool:
-        """Say whether it is down by design, as a fenced one is."""
+        """Whether it is intentionally down, for example fenced."""
         return bool(self.said and self.said.get("mightBeUnavailable"))
 
     @property
@@ -43,12 +43,12 @@ class Report:
         return bool(self.said and self.said.get("isWalReceiverActive"))
 
     def lsn(self, field: str) -> int:
-        """A position in the log as a number; -1 when there is none."""
+        """An LSN of the report as a number; -1 if it is missing."""
         return parse_lsn(str((self.said or {}).get(field, "")))
 
 
 def parse_lsn(text: str) -> int:
-    """A position in the log as a number; -1 for what is none."""
+    """Parse an LSN; -1 if it is invalid."""
     high, _, low = text.partition("/")
     try:
         return (int(high, 16) << 32) + int(low, 16)
@@ -57,7 +57,7 @@ def parse_lsn(text: str) -> int:
 
 
 def order(reports: list[Report]) -> list[Report]:
-    """Who answered first; then primaries; then by received and by replayed WAL; then by name."""
+    """Sort: responding instances first, then primaries, then by received and replayed LSN, then by name."""
     return sorted(
         reports,
         key=lambda row: (

@@ -1,4 +1,4 @@
-"""One pass of the operator: gate after gate, in the order that makes some faults hide others."""
+"""One reconcile pass. Its steps keep the real operator's order, in which some faults mask others."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ if TYPE_CHECKING:
 
 DISABLED = "cnpg.io/reconciliationLoop"
 _SOON, _BUSY, _LONG = 1.0, 5.0, 10.0
-# On a real cluster a replica that was promoted by hand is noticed within seconds, with no event that tells.
+# The real operator notices a manually promoted replica within seconds, without any event.
 _STEADY = 10.0
 
 
 @dataclass(frozen=True)
 class Parts:
-    """What a pass works with."""
+    """The dependencies of a pass."""
 
     desk: Desk
     level: Level
@@ -40,7 +40,7 @@ class Parts:
 
 
 class Pass:
-    """Runs passes; each tells after how many seconds the next one is due; None: when something happens."""
+    """Runs passes. Each returns the seconds until the next one, or None to wait for an event."""
 
     def __init__(self, parts: Parts) -> None:
         self._parts = parts
@@ -77,7 +77,7 @@ class Pass:
             state.derive(view, status, self._parts.level, maker.image, maker.major)
             target, current = status.get("targetPrimary"), status.get("currentPrimary")
             if current and target != current and target not in set(map(name_of, view.active_pods)):
-                # A switchover to a pod that is not there is off; a failover comes to this and begins again.
+                # Cancel a switchover to a missing pod; a failover that gets here starts over.
                 status["targetPrimary"] = current
 
         return self._parts.desk.write_status(view, change)
@@ -121,7 +121,7 @@ class Pass:
             set_role(self._parts.desk, CLAIMS, claim, role_of(view, claim))
 
     def _act(self, view: View, reports: list[Report]) -> float | None:
-        """One action at most."""
+        """Take at most one action."""
         desk, instances = self._parts.desk, self._parts.instances
         due = _first(
             lambda: hibernation.step(desk, view),
@@ -138,14 +138,14 @@ class Pass:
                 desk.phase(view, "Waiting for the instances to become active", text)
             return _SOON
         if not all(ready(pod) for pod in view.pods) or any(row.said is None for row in reports):
-            # Every instance has to report before one is made, and the phase says nothing of it.
+            # All instances must report before another is created; the phase does not show this wait.
             return _SOON
         instances.resize(view)
         due = _first(
             lambda: instances.reattach(view),
             lambda: instances.scale(view),
             lambda: rollout.step(desk, view, reports),
-            # Its instance manager tells when that is over.
+            # The instance manager reports when the restart is done.
             lambda: _SOON if rollout.restarting(view) else None,
         )
         if due is not None:
@@ -160,7 +160,7 @@ class Pass:
         return self._parts.failover.step(view, reports)
 
     def _sweep(self, view: View) -> float | None:
-        """Pods that ended are of no use to anybody."""
+        """Delete terminated pods."""
         for pod in view.pods:
             if pod.get("status", {}).get("phase") in {"Succeeded", "Failed"}:
                 self._parts.desk.delete(PODS, name_of(pod))

@@ -19,12 +19,12 @@ _SOON, _BUSY = 1.0, 5.0
 
 
 def restarting(view: View) -> bool:
-    """Say whether the primary is being restarted and stays primary: no other phase is written over that."""
+    """Whether the primary is restarting without a switchover; that phase must not be overwritten."""
     return view.status.get("phase") in {IN_PLACE, WITHOUT_SWITCHOVER}
 
 
 def step(desk: Desk, view: View, reports: list[Report]) -> float | None:
-    """Restart one instance; None when all have been since it was asked for."""
+    """Restart one instance; None once all have restarted since the request."""
     primary = str(view.status.get("currentPrimary"))
     due = [row.name for row in reversed(reports) if _is_due(view, row.name)]
     for name in due:
@@ -66,7 +66,7 @@ def _primary(desk: Desk, view: View, reports: list[Report], primary: str) -> flo
 
 
 def keeps_primary(desk: Desk, view: View) -> bool:
-    """Say whether a primary that is away is waited for, and not replaced; that ends once all are ready."""
+    """Whether failover is suppressed for a primary restart, which lasts until all instances are ready."""
     if view.status.get("phase") != WITHOUT_SWITCHOVER:
         return False
     if view.status.get("readyInstances") == view.spec["instances"]:

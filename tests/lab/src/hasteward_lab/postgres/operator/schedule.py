@@ -1,4 +1,4 @@
-"""ScheduledBackups: a Backup whenever one is due, by the clock on the wall."""
+"""ScheduledBackups: creates a Backup whenever one is due, in unscaled wall-clock time."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Scheduler:
             self._wake.set()
 
     async def run(self) -> None:
-        """Work till the lab ends."""
+        """Process schedules until the lab stops."""
         while True:
             self._wake.clear()
             waits = [self._look(item) for item in self._mine()] if self._loop.is_up else []

@@ -1,4 +1,4 @@
-"""The Cluster's status: what every pass derives from objects, and the phase that is written on its own."""
+"""The Cluster's status: the fields derived from its objects, and the separately written phase."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def instance_of(item: Object) -> str:
 
 
 def classify(view: View) -> tuple[list[str], dict[str, list[str]]]:
-    """The instances there are, by their volumes, and the volumes by state."""
+    """Derive the instance names from the claims, and group the claims by state."""
     groups: dict[str, list[str]] = {}
     for claim in view.claims:
         lost = claim.get("status", {}).get("phase") == "Lost"
@@ -88,7 +88,7 @@ def _annotation(item: Object, key: str) -> str:
 
 
 def states(view: View) -> dict[str, list[str]]:
-    """The pods by state; those on their way out are in none."""
+    """Group the pods by state, leaving out terminating ones."""
     found: dict[str, list[str]] = {}
     for pod in view.pods:
         if terminating(pod):
@@ -103,7 +103,7 @@ def states(view: View) -> dict[str, list[str]]:
 
 
 def derive(view: View, status: Object, level: Level, image: str, major: int) -> None:
-    """Write what follows from the objects; neither phase nor Ready are among it."""
+    """Write the status fields that derive from the objects; phase and Ready are not among them."""
     names, claims = classify(view)
     for key in ("healthyPVC", "danglingPVC", "initializingPVC", "resizingPVC", "unusablePVC"):
         status.pop(key, None)
@@ -168,7 +168,7 @@ def _certificates(view: View) -> Object:
 
 
 def report(view: View, status: Object, reports: list[Object]) -> None:
-    """Write what the instances said of themselves in this pass."""
+    """Write what the instances reported in this pass."""
     rows: Object = {}
     systems = set()
     for row in sorted(reports, key=lambda row: str(row["name"])):

@@ -22,17 +22,17 @@ def name_of(item: Object) -> str:
 
 
 def label(item: Object, key: str) -> str:
-    """A label of an object; empty when it has none such."""
+    """A label of an object; empty if it is not set."""
     return str((item["metadata"].get("labels") or {}).get(key, ""))
 
 
 def terminating(item: Object) -> bool:
-    """Say whether an object is on its way out."""
+    """Whether an object is terminating."""
     return "deletionTimestamp" in item["metadata"]
 
 
 def active(pod: Object) -> bool:
-    """Say whether a pod counts: not ended, not ending."""
+    """Whether a pod is neither terminating nor terminated."""
     return not terminating(pod) and pod.get("status", {}).get("phase") not in {"Succeeded", "Failed"}
 
 
@@ -42,12 +42,12 @@ def running(pod: Object) -> bool:
 
 
 def ready(pod: Object) -> bool:
-    """Say whether a pod counts as ready: the condition alone is not enough for one on its way out."""
+    """Whether a pod is active and Ready; a terminating pod may still have the condition."""
     return active(pod) and is_ready(pod)
 
 
 def out_of_space(pod: Object) -> bool:
-    """Say whether the container ended because its log volume was full, and has not recovered since."""
+    """Whether the container exited because its WAL volume was full, and has not recovered since."""
     for row in pod.get("status", {}).get("containerStatuses", []):
         states = [row["state"]] if row["ready"] else [row["state"], row.get("lastState", {})]
         if any(state.get("terminated", {}).get("exitCode") == EXIT_NO_SPACE for state in states):
@@ -57,7 +57,7 @@ def out_of_space(pod: Object) -> bool:
 
 @dataclass(frozen=True)
 class View:
-    """One look at everything."""
+    """A snapshot of a Cluster and its pods, claims and Jobs."""
 
     cluster: Object
     pods: tuple[Object, ...]
@@ -66,7 +66,7 @@ class View:
 
     @classmethod
     def take(cls, store: Store, namespace: str, name: str) -> View | None:
-        """Look; None when there is no such Cluster."""
+        """Take a snapshot; None if the Cluster does not exist."""
         cluster = store.find(CLUSTERS, namespace, name)
         if cluster is None:
             return None
@@ -105,7 +105,7 @@ class View:
         return name_of(self.cluster)
 
     def annotation(self, key: str) -> str:
-        """An annotation of the Cluster; empty when it has none such."""
+        """An annotation of the Cluster; empty if it is not set."""
         return str((self.cluster["metadata"].get("annotations") or {}).get(key, ""))
 
     def pod(self, name: str) -> Object | None:
@@ -114,17 +114,17 @@ class View:
 
     @property
     def active_pods(self) -> tuple[Object, ...]:
-        """The pods that count."""
+        """The pods that are neither terminating nor terminated."""
         return tuple(pod for pod in self.pods if active(pod))
 
     @property
     def unfinished_jobs(self) -> tuple[Object, ...]:
-        """The jobs still at work."""
+        """The Jobs that are still running."""
         return tuple(job for job in self.jobs if not (_ended(job, "Complete") or _ended(job, "Failed")))
 
     @property
     def failed_jobs(self) -> tuple[Object, ...]:
-        """The jobs that gave up."""
+        """The failed Jobs."""
         return tuple(job for job in self.jobs if _ended(job, "Failed"))
 
     @property
