@@ -1,73 +1,74 @@
-"""Which tests stay together and what begins first (`make test` hands groups to its workers, one at a time).
-
-The files of a folder that share servers are one group, so that its servers are made once and not once per
-worker; every other file is a group of its own. What takes longest begins first: no worker is left with it.
-"""
+"""Which cases of a sweep run, and how tests are handed to the workers. Their tier is set by their marks."""
 
 from __future__ import annotations
 
 import os
+from collections import defaultdict
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
+import sweeps
 
-#: folders whose tests share their servers, and the tutorial, which has a lab of its own
-FIRST = ("scenarios", "engines", "labtests", "docs")
+ROOT = Path(__file__).parents[1]
 
 
 def pytest_configure() -> None:
-    """What `tools/setup` has fetched is found, however pytest was started."""
-    tools = Path(__file__).parents[1] / ".tools" / "bin"
-    os.environ["PATH"] = f"{tools}{os.pathsep}{os.environ['PATH']}"
+    """Put the programs that `tools/setup` has fetched on the PATH, however pytest was started."""
+    os.environ["PATH"] = f"{ROOT / '.tools' / 'bin'}{os.pathsep}{os.environ['PATH']}"
 
 
-def is_wide(item: pytest.Item) -> bool:
-    """Whether `make test-wide` runs it: whole commands under every fault, the lab, the packages, locked
-    buckets, and what an engine or the operator does on real servers beyond the conformance tests.
-    """
-    folders = set(item.path.parts)
-    if folders & {"scenarios", "labtests", "downstream", "stores"}:
-        return True
-    on_servers = folders & {"engines", "operator"} and item.get_closest_marker("servers") is not None
-    return bool(on_servers) and not item.path.name.endswith("conformance.py")
+def pytest_report_header() -> str:
+    return f"sweeps: {'whole' if sweeps.ALL else 'sampled (SWEEP=all runs them whole)'}, SEED={sweeps.SEED}"
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+@pytest.hookimpl(trylast=True)  # after -m and -k, so that the sample is of the selected tests
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if not sweeps.ALL:
+        left_out = not_sampled(items)
+        config.hook.pytest_deselected(items=list(left_out))
+        items[:] = [item for item in items if item not in left_out]
     for item in items:
-        if is_wide(item):
-            item.add_marker("wide")
-        if item.get_closest_marker("long") and (
-            limits := [one.args[0] for one in item.iter_markers("timeout")]
-        ):
-            # pytest would take the limit of the short class from which a long one inherits
+        # a long class that inherits from a quick one would get the shorter limit
+        limits = [mark.args[0] for mark in item.iter_markers("timeout")]
+        if limits and item.get_closest_marker("long"):
             item.add_marker(pytest.mark.timeout(max(limits)), append=False)
+    # the slow files first, so that no worker is left alone with one at the end
+    items.sort(key=lambda item: not starts_servers(item.path))
 
-    def rank(item: pytest.Item) -> int:
-        parts = item.path.parts
-        return next((place for place, name in enumerate(FIRST) if name in parts), len(FIRST))
 
-    items.sort(key=rank)
+def not_sampled(items: list[pytest.Item]) -> set[pytest.Item]:
+    """Of the long tests under each mark `sweep(n)`, all but n."""
+    cases = defaultdict(list)
+    for item in items:
+        owner, mark = next(item.iter_markers_with_node("sweep"), (None, None))
+        if owner and mark and item.get_closest_marker("long"):
+            cases[owner.nodeid.partition("[")[0], mark.args[0]].append(item)
+    return {
+        item
+        for (_, count), group in cases.items()
+        for item in sorted(group, key=lambda item: sweeps.dice(item.nodeid).random())[count:]
+    }
+
+
+@cache
+def starts_servers(file: Path) -> bool:
+    """Read from the text, because the scheduler is given the names of tests and not their marks."""
+    return "mark.servers" in file.read_text(encoding="utf-8")
 
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
-    """Our groups. (Groups by mark, `--dist loadgroup`, do nothing with pytest 9.2 and xdist 3.8.)"""
+    """The files of a folder that start servers go to one worker, so that shared servers start once.
+
+    Every other file is a group of its own. (`--dist loadgroup` does nothing with pytest 9.2 and xdist 3.8.)
+    """
     from xdist.scheduler import LoadScopeScheduling
 
     class Groups(LoadScopeScheduling):
         def _split_scope(self, nodeid: str) -> str:
-            return group_of(config.rootpath, nodeid.partition("::")[0])
+            file = Path(nodeid.partition("::")[0])
+            return str(file.parent if starts_servers(ROOT / file) else file)
 
     return Groups(config, log)
-
-
-def group_of(root: Path, file: str) -> str:
-    folder, name = Path(file).parent, Path(file).name
-    shared = set(FIRST) & set(folder.parts) and "mark.servers" in (root / file).read_text(encoding="utf-8")
-    if not shared:
-        return file
-    # a folder of two databases has a server of each, and its files say which they need
-    kind = next((kind for kind in ("mysql", "postgres") if name.startswith(f"test_{kind}")), "")
-    return str(folder / kind)

@@ -84,6 +84,7 @@ def test_it_is_listed_as_proven_and_exported_byte_by_byte(name: str, tmp_path: P
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_postgresql_gets_its_rows_back(tmp_path: Path) -> None:
     store = Store("cnpg", tmp_path)
     with Lab.up() as lab:
@@ -93,6 +94,7 @@ def test_postgresql_gets_its_rows_back(tmp_path: Path) -> None:
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_mariadb_gets_its_rows_back(tmp_path: Path) -> None:
     store = Store("galera", tmp_path)
     with Lab.up(part="mariadb") as lab:

@@ -22,7 +22,7 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.lab import Lab
 from hasteward_lab.programs import openbao_bin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "how-to" / "recover-from-nothing.md").read_text(encoding="utf-8")

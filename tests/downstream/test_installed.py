@@ -21,6 +21,8 @@ from hasteward.testing.conformance import (
     RestoreConformance,
 )
 
+pytestmark = pytest.mark.wide
+
 Run = Callable[..., subprocess.CompletedProcess[str]]
 
 

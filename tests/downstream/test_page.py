@@ -5,6 +5,10 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
+pytestmark = pytest.mark.wide
+
 HOW_TO = Path(__file__).parents[2] / "docs" / "how-to"
 PAGES = ("write-an-engine.md", "prove-an-engine-on-real-servers.md")
 

@@ -14,6 +14,8 @@ import pytest
 
 from hasteward.testing.conformance import TriageConformance
 
+pytestmark = pytest.mark.wide
+
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs" / "how-to" / "write-an-engine.md"
 

@@ -14,7 +14,7 @@ from hasteward.builtin.operator.job_body import JobSettings, job_body
 from hasteward.builtin.operator.tasks import Kind
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 DEPLOY = Path(__file__).parents[2] / "deploy"
 JOB = DEPLOY / "job/hasteward-job.yaml"
 #: applied with `-n`, where the database is

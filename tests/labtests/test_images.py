@@ -8,7 +8,7 @@ import pytest
 
 from hasteward_lab.lab import Lab, LabImage
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
 def test_a_pod_runs_the_image_that_was_brought(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ from hasteward_lab import cli
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import home, state_dir
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
 def traces(name: str) -> list[str]:

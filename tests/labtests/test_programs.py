@@ -8,6 +8,8 @@ import pytest
 
 from hasteward_lab.programs import MissingError, postgres_bin
 
+pytestmark = pytest.mark.wide
+
 
 def build(folder: Path, version: str) -> Path:
     """A folder with an initdb that says what it is."""

@@ -8,6 +8,8 @@ import pytest
 
 from hasteward_lab.waking import woken
 
+pytestmark = pytest.mark.wide
+
 
 def test_who_is_cancelled_as_the_news_comes_is_cancelled() -> None:
     """With `asyncio.wait_for` of Python 3.11 an operator that was taken down in a busy moment went on."""

@@ -14,6 +14,8 @@ import pytest
 from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.walker import Advice, DeadEnd, Patient, Walk, advice_in, every_choice
 
+pytestmark = pytest.mark.wide
+
 CHOICES = """\
 critical only you can decide [repair-choice]
   hint: either keep a, which gives up b

@@ -25,7 +25,7 @@ from hasteward_lab import canaries
 from hasteward_lab.lab import Lab
 
 #: a second costs ten of them on a machine that is busy
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(400)]
 
 #: in a pod: which files hold one of the lines of standard input; the data directory is the database's own
 SEARCH = "grep -rlaF --exclude-dir=pgdata -f - /controller /run /tmp /var /dev/shm 2>/dev/null || true"

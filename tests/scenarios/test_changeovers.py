@@ -1,12 +1,11 @@
 """Whoever looks while a healthy cluster changes over meets members that are on their way.
 
 Nobody may be told to promote one of them, or be offered a treatment, or hear that all is well while no
-write succeeds. HASTEWARD_LOOKS and HASTEWARD_SEED choose how many looks, and which.
+write succeeds.
 """
 
 from __future__ import annotations
 
-import os
 import random
 from collections import Counter
 from collections.abc import Iterator
@@ -16,18 +15,18 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import sweeps
 from fault_sweep.lab import Forks
 from random_moments import Look, Watched, Writes, faults, rounds
 
 from hasteward_lab.conformance import Hasteward, copied
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
-SEED = int(os.environ.get("HASTEWARD_SEED", "1"))
-LOOKS = int(os.environ.get("HASTEWARD_LOOKS", "300"))
+LOOKS = sweeps.size(12, 300)
 #: most of a change is waiting, so that several clusters change over at once
-CLUSTERS = 3
+CLUSTERS = sweeps.size(1, 3)
 #: in one change
 MOST = 12
 
@@ -92,19 +91,21 @@ def test_what_misleads_is_recognised(code: int, data: dict[str, Any] | None, wan
 
 @pytest.mark.timeout(600)
 def test_no_look_at_a_random_moment_of_a_change_misleads(tmp_path: Path, template: Path) -> None:
-    wrong, seen = watched(SEED, 3, tmp_path / "one", template)
+    wrong, seen = watched(1, 3, tmp_path / "one", template)
     assert not wrong, "\n".join(wrong)
     assert seen.total() == 3
 
 
 @pytest.mark.long
 @pytest.mark.timeout(7200)
-def test_no_look_of_hundreds_misleads(tmp_path: Path, template: Path) -> None:
+def test_no_look_of_many_misleads(tmp_path: Path, template: Path) -> None:
     shares = [len(range(number, LOOKS, CLUSTERS)) for number in range(CLUSTERS)]
     with ThreadPoolExecutor(CLUSTERS) as pool:
         ends = list(
             pool.map(
-                lambda number: watched(SEED + number, shares[number], tmp_path / str(number), template),
+                lambda number: watched(
+                    sweeps.SEED + number, shares[number], tmp_path / str(number), template
+                ),
                 [number for number, share in enumerate(shares) if share],
             )
         )

@@ -1,4 +1,4 @@
-"""The fault table on real servers: 16 points of it, by seed, each time; all of them in `make test-long`."""
+"""The fault table on real servers: always the same 16 points in `make test-wide`, others in a long run."""
 
 from __future__ import annotations
 
@@ -18,10 +18,9 @@ from fault_sweep.rest_server import Backend
 from hasteward.domain.errors import ExitCode
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
-SEED = 20261125
-SAMPLE = {point.id for point in random.Random(SEED).sample(table.POINTS, 16)}  # noqa: S311 - a choice, no secret
+SAMPLE = {point.id for point in random.Random(20261125).sample(table.POINTS, 16)}  # noqa: S311 - a choice, no secret
 
 
 def _init(url: str, environment: dict[str, str]) -> None:
@@ -105,6 +104,7 @@ def assert_the_next_run_just_works(world: Any, verb: str) -> None:
             assert world.snapshots == before + 2
 
 
+@pytest.mark.sweep(16)
 @pytest.mark.parametrize(
     "point",
     [pytest.param(p, id=p.id, marks=[] if p.id in SAMPLE else [pytest.mark.long]) for p in table.POINTS],

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import random
 import time
 from collections.abc import Callable
 from typing import Any
 
 import pytest
+import sweeps
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 
 def sweep(count: int, tool: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]) -> None:
@@ -18,7 +18,7 @@ def sweep(count: int, tool: Any, where: tuple[str, ...], nothing_left: Callable[
     done = tool("backup", *where)
     assert done.returncode == 0, done.stderr
     whole = time.monotonic() - begun
-    dice = random.Random(20261121)  # noqa: S311 - moments, not secrets
+    dice = sweeps.dice()
     known = {entry["id"] for entry in tool.backups()}
     for _ in range(count):
         process = tool.start("backup", *where)
@@ -66,7 +66,7 @@ def restore_sweep(
     done = tool(*command)
     assert done.returncode == 0, done.stderr
     whole = time.monotonic() - begun
-    dice = random.Random(20261121)  # noqa: S311 - moments, not secrets
+    dice = sweeps.dice()
     for _ in range(count):
         lab.psql(lab.primary, "UPDATE orders SET body = 'damaged' WHERE id % 5 = 0", "app")
         process = tool.start(*command)
@@ -98,16 +98,16 @@ def test_a_restore_killed_at_random_moments_leaves_old_or_new(
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_a_restore_killed_at_thirty_random_moments_leaves_old_or_new(
+def test_a_restore_killed_at_many_random_moments_leaves_old_or_new(
     lab: Any, hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:
-    restore_sweep(30, lab, hasteward, where, nothing_left)
+    restore_sweep(sweeps.size(4, 30), lab, hasteward, where, nothing_left)
     drop_ours(lab)
 
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_a_backup_killed_at_fifty_random_moments_leaves_no_lie(
+def test_a_backup_killed_at_many_random_moments_leaves_no_lie(
     hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:
-    sweep(50, hasteward, where, nothing_left)
+    sweep(sweeps.size(6, 50), hasteward, where, nothing_left)

@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import sweeps
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 SCRIPT = Path(__file__).with_name("synthetic.py")
 TOOLS = Path(__file__).parents[2] / ".tools" / "bin"
 LIMIT_KIB = 100 * 1024
@@ -34,5 +35,5 @@ def test_a_stream_of_256_mib_takes_less_than_100_mb(lab: Any, tmp_path: Path) ->
 
 @pytest.mark.long
 @pytest.mark.timeout(1500)
-def test_a_stream_of_20_gb_takes_less_than_100_mb(lab: Any, tmp_path: Path) -> None:
-    assert peak(lab, tmp_path, 20_000_000_000) < LIMIT_KIB
+def test_a_stream_of_gigabytes_takes_less_than_100_mb(lab: Any, tmp_path: Path) -> None:
+    assert peak(lab, tmp_path, sweeps.size(2, 20) * 10**9) < LIMIT_KIB

@@ -12,7 +12,7 @@ import yaml
 
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "where-the-password-comes-from.md"
 ROLES = "/apis/rbac.authorization.k8s.io/v1/namespaces/db"

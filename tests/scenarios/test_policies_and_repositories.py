@@ -13,7 +13,7 @@ import pytest
 
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]  # ten commands, each with a start of its own
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 CRDS = Path(__file__).parents[2] / "deploy" / "crds"
 API = "clinic.hasteward.prplanit.com/v1alpha1"

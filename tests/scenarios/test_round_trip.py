@@ -11,11 +11,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import sweeps
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.programs import postgres_bin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 CHECKSUMS = resources.files("hasteward_lab.demo").joinpath("checksums.sql").read_text(encoding="utf-8")
 DATABASES = ("vault", "My Ledger")
@@ -323,11 +324,11 @@ class fresh_server:  # noqa: N801 - reads as a function where it is used
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
-def test_a_gigabyte_comes_back(make_hasteward: Callable[[], Any], where: tuple[str, ...]) -> None:
+def test_a_large_database_comes_back(make_hasteward: Callable[[], Any], where: tuple[str, ...]) -> None:
     with Lab.up(volume_size="6Gi", time_scale=0.1) as big:
-        fill(big, rows=250_000, repeat=48)
+        fill(big, rows=sweeps.size(50_000, 250_000), repeat=48)
         size = sum(int(big.psql(big.primary, f"SELECT pg_database_size('{name}')")) for name in DATABASES)
-        assert size > 1_000_000_000
+        assert size > sweeps.size(200, 1000) * 10**6
         tool = make_hasteward()
         tool.environment["KUBECONFIG"] = str(big.kubeconfig)
         assert tool("init").returncode == 0

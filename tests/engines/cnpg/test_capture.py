@@ -21,7 +21,7 @@ from hasteward_cnpg.capture import capture_pgdata
 from hasteward_cnpg.collect.files import Place
 from hasteward_cnpg.resources import pod_of
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 HERE = Place(pod_of(CLUSTER, "pg-2"), "")
 

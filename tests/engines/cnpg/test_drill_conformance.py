@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 import cnpg_kit as kit
 import pytest
+import sweeps
 from cnpg_kit import Server
 from scratch_pods import ScratchPods
 
@@ -17,6 +18,8 @@ from hasteward.testing import HEALTHY, FakeKubernetes, Result, World
 from hasteward.testing.conformance import DrillConformance
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import CLUSTERS
+
+pytestmark = pytest.mark.wide
 
 KINDS = {"clusters": CLUSTERS, "pods": PODS, "persistentvolumeclaims": PERSISTENT_VOLUME_CLAIMS}
 FILL = "DROP TABLE IF EXISTS t; CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'one')"
@@ -65,5 +68,5 @@ class TestCnpg(DrillConformance):
         self,
     ) -> None:
         """Some of the faults: each starts a server or two."""
-        self.stride = 101
+        self.stride = max(101, sweeps.stride(150))
         super().test_a_drill_that_fails_or_is_killed_touches_no_member_and_calls_no_whole_backup_different()

@@ -24,7 +24,7 @@ from hasteward.domain.reading import Known
 from hasteward.ports.context import DumpOptions
 from hasteward_cnpg.plugin import plugin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 GIB = 1024**3
 Dump = Callable[..., Stored]
 

@@ -44,7 +44,7 @@ from hasteward_cnpg.facts.scratch import captured, settings
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import pod_of
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 _USER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if os.getuid() == 0 else []
 

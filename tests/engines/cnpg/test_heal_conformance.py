@@ -9,6 +9,7 @@ from types import MappingProxyType
 
 import heal_kit
 import pytest
+import sweeps
 from heal_kit import WithADump
 
 from hasteward import testing
@@ -28,6 +29,7 @@ from hasteward_cnpg.plugin import plugin
 UNSAVED = RepairRequest(escrow=False)
 
 
+@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestCnpg(TriageConformance, HealConformance):
     """The quick ones: a restart has few acts."""
@@ -46,7 +48,7 @@ class TestCnpg(TriageConformance, HealConformance):
 class TestEveryPlace(TestCnpg):
     """The same wherever something can fail."""
 
-    stride = 1
+    stride = sweeps.stride(3)
 
 
 @pytest.mark.long
@@ -59,6 +61,7 @@ class TestRepairsAtLength(HealConformance):
         dict.fromkeys(("stuck", "stuck, no room", "stray", "stray that cannot be rewound", "empty"), UNSAVED)
     )
     world = TestCnpg.world
+    stride = sweeps.stride(60)
 
 
 @pytest.mark.long
@@ -69,6 +72,7 @@ class TestStopsAtLength(StopConformance):
     engine = plugin
     hangs = ("hanging",)
     world = TestCnpg.world
+    stride = sweeps.stride(20)
 
 
 @pytest.mark.long
@@ -79,6 +83,7 @@ class TestTwoMembersAtLength(HealConformance):
     engine = plugin
     repairs = MappingProxyType(dict.fromkeys(("two", "both down"), UNSAVED))
     world = TestCnpg.world
+    stride = sweeps.stride(70)
 
 
 @pytest.mark.long
@@ -89,6 +94,7 @@ class TestCapturesAtLength(HealConformance):
     engine = WithADump()
     repairs = MappingProxyType({"diverged": RepairRequest(instance=3, force=True)})
     world = TestCnpg.world
+    stride = sweeps.stride(40)
 
 
 #: every so manieth place of the sweep below; all of them are in `TestTwoMembersAtLength`

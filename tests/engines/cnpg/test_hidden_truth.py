@@ -242,6 +242,7 @@ def test_no_plan_with_its_preconditions_discards_a_commit_that_is_not_captured(d
 
 
 @pytest.mark.long
+@pytest.mark.sweep(1)
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("part", range(1, 21))
 @settings(max_examples=5000, deadline=None)

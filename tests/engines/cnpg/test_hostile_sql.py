@@ -15,7 +15,7 @@ from hasteward.ports.context import RestoreOptions
 from hasteward.streams.proof import Algorithm, new_digest
 from hasteward_cnpg.plugin import plugin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 Dump = Callable[..., Stored]
 HOSTILE = Path(__file__).with_name("hostile.sql")

@@ -10,6 +10,7 @@ from types import MappingProxyType
 from typing import Any, Self
 
 import pytest
+import sweeps
 
 from hasteward_lab.conformance import LabConformance, Repair, Site
 from hasteward_lab.lab import Lab
@@ -109,6 +110,7 @@ def fenced(site: PostgresSite) -> Iterator[PostgresSite]:
 
 class TestCnpg(LabConformance):
     subject = PostgresSite
+    kills = sweeps.size(2, 10)
     troubles = MappingProxyType({"member-down": member_down, "fenced": fenced})
     repairs = MappingProxyType(
         {

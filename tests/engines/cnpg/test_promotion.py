@@ -12,6 +12,7 @@ from types import MappingProxyType
 
 import promote_kit
 import pytest
+import sweeps
 from heal_kit import PRIMARY, WithADump
 from promote_kit import STALE
 
@@ -46,7 +47,7 @@ class TestPromotion(HealConformance):
 class TestPromotionAtLength(TestPromotion):
     """The same at more places. A former primary stays fenced after an undo, so it has a test of its own."""
 
-    stride = 7
+    stride = max(7, sweeps.stride(40))
 
 
 @pytest.fixture

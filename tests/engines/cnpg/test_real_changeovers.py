@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 import pytest
+import sweeps
 
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
@@ -33,7 +34,7 @@ from hasteward_cnpg.plugin import plugin
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 CLUSTER = ClusterRef("cnpg", "db", "pg")
 HEALTHY = "Cluster in healthy state"
@@ -188,8 +189,9 @@ def test_no_member_is_healed_that_is_merely_on_its_way() -> None:
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-def test_in_a_hundred_looks_no_member_is_healed_that_is_merely_on_its_way() -> None:
-    healed, seen = watched(100, seed=2)
+def test_in_many_looks_no_member_is_healed_that_is_merely_on_its_way() -> None:
+    looks = sweeps.size(15, 100)
+    healed, seen = watched(looks, seed=sweeps.SEED)
 
     print(dict(seen))
-    assert (healed, seen.total()) == ([], 100)
+    assert (healed, seen.total()) == ([], looks)

@@ -13,7 +13,7 @@ from real_kit import CLUSTER, Tool, Writer, everything_is_well, kill_at, of, pic
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2), pytest.mark.timeout(900)]
 
 #: what each act says when it begins, in its order; a reseed of a member that is well has them all
 ACTS = (
@@ -120,6 +120,7 @@ def test_a_repair_killed_whenever_an_act_begins_or_is_done_is_ended_by_one_comma
 
 
 @pytest.mark.long
+@pytest.mark.sweep(2)
 @pytest.mark.parametrize("place", PLACES)
 def test_a_repair_killed_at_an_act_is_ended_by_the_next_command(
     lab: Lab, hasteward: Tool, place: int

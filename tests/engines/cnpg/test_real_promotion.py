@@ -11,7 +11,7 @@ from real_kit import CLUSTER, captured_rows, everything_is_well, kill_at, of, op
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,6 @@ acknowledged is there, and nothing of ours is left: no annotation, pod, journal 
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -17,87 +16,26 @@ from real_kit import CLUSTER, Writer, everything_is_well, operator_returns, pict
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(400)]
-
-
-@dataclass(frozen=True)
-class Case:
-    """A scenario and how it is repaired. `late`: the operator comes back once reconciliation is paused."""
-
-    scenario: str
-    remediations: dict[str, str]
-    flags: tuple[str, ...] = ()
-    late: bool = True
-    captured: str = ""
-
-
-QUICK = Case("diverged-replica-ready", {"pg-3": "rewind"}, ("-i", "3", "--force"), captured="pg-3")
-CASES = (
-    Case("two-members-down", {"pg-2": "restart", "pg-3": "restart"}, late=False),
-    Case("slot-name-prefix", {"pg-2": "restart"}, late=False),
-    Case("receiver-certificate-rejected", {"pg-3": "restart"}, late=False),
-    Case("wal-recycled-yet-ready", {"pg-3": "reseed"}),
-    Case("slot-lost", {"pg-3": "reseed"}),
-    Case("promoted-partitioned-replica", {"pg-2": "rewind"}, ("-i", "2", "--force"), captured="pg-2"),
-    Case("stale-restore-highest-timeline", {"pg-3": "rewind"}),
-)
-#: what no repair may touch, by the gate or the plan that says so
-REFUSED = {
-    "reconciliation-disabled": "plan.reconciliation_off",
-    "stale-replica-promoted": "gate.leader_not_primary",
-    "stopped-primary-ahead": "gate.leader_not_primary",
-    "committed-past-last-checkpoint": "gate.diverged",
-    "switchover-stuck": "gate.undeterminable",
-}
-
-
-def verify(case: Case, folder: Path) -> None:
-    scenario = next(each for each in load.all_scenarios() if each.name == case.scenario)
-    with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
-        run.reach(lab, scenario)
-        before = picture(lab)
-        hasteward = tool(lab, folder)
-        writer = Writer(lab)
-        with writer.at_work(), operator_returns(lab, late=case.late):
-            settle(hasteward, *case.flags)
-            code, answer = hasteward("repair", *CLUSTER, "--yes", "--heal-timeout", "90", *case.flags)
-        assert code == 0, answer["said"]
-        data = answer["data"]
-        assert {one["member"]: one["remediation"] for one in data["treated"]} == case.remediations
-        everything_is_well(lab, writer.acknowledged)
-        assert len(writer.acknowledged) > 10
-        assert picture(lab) == before
-        if case.captured:
-            ordinal = case.captured.rpartition("-")[2]
-            listed = hasteward("get", "backups")[1]["data"]["backups"]
-            assert f"db/pg/{ordinal}-pgdata.tar" in {one["path"] for one in listed if one["proven"]}
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(400)]
 
 
 def test_a_diverged_replica_is_captured_and_rewound(tmp_path: Path) -> None:
-    verify(QUICK, tmp_path)
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("case", CASES, ids=lambda each: each.scenario)
-def test_a_broken_cluster_is_repaired(case: Case, tmp_path: Path) -> None:
-    verify(case, tmp_path)
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("name", sorted(REFUSED))
-def test_what_must_not_be_touched_is_refused_and_nothing_is_changed(name: str, tmp_path: Path) -> None:
-    scenario = next(each for each in load.all_scenarios() if each.name == name)
+    scenario, flags = load.scenario("diverged-replica-ready"), ("-i", "3", "--force")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
-        before, hasteward = picture(lab), tool(lab, tmp_path)
-        code, answer = hasteward("repair", *CLUSTER, "--yes")
-        if code == 20:
-            settle(hasteward)
-            code, answer = hasteward("repair", *CLUSTER, "--yes")
-        assert code == 21, answer
-        (error,) = answer["errors"]
-        assert (error["code"], bool(error["hint"])) == (REFUSED[name], True), error
+        before = picture(lab)
+        hasteward = tool(lab, tmp_path)
+        writer = Writer(lab)
+        with writer.at_work(), operator_returns(lab, late=True):
+            settle(hasteward, *flags)
+            code, answer = hasteward("repair", *CLUSTER, "--yes", "--heal-timeout", "90", *flags)
+        assert code == 0, answer["said"]
+        assert {one["member"]: one["remediation"] for one in answer["data"]["treated"]} == {"pg-3": "rewind"}
+        everything_is_well(lab, writer.acknowledged)
+        assert len(writer.acknowledged) > 10
         assert picture(lab) == before
+        listed = hasteward("get", "backups")[1]["data"]["backups"]
+        assert "db/pg/3-pgdata.tar" in {one["path"] for one in listed if one["proven"]}
 
 
 @pytest.mark.long

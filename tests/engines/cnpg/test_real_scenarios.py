@@ -239,6 +239,7 @@ def test_every_scenario_has_an_end() -> None:
     assert sorted(ENDS) == sorted(scenario.name for scenario in load.all_scenarios())
 
 
+@pytest.mark.sweep(3)
 @pytest.mark.parametrize("scenario", load.all_scenarios(), ids=lambda each: each.name)
 def test_a_scenario_ends_as_it_must(scenario: Scenario, tmp_path: Path) -> None:
     verify(scenario, tmp_path)

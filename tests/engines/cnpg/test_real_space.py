@@ -13,7 +13,7 @@ from real_kit import CLUSTER, Writer, everything_is_well, picture, tool, unused
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 #: an archiver that is not there, and little WAL that PostgreSQL keeps for other reasons
 SPEC = {

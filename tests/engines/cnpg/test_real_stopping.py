@@ -9,7 +9,7 @@ from real_kit import CLUSTER, Tool, Writer, everything_is_well, kill_at, picture
 
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 LOOK = ("triage", *CLUSTER, "--deep=stop")
 #: what is said when the run is killed, from the first act to the last that is taken back

@@ -30,7 +30,7 @@ from hasteward.ports.context import RestoreOptions
 from hasteward.ports.kubernetes import ApiUnavailable, PodRef, StreamBroken
 from hasteward_cnpg.plugin import plugin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 OURS = "SELECT datname FROM pg_database WHERE datname LIKE 'hasteward%' ORDER BY 1"
 

@@ -14,7 +14,7 @@ from hasteward.ports.context import RestoreOptions
 from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.plugin import plugin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 Dump = Callable[..., Stored]
 Prepare = Callable[[LocalKubernetes, Server], Any]

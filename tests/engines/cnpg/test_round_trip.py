@@ -23,7 +23,7 @@ from hasteward.domain.events import Progress
 from hasteward.ports.context import DumpOptions, RestoreOptions, RestoreOutcome
 from hasteward_cnpg.plugin import plugin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 USERS = ("My App", "a=b", "app", 'naïve ☃ \\ "q"  x', "o'brien")
 Dump = Callable[..., Stored]

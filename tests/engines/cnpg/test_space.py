@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 import space_kit
+import sweeps
 from space_kit import FullTruth, make
 
 from hasteward import testing
@@ -300,4 +301,4 @@ class TestInterrupted(HealConformance):
 class TestInterruptedAnywhere(TestInterrupted):
     """The same wherever something can fail."""
 
-    stride = 1
+    stride = sweeps.stride(40)

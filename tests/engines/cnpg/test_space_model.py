@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 import pytest
+import sweeps
 from evidence_kit import UP, cluster_of, primary_at
 
 from hasteward.domain.reading import Known, Reading, Unread
@@ -134,14 +135,14 @@ def saved_while_running(truth: Hidden, unread: frozenset[str] = frozenset()) -> 
     return {int(one[16:], 16) for one in found.saved} if isinstance(found, Relief) else set()
 
 
-def states(count: int) -> Iterator[Hidden]:
-    for seed in range(count):
+def states(seeds: range) -> Iterator[Hidden]:
+    for seed in seeds:
         yield hidden(random.Random(seed))  # noqa: S311  a test
 
 
-def check(count: int) -> int:
+def check(count: int, first: int = 0) -> int:
     relieved = marked = 0
-    for truth in states(count):
+    for truth in states(range(first, first + count)):
         for later in (0, 1):
             gone = removed(truth, later=later)
             relieved += bool(gone)
@@ -165,4 +166,4 @@ def test_nothing_that_anybody_needs_is_removed_and_hiding_a_reading_never_remove
 
 @pytest.mark.long
 def test_the_same_in_very_many_states() -> None:
-    assert check(20_000) > 2_000
+    assert check(count := sweeps.size(3_000, 20_000), first=sweeps.SEED) > count // 10

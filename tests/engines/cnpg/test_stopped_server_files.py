@@ -45,6 +45,7 @@ def crashed(pristine: Path) -> Iterator[tuple[LocalKubernetes, str, str]]:
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_the_end_of_valid_log_is_found_past_the_last_checkpoint(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -64,6 +65,7 @@ def test_the_end_of_valid_log_is_found_past_the_last_checkpoint(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_segments_that_are_preallocated_and_empty_hide_nothing(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -85,6 +87,7 @@ def test_segments_that_are_preallocated_and_empty_hide_nothing(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize(
     ("renamed", "since", "incomplete"),
     [("00000001{}.partial", 0, False), ("00000002{}", 1, False), ("00000002{}", 1, True)],
@@ -120,6 +123,7 @@ def test_commits_are_counted_up_to_a_segment_that_a_promotion_has_renamed(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize("control", [bytes(8192), b"", None], ids=["of zeroes", "empty", "missing"])
 def test_a_member_whose_control_file_is_broken_is_told_by_its_log(
     crashed: tuple[LocalKubernetes, str, str], control: bytes | None
@@ -144,6 +148,7 @@ def test_a_member_whose_control_file_is_broken_is_told_by_its_log(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize("mark", ["backup_label", "global/pg_control.old"])
 def test_an_unfinished_clone_and_the_data_before_an_upgrade_have_no_position(
     crashed: tuple[LocalKubernetes, str, str], mark: str
@@ -156,6 +161,7 @@ def test_an_unfinished_clone_and_the_data_before_an_upgrade_have_no_position(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_the_log_of_a_copy_is_alike_and_another_servers_is_not(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -195,6 +201,7 @@ def test_the_log_of_a_copy_is_alike_and_another_servers_is_not(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_what_cannot_be_read_is_unread_and_what_is_empty_is_absent(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
@@ -216,6 +223,7 @@ def test_what_cannot_be_read_is_unread_and_what_is_empty_is_absent(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_files_of_a_running_server_are_not_read(crashed: tuple[LocalKubernetes, str, str]) -> None:
     api, _, _ = crashed
     api.servers["pg-1"].start()

@@ -11,7 +11,7 @@ from hasteward.domain.errors import Refused
 from hasteward.ports.context import PutBack, RestoreOptions
 from hasteward_cnpg.plugin import plugin
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
 def rows(server: Server, database: str = "app") -> str:

@@ -15,7 +15,7 @@ from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.scenarios.patient import patient_of
 from hasteward_lab.walker import Patient, Walk, every_choice
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(2400)]
 
 #: the operator would discard a branch by itself as soon as it is back, so it returns when a repair has begun
 SPLIT = {

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import pytest
+import sweeps
 import test_conformance as galera
 from galera_sql import Database
 
@@ -47,4 +48,4 @@ class TestGalera(DrillConformance):
 class TestEveryPlace(TestGalera):
     """The same wherever something can fail."""
 
-    stride = 1
+    stride = sweeps.stride(12)

@@ -6,6 +6,7 @@ from types import MappingProxyType
 
 import galera_heal
 import pytest
+import sweeps
 from galera_heal import WithADump
 
 from hasteward import testing
@@ -37,7 +38,7 @@ class TestEveryPlace(TestGalera):
     repairs = MappingProxyType(
         dict.fromkeys([state for state in galera_heal.SICK if state != "diverged"], UNSAVED)
     )
-    stride = 1
+    stride = sweeps.stride(60)
 
 
 @pytest.mark.long
@@ -46,4 +47,4 @@ class TestCapturesAtLength(TestGalera):
     """A branch that is given up: saved and proven, whatever fails and whenever somebody dies."""
 
     repairs = MappingProxyType({"diverged": RepairRequest(instance=2, force=True)})
-    stride = 1
+    stride = sweeps.stride(30)

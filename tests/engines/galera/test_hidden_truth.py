@@ -140,6 +140,7 @@ def test_no_plan_and_no_start_loses_an_acknowledged_transaction(
 
 
 @pytest.mark.long
+@pytest.mark.sweep(1)
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", range(10))
 def test_no_plan_and_no_start_of_a_hundred_thousand_loses_an_acknowledged_transaction(seed: int) -> None:

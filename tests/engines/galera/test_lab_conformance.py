@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import Any
 
 import pytest
+import sweeps
 from galera_site import Site
 
 from hasteward_lab.conformance import LabConformance, Repair
@@ -50,16 +51,18 @@ def diverged(site: Site) -> Iterator[Site]:
         yield site
 
 
+REPAIRS = (
+    ("primary-made-anew", Repair(first_leads, ("-i", "0", "--force", "--no-escrow"))),
+    ("primary-apart", Repair(primary_apart, ("--no-escrow",))),
+    ("diverged", Repair(diverged, ("-i", "2", "--force"))),
+)
+
+
 class TestGalera(LabConformance):
     subject = Site
+    kills = sweeps.size(2, 10)
     troubles = MappingProxyType({"member-down": member_down})
-    repairs = MappingProxyType(
-        {
-            "primary-made-anew": Repair(first_leads, ("-i", "0", "--force", "--no-escrow")),
-            "primary-apart": Repair(primary_apart, ("--no-escrow",)),
-            "diverged": Repair(diverged, ("-i", "2", "--force")),
-        }
-    )
+    repairs = MappingProxyType(dict(sweeps.dice().sample(REPAIRS, sweeps.size(1, len(REPAIRS)))))
 
     @pytest.fixture(scope="class")
     @classmethod

@@ -13,7 +13,7 @@ from hasteward_lab.conformance.ledger import Ledger
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.galera import member
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
 
 #: a repair can be refused while servers start again whose stop was undone
 _REFUSALS = 10

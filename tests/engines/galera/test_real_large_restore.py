@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""A gigabyte in a cluster of three, by content, while somebody writes all the while."""
+"""Up to a gigabyte in a cluster of three, by content, while somebody writes all the while."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import sweeps
 from galera_site import LOGIN, MEMBERS, Site
 
 from hasteward_lab.conformance import Ledger
@@ -14,7 +15,7 @@ from hasteward_lab.mariadb import hand
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(7200)]
 
-MEGABYTES = 1000
+MEGABYTES = sweeps.size(50, 1000)
 TABLES = ("big.a", "big.b", "big.c", "big.d")
 #: a row of some 420 bytes; in parts, because a transaction is one write-set
 ROW_BYTES, PART = 420, 25_000
@@ -55,7 +56,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
         yield found
 
 
-def test_a_gigabyte_comes_back_on_every_member_while_somebody_writes(site: Site) -> None:
+def test_a_large_database_comes_back_on_every_member_while_somebody_writes(site: Site) -> None:
     saved = content(site)
     assert saved == saved[:1] * 3
     with Ledger(site) as ledger:

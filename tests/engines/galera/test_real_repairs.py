@@ -9,7 +9,7 @@ from galera_site import MEMBERS, Site
 
 from hasteward_lab.conformance.ledger import Ledger
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
 
 
 @pytest.fixture

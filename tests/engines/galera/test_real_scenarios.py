@@ -26,7 +26,7 @@ from hasteward_lab.mariadb import hand
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.galera import member
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(3), pytest.mark.timeout(600)]
 
 
 @dataclass(frozen=True)

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import sweeps
 from galera_kit import CLUSTER, ENGINE
 from galera_real import Node, Steward, as_this_user
 
@@ -35,7 +36,7 @@ from hasteward_galera.plugin import plugin
 from hasteward_sql import mysql
 from hasteward_sql.mysql.swap import finish_interrupted
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 SHOP = """
 CREATE DATABASE shop CHARACTER SET utf8mb4; USE shop;
@@ -314,4 +315,4 @@ def die_everywhere(shop: Node, steward: Steward, step: int) -> set[str]:
 def test_a_restore_that_dies_anywhere_leaves_the_old_or_the_new_on_galera(
     shop: Node, steward: Steward
 ) -> None:
-    assert die_everywhere(shop, steward, 7) == {"old", "new"}
+    assert die_everywhere(shop, steward, max(7, sweeps.stride(14))) == {"old", "new"}

@@ -8,6 +8,7 @@ from typing import ClassVar
 
 import galera_start
 import pytest
+import sweeps
 from galera_heal import SHOP, WithADump
 from galera_kit import OTHER, U
 from galera_start import Dead
@@ -332,7 +333,7 @@ class TestEveryStart(TestStart):
             "two histories": RepairRequest(promote=1, force=True),
         }
     )
-    stride = 1
+    stride = sweeps.stride(50)
 
 
 def test_the_operator_is_resumed_only_when_the_pods_are_ready() -> None:

@@ -68,6 +68,7 @@ def verify(name: str) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.sweep(2)
 @pytest.mark.parametrize("name", NAMES)
 def test_triage_says_what_is_so(name: str) -> None:
     verify(name)

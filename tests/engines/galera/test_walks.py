@@ -15,7 +15,7 @@ from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.patient import patient_of
 from hasteward_lab.walker import Patient, every_choice
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
 
 Change = Callable[[Lab], object]
 #: their cause lies outside the cluster, or passes by itself, so triage gives nothing to run

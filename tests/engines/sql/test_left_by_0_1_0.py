@@ -37,6 +37,7 @@ def left(request: pytest.FixtureRequest, app: Postgres, keeper: Any) -> Postgres
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize("left", ["loading", "kept"], indirect=True)
 def test_postgres_has_its_old_rows_again_after_undo(left: Postgres, keeper: Any) -> None:
     restored = rows(left) == NEW
@@ -51,6 +52,7 @@ def test_postgres_has_its_old_rows_again_after_undo(left: Postgres, keeper: Any)
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize("left", ["loading", "kept"], indirect=True)
 def test_postgres_is_restored_and_cleared_up(left: Postgres, keeper: Any) -> None:
     before = [name for name in left.names() if name.startswith("hasteward_old_")]
@@ -83,6 +85,7 @@ def halted(request: pytest.FixtureRequest, mariadb: Any, steward: Any) -> Any:
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize("halted", ["loading", "before-the-swap", "after-the-swap", "kept"], indirect=True)
 def test_mariadb_has_its_old_tables_again_after_undo(halted: Any, mariadb: Any, steward: Any) -> None:
     result = steward.undo()
@@ -93,6 +96,7 @@ def test_mariadb_has_its_old_tables_again_after_undo(halted: Any, mariadb: Any, 
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize("halted", ["loading", "after-the-swap"], indirect=True)
 def test_mariadb_is_restored_and_cleared_up(halted: Any, mariadb: Any, steward: Any) -> None:
     steward.restore("tiny")

@@ -10,7 +10,7 @@ import pytest
 import standalone_kit
 from postgres_kit import Postgres
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 #: what a place must have beside the clients themselves
 TOOLS = (

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import secrets
 import time
 from collections.abc import Iterator
@@ -12,11 +11,12 @@ from typing import Any
 
 import pytest
 import standalone_kit
+import sweeps
 
 from hasteward_lab import canaries
 from hasteward_lab.conformance import Hasteward, cheap_repository
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 
 @dataclass(slots=True)
@@ -91,7 +91,7 @@ def killed(count: int, shop: Any, tool: Tool, word: str) -> None:
         begun = time.monotonic()
         tool.told(*argv)
         spans[name] = time.monotonic() - begun
-    dice = random.Random(20261125)  # noqa: S311  moments, not secrets
+    dice = sweeps.dice()
     for _ in range(count):
         tool.killed("backup", *tool.server, after=dice.uniform(0.2, 1.05) * spans["backup"])
         assert all(entry["proven"] for entry in tool.backups())
@@ -104,18 +104,11 @@ def killed(count: int, shop: Any, tool: Tool, word: str) -> None:
 
 
 @pytest.mark.long
-def test_a_backup_and_a_restore_killed_at_random_moments_leave_no_lie_and_no_half(
-    shop: Any, tool: Tool, word: str
-) -> None:
-    killed(1, shop, tool, word)
-
-
-@pytest.mark.long
 @pytest.mark.timeout(1800)
-def test_backups_and_restores_killed_at_many_random_moments_leave_no_lie_and_no_half(
+def test_backups_and_restores_killed_at_random_moments_leave_no_lie_and_no_half(
     shop: Any, tool: Tool, word: str
 ) -> None:
-    killed(20, shop, tool, word)
+    killed(sweeps.size(3, 20), shop, tool, word)
 
 
 #: what is wrong, how the command ends, and what it says

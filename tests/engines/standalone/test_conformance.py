@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import Any
 
 import pytest
+import sweeps
 from scratch_pods import ScratchPods
 
 from hasteward.domain.check import Verdict
@@ -159,6 +160,8 @@ class TestFiles(_Files):
 @pytest.mark.timeout(1200)
 class TestFilesAtLength(_Files):
     """All of it."""
+
+    stride = sweeps.stride(5)
 
 
 def damage(folder: Path) -> None:

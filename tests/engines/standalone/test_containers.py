@@ -20,7 +20,7 @@ from hasteward.kit.streaming import stream_mark
 from hasteward.ports.host import HostRef
 from hasteward.testing.faults import Killed
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(600)]
 CONTENT = Path(__file__).parents[1] / "sql" / "mysql" / "content.sql"
 DOCKER = Path(__file__).parents[3] / ".tools" / "docker"
 BOTH = ("shop", "we-ird `x")

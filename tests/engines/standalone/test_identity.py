@@ -17,7 +17,7 @@ from hasteward.domain.events import Warned
 from hasteward.domain.identity import Identity
 from hasteward.pipelines.owner import identify
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
 @pytest.fixture

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import standalone_kit
+import sweeps
 from pod_kit import MariaDBPod
 
 from hasteward_lab import rights
@@ -21,6 +22,7 @@ class TestMariaDBInAPod(LabConformance):
     """What every engine must keep on real servers."""
 
     subject = MariaDBPod
+    kills = sweeps.size(2, 10)
 
     def test_it_lies_under_the_names_of_cluster_and_pod(self, saving: Any) -> None:
         data = saving.answer["data"]

@@ -9,7 +9,7 @@ import pytest
 from drills import Drills
 from pod_kit import MariaDBPod, PostgresPod
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 
 @pytest.mark.parametrize("kind", [MariaDBPod, PostgresPod])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+import sweeps
 from pod_kit import PostgresPod
 
 from hasteward_lab.conformance import LabConformance
@@ -16,6 +17,7 @@ class TestPostgresInAPod(LabConformance):
     """What every engine must keep on real servers."""
 
     subject = PostgresPod
+    kills = sweeps.size(2, 10)
 
     def test_it_lies_under_the_names_of_cluster_and_pod(self, saving: Any) -> None:
         data = saving.answer["data"]

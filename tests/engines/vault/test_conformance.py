@@ -5,6 +5,7 @@ from __future__ import annotations
 from types import MappingProxyType
 
 import pytest
+import sweeps
 from vault_kit import CLUSTER, World, archive
 
 from hasteward import testing
@@ -83,7 +84,7 @@ class _AtLength(HealConformance):
 class TestEveryPlace(TestVault):
     """The same wherever something can fail."""
 
-    stride = 1
+    stride = sweeps.stride(2)
 
 
 @pytest.mark.long
@@ -94,6 +95,7 @@ class TestRepairsAtLength(_AtLength):
     repairs = MappingProxyType(
         dict.fromkeys(("member that does not follow", "stray member"), RepairRequest())
     )
+    stride = sweeps.stride(8)
 
 
 @pytest.mark.long
@@ -102,3 +104,4 @@ class TestMajorityLostAtLength(_AtLength):
     """Without one: some eight hundred calls, five thousand ways to end, four minutes of a core."""
 
     repairs = MappingProxyType({"majority lost": RepairRequest(instance=0, force=True)})
+    stride = sweeps.stride(15)

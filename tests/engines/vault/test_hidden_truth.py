@@ -10,6 +10,7 @@ import random
 from dataclasses import dataclass, replace
 
 import pytest
+import sweeps
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from vault_kit import CLUSTER
@@ -307,11 +308,11 @@ def test_no_plan_loses_an_acknowledged_entry(truth: Truth, request: RepairReques
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
-def test_no_plan_of_a_hundred_thousand_loses_an_acknowledged_entry() -> None:
+def test_no_plan_of_very_many_loses_an_acknowledged_entry() -> None:
     """Drawn here: at so many Hypothesis spends most of the time on remembering which it had."""
-    rolls = random.Random(20261125)  # noqa: S311  no secret
-    done = 0
-    for _ in range(100_000):
+    rolls = sweeps.dice()
+    count, done = sweeps.size(10_000, 100_000), 0
+    for _ in range(count):
         number = rolls.getrandbits(192)
         request = RepairRequest(
             instance=rolls.choice((None, *range(9))), force=rolls.random() < 0.5, escrow=rolls.random() < 0.5
@@ -320,7 +321,7 @@ def test_no_plan_of_a_hundred_thousand_loses_an_acknowledged_entry() -> None:
             done += bool(check(truth_of(number), request).treatments)
         except AssertionError as error:
             raise AssertionError(f"truth_of({number}), {request}: {error}") from error
-    assert done > 1000, "what plans nothing loses nothing"
+    assert done > count // 100, "what plans nothing loses nothing"
 
 
 @settings(max_examples=500, deadline=None)

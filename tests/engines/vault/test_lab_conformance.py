@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import Any
 
 import pytest
+import sweeps
 from vault_real import Bao
 
 from hasteward_lab.conformance import LabConformance, Repair, Site
@@ -89,10 +90,9 @@ def taken_out(site: BaoSite) -> Iterator[BaoSite]:
             site.lab.chaos.lose_pvc(stray, f"data-{stray}")
 
 
-@pytest.mark.wide
 class TestVault(LabConformance):
     subject = BaoSite
-    kills = 20
+    kills = sweeps.size(2, 20)
     troubles = MappingProxyType({"sealed": sealed})
     repairs = MappingProxyType({"taken-out": Repair(taken_out)})
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+import sweeps
 from vault_kit import CLUSTER, ENGINE, Server, Stage, World, run
 
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, Refused
@@ -303,7 +304,7 @@ def next_run(stage: Stage) -> Stage:
 
 
 @pytest.mark.parametrize("once", [False, True], ids=["dies", "fails"])
-@pytest.mark.parametrize("step", [41, pytest.param(1, marks=AT_LENGTH)])
+@pytest.mark.parametrize("step", [41, pytest.param(sweeps.stride(8), marks=AT_LENGTH, id="long")])
 def test_whatever_call_fails_or_is_the_last_leaves_what_the_next_repair_ends(step: int, once: bool) -> None:
     """Every call of the API in turn (every forty-first in the quick run)."""
     at = 0
@@ -321,7 +322,7 @@ def test_whatever_call_fails_or_is_the_last_leaves_what_the_next_repair_ends(ste
     assert at > 40
 
 
-@pytest.mark.parametrize("step", [41, pytest.param(1, marks=AT_LENGTH)])
+@pytest.mark.parametrize("step", [41, pytest.param(sweeps.stride(8), marks=AT_LENGTH, id="long")])
 def test_undo_takes_the_file_back_or_says_that_it_only_goes_forward(step: int) -> None:
     at = 0
     ends = set()

@@ -18,7 +18,7 @@ from hasteward.testing.repository import FakeRepository
 from hasteward_lab import rights
 from hasteward_vault.plugin import plugin
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(240)]
 DEPLOY = Path(__file__).parents[3] / "deploy"
 
 

@@ -14,7 +14,7 @@ from vault_real import Bao
 from hasteward_lab import canaries
 from hasteward_lab.conformance import Hasteward, cheap_repository
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(400)]
 WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
 
 
@@ -106,6 +106,7 @@ def changes(bao: Bao) -> list[str]:
     ]
 
 
+@pytest.mark.sweep(3)
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=() if name in QUICK else pytest.mark.long) for name in BAD]
 )

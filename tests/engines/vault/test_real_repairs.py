@@ -15,7 +15,7 @@ from hasteward.domain.report import Authority, Health, Remediation
 from hasteward.testing.repository import FakeRepository
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(600)]
 
 
 @pytest.fixture

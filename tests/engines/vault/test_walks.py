@@ -16,7 +16,7 @@ from hasteward_lab.conformance.commandline import Hasteward, cheap_repository
 from hasteward_lab.lab import Lab
 from hasteward_lab.walker import Patient, every_choice
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
 
 
 def has(finding: str) -> Callable[[TriageReport], bool]:
@@ -110,6 +110,7 @@ def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
         )
 
 
+@pytest.mark.sweep(2)
 @pytest.mark.parametrize(
     "harm",
     [

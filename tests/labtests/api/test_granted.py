@@ -16,7 +16,7 @@ from hasteward_lab.api.auth import bootstrap
 from hasteward_lab.lab import Lab
 from hasteward_lab.rights import Difference, compare
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 Tool = Callable[..., "subprocess.CompletedProcess[str]"]
 

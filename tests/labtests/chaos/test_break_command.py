@@ -9,6 +9,8 @@ from hasteward_lab.chaos.actions import ACTIONS
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
+pytestmark = pytest.mark.wide
+
 NAMES = {each.name for each in ACTIONS}
 
 

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+import sweeps
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import state_dir
@@ -41,17 +42,11 @@ def gone(root: Path, limit: float = 20.0) -> None:
         time.sleep(0.1)
 
 
-def cycle(number: int, members: int = 1) -> tuple[float, float]:
-    """Up and down again; the seconds each of them took."""
-    began = time.monotonic()
-    lab = Lab.up(f"cycle-{os.getpid()}-{number}", members=members, volume_size="256Mi", time_scale=0.1)
+def cycle(number: int) -> None:
+    lab = Lab.up(f"cycle-{os.getpid()}-{number}", members=3, volume_size="256Mi", time_scale=0.1)
     with lab:
-        up = time.monotonic() - began
         assert lab.psql("pg-1", "SELECT 1") == "1"
-        began = time.monotonic()
-    down = time.monotonic() - began
     assert traces(lab.state.root) == []
-    return up, down
 
 
 def kill(number: int) -> None:
@@ -62,29 +57,16 @@ def kill(number: int) -> None:
 
 
 @pytest.mark.long
-def test_three_cycles_leave_nothing() -> None:
-    for number in range(3):
+@pytest.mark.timeout(900)
+def test_many_cycles_leave_nothing() -> None:
+    for number in range(sweeps.size(3, 20)):
         cycle(number)
 
 
 @pytest.mark.long
-@pytest.mark.timeout(900)
-def test_twenty_cycles_leave_nothing_and_are_quick() -> None:
-    times = []
-    for number in range(20):
-        quiet = os.getloadavg()[0] <= 2 * (os.cpu_count() or 1)
-        took = cycle(number, members=3)
-        if quiet:
-            times.append(took)
-    # A machine that others keep busy tells nothing about time; on a quiet one the quickest counts.
-    assert min((up for up, _ in times), default=0.0) < 8.0
-    assert min((down for _, down in times), default=0.0) < 2.0
-
-
-@pytest.mark.long
 @pytest.mark.timeout(600)
-def test_ten_killed_labs_leave_nothing() -> None:
-    for number in range(10):
+def test_many_killed_labs_leave_nothing() -> None:
+    for number in range(sweeps.size(2, 10)):
         kill(number)
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.long]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2)]
 
 WRITE = "INSERT INTO busy SELECT repeat('x', 500) FROM generate_series(1, 500)"
 STREAMING = "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'"

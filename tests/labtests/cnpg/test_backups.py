@@ -10,7 +10,7 @@ import pytest
 
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1)]
 
 PLUGIN = "barman-cloud.cloudnative-pg.io"
 GROUP = "postgresql.cnpg.io/v1"

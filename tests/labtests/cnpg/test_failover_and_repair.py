@@ -12,7 +12,7 @@ import pytest
 
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.long]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2)]
 
 HEALTHY = "Cluster in healthy state"
 MOVE = "ALTER SYSTEM SET work_mem = '8MB'"

@@ -20,6 +20,8 @@ from hasteward_lab.postgres.instance.manager import Manager
 from hasteward_lab.postgres.instance.probes import Probes
 from hasteward_lab.postgres.instance.settings import STATUS_PORT, Settings
 
+pytestmark = pytest.mark.wide
+
 #: one that has no server, and one that has: this machine's own addresses
 GONE, THERE = "127.77.0.1", "127.77.0.2"
 

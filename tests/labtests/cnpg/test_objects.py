@@ -13,7 +13,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 CORE = "/api/v1/namespaces/db"
 CLUSTERS = "/apis/postgresql.cnpg.io/v1/namespaces/db/clusters"

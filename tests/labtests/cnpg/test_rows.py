@@ -6,6 +6,10 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
+
+pytestmark = pytest.mark.wide
+
 # Where CloudNativePG says so: a file of its sources, by the prefixes of the tests' folders, or of its manual.
 SOURCE = re.compile(r"\b(IC|IMC|PMP|CMD|PLG|API|pkg|docs|internal)/[\w./]+")
 

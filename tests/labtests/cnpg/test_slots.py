@@ -13,7 +13,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.programs import MissingError, postgres_bin
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(300)]
 
 # No checkpoint comes by itself while the segments are written: what it would remove is still to be copied.
 PARAMETERS = {"wal_keep_size": "0", "min_wal_size": "32MB", "max_slot_wal_keep_size": "16MB"}

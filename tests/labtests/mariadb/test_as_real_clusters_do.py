@@ -20,7 +20,7 @@ from hasteward_lab.mariadb.files import GaleraState
 from hasteward_lab.scenarios import load, run
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(300)]
 
 PODS = ["db-0", "db-1", "db-2"]
 CONFIG = "/etc/mysql/mariadb.conf.d"

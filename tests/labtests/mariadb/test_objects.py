@@ -13,7 +13,7 @@ import pytest
 from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.mariadb import hand
 
-pytestmark = [pytest.mark.servers, pytest.mark.long]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(3)]
 
 CORE = "/api/v1/namespaces/db"
 

@@ -15,7 +15,7 @@ from hasteward_lab.mariadb import hand
 from hasteward_lab.scenarios import galera, load, run
 from hasteward_lab.scenarios.model import Write
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(300)]
 
 PODS = ["db-0", "db-1", "db-2"]
 

@@ -6,6 +6,10 @@ import ast
 import re
 from pathlib import Path
 
+import pytest
+
+pytestmark = pytest.mark.wide
+
 #: the fifteenth, Backup and Restore objects, is not there: the reference says so
 MODELLED = set(range(1, 15))
 

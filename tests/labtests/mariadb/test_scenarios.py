@@ -11,6 +11,8 @@ from hasteward_lab.scenarios.galera import Truth, verdict
 from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.state import LabError
 
+pytestmark = pytest.mark.wide
+
 ALL = load.all_scenarios("galera")
 #: in every run the one that nothing but the content of the tables tells
 QUICK = [each for each in ALL if each.name == "galera-same-uuid-split"]
@@ -33,6 +35,7 @@ def test_a_quick_scenario_is_as_it_says(scenario: Scenario) -> None:
 
 @pytest.mark.long
 @pytest.mark.servers
+@pytest.mark.sweep(1)
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("scenario", [each for each in ALL if each not in QUICK], ids=lambda each: each.name)
 def test_a_scenario_is_as_it_says(scenario: Scenario) -> None:

@@ -12,7 +12,7 @@ from hasteward_lab.scenarios import load, run, truth
 from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.state import state_dir
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2)]
 
 ALL = load.all_scenarios()
 # In every run one for each verdict; the others when there is time.

@@ -12,7 +12,7 @@ import standalone_kit
 from hasteward import RunFailed, Warned
 from hasteward.ports.context import Tuning
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 
 def warned(steward: Any, code: str) -> list[str]:

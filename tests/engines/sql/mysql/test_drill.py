@@ -17,7 +17,7 @@ import standalone_kit
 from hasteward import Untried
 from hasteward.domain.verdict import VerdictResult
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 
 @pytest.mark.usefixtures("shop")

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import standalone_kit
+import sweeps
 from death_kit import GOOD, LAST_CALLS, SPOILT, die_everywhere
 
 from hasteward.domain.errors import Refused, RunFailed
@@ -25,6 +26,7 @@ def tiny(mariadb: Any) -> Iterator[Any]:
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_dying_at_any_act_of_the_swap_leaves_old_or_new(tiny: Any, steward: Any) -> None:
     found = die_everywhere(tiny, steward, lambda count: range(count - LAST_CALLS, count, 5))
     assert found == {"old", "new"}
@@ -34,11 +36,12 @@ def test_dying_at_any_act_of_the_swap_leaves_old_or_new(tiny: Any, steward: Any)
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_dying_at_any_command_of_a_restore_leaves_old_or_new(tiny: Any, steward: Any) -> None:
-    assert die_everywhere(tiny, steward, lambda count: range(1, count + 1)) == {"old", "new"}
+    assert die_everywhere(tiny, steward, lambda count: sweeps.some(range(1, count + 1), 5)) == {"old", "new"}
 
 
 @pytest.mark.servers
-@pytest.mark.parametrize("step", [14, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.wide
+@pytest.mark.parametrize("step", [14, pytest.param(sweeps.stride(5), marks=pytest.mark.long, id="long")])
 def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_nothing(
     tiny: Any, steward: Any, step: int
 ) -> None:
@@ -70,6 +73,7 @@ def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_no
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_aside(
     tiny: Any, steward: Any
 ) -> None:
@@ -83,6 +87,7 @@ def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_asid
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize(
     "everywhere", [False, pytest.param(True, marks=[pytest.mark.long, pytest.mark.timeout(1800)])]
 )
@@ -108,7 +113,8 @@ def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: A
     steward.host = standalone_kit.Watched(alive, lambda _argv: unswapped.append(int(tiny.sql(old))))
     steward.restore("tiny", "twin", keep_old=False)
     first, second, between = unswapped.index(1), unswapped.index(0), 0
-    for at in range(first - 1, len(unswapped)) if everywhere else [second - 1]:
+    others = sweeps.some(range(first - 1, len(unswapped)), 4) if everywhere else []
+    for at in sorted({second - 1, *others}):
         steward.host = alive
         spoil()
         spoilt = live()
@@ -185,6 +191,7 @@ def test_the_table_that_the_swap_renames_tells_which_side_is_live(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_a_drop_of_the_emptied_schema_that_fails_halfway_costs_no_program(tiny: Any, steward: Any) -> None:
     """With a file of somebody else in its folder, the server drops the tables and then fails."""
     steward.backup()

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 import standalone_kit
+import sweeps
 from death_kit import GOOD, LAST_CALLS, die_everywhere
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 
@@ -172,7 +173,7 @@ def test_dying_at_any_act_of_the_swap_leaves_old_or_new(mysql: MySQL, steward: A
     """MySQL renames no view, trigger or routine into another schema, so there is more in between."""
     mysql.sql(GOOD)
 
-    found = die_everywhere(mysql, steward, lambda count: range(count - LAST_CALLS, count + 1))
+    found = die_everywhere(mysql, steward, lambda count: sweeps.some(range(count - LAST_CALLS, count + 1), 3))
 
     assert found == {"old", "new"}
 

@@ -15,7 +15,7 @@ import pytest
 import standalone_kit
 from inventory import accounts, differences, objects
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
 ORDINARY = Path(__file__).with_name("ordinary")
 INPUTS = sorted(path.stem for path in ORDINARY.glob("*.sql"))
 #: what no server makes again, with any tool

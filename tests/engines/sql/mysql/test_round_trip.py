@@ -12,7 +12,7 @@ import standalone_kit
 
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 BOTH = ("shop", "we-ird `x")
 
 

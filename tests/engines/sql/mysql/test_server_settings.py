@@ -13,7 +13,7 @@ import standalone_kit
 
 from hasteward.domain.errors import Refused, RunFailed
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 #: the package has a function of the same name
 dump = import_module("hasteward_sql.mysql.dump")
 #: what people set for all sessions, and what it was

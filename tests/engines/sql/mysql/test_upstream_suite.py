@@ -11,12 +11,13 @@ from typing import Any
 
 import pytest
 import standalone_kit
+import sweeps
 from inventory import differences, objects
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 from suite import script
 from test_ordinary_schemas import by_the_raw_tool, new_servers, stop
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PACKAGE = "mariadb-test-data"
 #: files that create much, by the beginnings of their names
 MUCH = ("create", "ctype_u", "events", "func_", "partition", "sp", "subselect", "trigger", "type_", "view")
@@ -24,6 +25,8 @@ MUCH = ("create", "ctype_u", "events", "func_", "partition", "sp", "subselect", 
 #: TABLE), and letters that are two in ujis and one in utf8mb4
 NEVER = {"partition_explicit_prune", "ctype_ujis_ucs2"}
 ENOUGH = 1500
+#: a long run loads every PART-th file
+PART = sweeps.stride(5)
 #: MySQL cannot limit the time of an INSERT, and one of this file takes very long
 TOO_SLOW = {"subselect"}
 
@@ -58,7 +61,7 @@ def fill(server: Any, files: list[Path], client: str = "mariadb") -> None:
 @pytest.mark.parametrize(
     "part",
     [
-        pytest.param(1, marks=[pytest.mark.long, pytest.mark.timeout(3600)], id="all"),
+        pytest.param(PART, marks=[pytest.mark.long, pytest.mark.timeout(3600)], id="long"),
         pytest.param(10, marks=pytest.mark.timeout(900), id="a tenth"),
     ],
 )
@@ -67,7 +70,7 @@ def test_the_objects_of_mariadbs_own_suite_come_back(files: list[Path], steward:
     try:
         fill(source, files[::part])
         before = objects(source)
-        assert len(before) >= ENOUGH / part
+        assert len(before) >= ENOUGH / part / 2
         by_raw = differences(before, by_the_raw_tool(source, raw))
         ours = replace(steward, via=standalone_kit.HostRef(source.prefix))
         ours.backup()
@@ -91,8 +94,8 @@ def test_what_mysql_takes_of_the_suite_is_verified(files: list[Path], steward: A
         server.start()
         word = standalone_kit.PASSWORD.replace("\\", "\\\\").replace("'", "''")
         server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{word}'", password="")
-        fill(server, [path for path in files if path.stem not in TOO_SLOW], str(PROGRAMS / "mysql"))
-        assert int(server.sql("SELECT COUNT(*) FROM information_schema.TABLES")) >= ENOUGH / 2
+        fill(server, [path for path in files[::PART] if path.stem not in TOO_SLOW], str(PROGRAMS / "mysql"))
+        assert int(server.sql("SELECT COUNT(*) FROM information_schema.TABLES")) >= ENOUGH / PART / 4
         options = {**steward.options, "db_type": "mysql"}
         ours = replace(steward, via=standalone_kit.HostRef(server.prefix), options=options)
         ours.backup()

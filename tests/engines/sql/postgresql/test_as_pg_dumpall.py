@@ -14,7 +14,7 @@ import postgres_kit
 import pytest
 from postgres_oracle import Oracle
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 INPUTS = Path(__file__).with_name("oracle")
 

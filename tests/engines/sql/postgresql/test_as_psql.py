@@ -9,7 +9,7 @@ from postgres_kit import Postgres
 
 from hasteward.domain.events import Warned
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 #: in one database: what depends on who loads, when, and under which settings
 CONTENT = """

@@ -20,7 +20,7 @@ from hasteward_sql.postgresql.collect.replica import unlogged_tables
 from hasteward_sql.postgresql.dump.failures import explained
 from hasteward_sql.postgresql.restore.selection import expected_counts
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
 @pytest.mark.parametrize("moment", ["--help", "--create", "--no-owner"])

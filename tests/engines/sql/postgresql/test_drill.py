@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import os
 import tempfile
 import threading
 from collections.abc import Callable
@@ -12,15 +11,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import sweeps
 from postgres_kit import drill
 
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.verdict import VerdictResult
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 #: how many drills of a database that is written to
-DRILLS = int(os.environ.get("HASTEWARD_DRILLS", "50"))
+DRILLS = sweeps.size(5, 50)
 #: what a server writes otherwise when it has read it once, and rows that lie elsewhere afterwards
 REWRITTEN = """
 CREATE DATABASE written STRATEGY file_copy; \\connect written

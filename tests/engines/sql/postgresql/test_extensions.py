@@ -13,7 +13,7 @@ import postgres_kit
 import pytest
 from postgres_kit import Postgres
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 #: what is peculiar about two that many have: pg_cron, and the geocoder of PostGIS
 PECULIAR = {

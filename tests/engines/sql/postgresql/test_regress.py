@@ -12,7 +12,7 @@ from postgres_oracle import Oracle
 from hasteward.domain.errors import Refused
 from hasteward.domain.verdict import VerdictResult
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(3600)]
 
 #: what a refusal names, and how it is dropped
 _DROPS = {

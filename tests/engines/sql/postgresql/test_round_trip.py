@@ -19,7 +19,7 @@ from hasteward.domain.events import Progress
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.catalog import backups, manifest_of
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 #: a value of content.sql in five databases, changed
 DAMAGE = {
@@ -72,6 +72,7 @@ def test_everything_comes_back_with_a_role_without_rights(clean: Postgres, keepe
 
 
 @pytest.mark.long
+@pytest.mark.sweep(1)
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("major", ["14", "16", "17", "18"])
 def test_everything_comes_back_on_every_version(major: str, keep: Any) -> None:
@@ -83,6 +84,7 @@ def test_everything_comes_back_on_every_version(major: str, keep: Any) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.sweep(1)
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("major", ["16", "17", "18"])
 def test_a_dump_is_restored_into_a_newer_version_and_not_into_an_older_one(

@@ -135,6 +135,7 @@ SET app.tenant = 'shop'; CREATE TABLE needs (a roomy, b tenant); INSERT INTO nee
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_the_scratch_server_is_set_up_like_the_source_and_an_option_adds_the_rest(
     app: Any, keeper: Any
 ) -> None:
@@ -153,6 +154,7 @@ def test_the_scratch_server_is_set_up_like_the_source_and_an_option_adds_the_res
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_rows_that_are_written_differently_without_a_setting_of_the_source_are_no_verdict(
     app: Any, keeper: Any
 ) -> None:
@@ -167,6 +169,7 @@ exec "$real" "$@" """
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_rows_that_no_server_would_load_are_a_verdict_and_no_matter_of_rights(app: Any, keeper: Any) -> None:
     app.psql(
         "CREATE TABLE u (id int REFERENCES t);"
@@ -185,6 +188,7 @@ def test_rows_that_no_server_would_load_are_a_verdict_and_no_matter_of_rights(ap
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_a_definition_that_comes_back_with_another_meaning_is_named(app: Any, keeper: Any) -> None:
     app.psql(
         "CREATE VIEW reworded AS SELECT 'a' AS kind UNION ALL SELECT 'b';"
@@ -205,6 +209,7 @@ exec "$real" "$@" """
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_a_dump_that_sets_a_timeout_which_the_server_lacks_loads(app: Any, keeper: Any) -> None:
     """As that of pg_dump 17 from PostgreSQL 16 does."""
     script = """"$real" "$@" | sed 's/^SET lock_timeout = 0;$/&\\nSET later_timeout = 0;/'"""
@@ -235,6 +240,7 @@ def session(server: Postgres, name: str, sql: str) -> Iterator[str]:
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 @pytest.mark.parametrize(
     "tuning", [Tuning(lock_seconds=1), Tuning(stall_seconds=8)], ids=["timeout", "stall"]
 )
@@ -258,6 +264,7 @@ def test_a_backup_that_waits_for_a_lock_names_the_lock_the_table_and_the_session
 
 
 @pytest.mark.servers
+@pytest.mark.wide
 def test_a_synchronous_standby_that_is_gone_is_named_before_and_during_a_restore(
     app: Any, keeper: Any
 ) -> None:

@@ -13,7 +13,7 @@ from postgres_kit import Postgres, drill
 
 from hasteward.domain.verdict import VerdictResult
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(1800)]
 
 CONTENT = """
 CREATE ROLE meter LOGIN; CREATE DATABASE meter OWNER meter;

@@ -7,11 +7,12 @@ from typing import Any
 
 import pytest
 import standalone_kit
+import sweeps
 from postgres_kit import Postgres
 
 from hasteward.domain.errors import Refused
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 OURS = "SELECT datname FROM pg_database WHERE datname ~ '^hasteward' ORDER BY 1"
 ROLES = "SELECT rolname FROM pg_roles WHERE rolname ~ '^hasteward' ORDER BY 1"
@@ -178,7 +179,7 @@ def deaths(keeper: Any, act: Any, prepare: Any, calls: Iterable[int] | None) -> 
     prepare()
     keeper.host = counted
     act()
-    for at in calls or range(1, counted.calls + 1):
+    for at in calls or sweeps.some(range(1, counted.calls + 1), 5):
         for done in (False, True):
             keeper.host = alive
             prepare()
