@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 import functools
 import json
 from collections.abc import Sequence
@@ -20,6 +22,8 @@ from hasteward_cnpg.extract import POSITION_SQL, START, UNPACK
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY
 from hasteward_sql.postgresql.collect import catalog
+
+pytestmark = pytest.mark.wide
 
 GLOBALS: dict[str, Any] = {
     "roles": [],

@@ -101,6 +101,7 @@ class TestCapturesAtLength(HealConformance):
 STRIDE = 9
 
 
+@pytest.mark.wide
 def test_two_members_in_one_run_are_ended_by_one_command_wherever_it_is_killed() -> None:
     """The operator makes no pod of the first until the second is treated: what waits is in the journal."""
     engine = TestCnpg().addressed()
@@ -124,6 +125,7 @@ def test_two_members_in_one_run_are_ended_by_one_command_wherever_it_is_killed()
     assert waited > 1
 
 
+@pytest.mark.wide
 def test_two_members_in_one_run_are_not_changed_in_silence_wherever_a_call_fails() -> None:
     """The operator makes no pod while another member is down: who waits is named with the command."""
     engine = TestCnpg().addressed()

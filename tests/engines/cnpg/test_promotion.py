@@ -30,6 +30,7 @@ from hasteward.testing.reporter import Approval
 PROMOTE = RepairRequest(promote=3)
 
 
+@pytest.mark.wide
 @pytest.mark.timeout(900)
 class TestPromotion(HealConformance):
     """What every repair must keep, at some of the places where it can fail."""
@@ -160,6 +161,7 @@ def test_undo_says_what_the_fence_of_a_former_primary_costs_and_names_the_whole_
 STRIDE = 23
 
 
+@pytest.mark.wide
 @pytest.mark.parametrize(
     ("state", "fault"),
     [

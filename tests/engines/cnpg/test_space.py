@@ -281,6 +281,7 @@ FULL = {
 }
 
 
+@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestInterrupted(HealConformance):
     """Killed at every so manieth call, and any of them failing."""

@@ -31,6 +31,7 @@ class ScratchServers:
         return database(pod, argv, stdin) or Result()
 
 
+@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestGalera(DrillConformance):
     engine = plugin

@@ -18,6 +18,7 @@ from hasteward.testing.conformance.heal import HealConformance
 UNSAVED = RepairRequest(escrow=False)
 
 
+@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestGalera(HealConformance):
     """The quick one: some places where something can fail or die."""
