@@ -11,6 +11,7 @@ unexport PYTHONDONTWRITEBYTECODE
 WORKERS ?= 4
 ENGINE ?= cnpg
 PYTEST_ARGS ?=
+PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
 BENCH_ARGS ?=
 SOURCES := core/src $(wildcard engines/*/src) tests/lab/src $(wildcard tests/downstream/*/src) \
 	tests/compatibility/hasteward-ledger/src tools/whole.py
@@ -30,15 +31,19 @@ setup:  ## install what is missing: Debian packages, restic, .venv (says what; a
 demo: setup  ## a database on this machine: triage, backup, damage, restore (ENGINE=cnpg, galera, vault, standalone)
 	@hasteward lab demo --engine $(ENGINE)
 
-test: setup  ## the tests that must always pass (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process)
-	@pytest -m "not long and not wide" -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
+test: setup  ## under 5 minutes, with coverage (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process)
+ifeq ($(PYTEST_ARGS),)
+	@$(PYTEST) -m "not long and not wide" --cov --cov-report=
+	@coverage report --fail-under=100 --include="$$(python tests/support/contracts.py)"
+else
+	@$(PYTEST) -m "not long and not wide"
+endif
 
-test-wide: setup  ## the same on more real servers: every fault, the lab, the packages; CI runs both
-	@pytest -m "wide and not long" -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
+test-wide: setup  ## more real servers, faults, the lab, the packages; CI runs it after `test`
+	@$(PYTEST) -m "wide and not long"
 
-test-long: setup  ## the tests that take minutes on real servers
-	@status=0; pytest -m long $(PYTEST_ARGS) || status=$$?; \
-	if [ $$status = 5 ]; then echo "no long test was chosen"; else exit $$status; fi
+test-long: setup  ## a sample of every sweep: kills, faults, walks, mutants (SEED=n repeats it, SWEEP=all takes all)
+	@$(PYTEST) -m long
 
 lint: setup  ## style, imports between the rooms, syntax of the scripts
 	@ruff check $(PYTHON)

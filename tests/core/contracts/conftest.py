@@ -133,7 +133,7 @@ def lab() -> Iterator[Lab]:
         yield running
 
 
-@pytest.fixture(params=["fake", pytest.param("lab", marks=pytest.mark.servers)])
+@pytest.fixture(params=["fake", pytest.param("lab", marks=[pytest.mark.servers, pytest.mark.wide])])
 def side(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[FakeSide | LabSide]:
     """One of the two."""
     made = FakeSide(tmp_path) if request.param == "fake" else LabSide(request.getfixturevalue("lab"))

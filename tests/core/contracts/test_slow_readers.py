@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 
 import pytest
+import sweeps
 
 from hasteward.adapters.kubernetes.configuration import load
 from hasteward.adapters.kubernetes.rest import KubernetesApi
@@ -18,7 +19,7 @@ from hasteward.streams.proof import Algorithm
 from hasteward.testing import Approval, RecordingReporter
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 POD = PodRef("db", "pg-1", "postgres")
 RATES = (1, 2, 3, 6, 12)
@@ -89,9 +90,9 @@ def test_a_short_answer_is_whole_however_late_it_is_read(context: EngineContext)
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-def test_a_hundred_backups_at_one_to_twelve_megabytes_a_second_keep_their_tail(
+def test_many_backups_at_one_to_twelve_megabytes_a_second_keep_their_tail(
     context: EngineContext,
 ) -> None:
-    size = 64_000_000
+    size, rates = 64_000_000, [*RATES] * sweeps.size(2, 20)
 
-    assert together(context, size, [*RATES] * 20, at_once=14) == [size] * 100
+    assert together(context, size, rates, at_once=14) == [size] * len(rates)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 import functools
 import json
 from collections.abc import Sequence
@@ -11,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import heal_kit
+import pytest
 
 from hasteward.pipelines.repair.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef

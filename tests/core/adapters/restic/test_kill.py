@@ -19,7 +19,7 @@ from hasteward.adapters.restic.program import Program
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshot import SnapshotTags
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 CHILD = """
 import os, sys, time

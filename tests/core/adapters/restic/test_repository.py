@@ -19,7 +19,7 @@ from hasteward.domain.errors import (
 )
 from hasteward.domain.snapshot import SnapshotTags
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 NOW = datetime(2026, 3, 4, 5, 6, 7, tzinfo=UTC)
 NOWHERE = "rest:http://somebody:hunter22@127.0.0.1:9/nowhere"

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import sweeps
 from fault_sweep.rest_server import Backend
 
 from hasteward.adapters.restic.repository import ResticRepository
@@ -25,6 +26,8 @@ from hasteward.builtin.copy.restic import _progress
 from hasteward.domain.errors import ExitCode, InvalidInput, RepositoryMissing, WrongPassword
 from hasteward.domain.snapshot import SnapshotTags, entries, manifest_path
 from hasteward.domain.verdict import subject, verdict_path
+
+pytestmark = pytest.mark.wide
 
 PASSWORD, OTHER = "correct horse battery", "another one"
 PATH = "shop/pg/dump.sql"
@@ -329,7 +332,7 @@ def test_killed_at_any_moment_everything_in_the_target_is_proven_and_the_last_ru
     argv = [program, "copy", "--backups-path", str(location), "--to", "other"]
     ends = set()
 
-    for moment in range(24):
+    for moment in sweeps.some(range(24), 6):
         child = subprocess.Popen(argv, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         with contextlib.suppress(subprocess.TimeoutExpired):
             child.wait(0.5 + moment / 8)

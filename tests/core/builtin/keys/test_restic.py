@@ -35,6 +35,8 @@ from hasteward.domain.errors import InvalidInput, Refused, RunFailed, WrongPassw
 from hasteward.ports.kubernetes import SECRETS, ApiConflict
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 
+pytestmark = pytest.mark.wide
+
 PASSWORD = "correct horse battery"
 YES = Confirmation(agreed=True)
 
@@ -168,6 +170,7 @@ def test_a_pipe_is_no_place_for_a_password(location: Path) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.sweep(1)
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("accident", ["killed", "answers 500", "does not answer"])
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import WrongPassword
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PASSWORD = "correct horse battery"
 PAGE = Path(__file__).parents[4] / "docs" / "how-to" / "where-the-password-comes-from.md"
 SECRETS = "/api/v1/namespaces/db/secrets"
@@ -126,6 +126,7 @@ STORE = {
 
 
 @pytest.mark.long
+@pytest.mark.sweep(3)
 @pytest.mark.parametrize("step", [*range(1, CALLS + 1), *STORE])
 def test_killed_at_any_step_the_secret_opens_the_repository_and_the_next_run_ends_it(
     step: int | str,

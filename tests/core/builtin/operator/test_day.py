@@ -35,7 +35,7 @@ from hasteward.testing.toy.world import CLUSTER as BOX
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.servers, pytest.mark.sweep(1), pytest.mark.timeout(3600)]
 
 POLICY = {
     "triageSchedule": "0 * * * *",

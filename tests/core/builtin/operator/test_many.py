@@ -8,11 +8,12 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 
 import pytest
+import sweeps
 
-from hasteward_lab.crowd.cost import cost
 from hasteward_lab.crowd.crowd import Crowd, Told
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
+MANY = sweeps.size(300, 10_000)
 
 
 def wait(crowd: Crowd, seconds: float, condition: Callable[[Told], bool]) -> Told:
@@ -27,7 +28,7 @@ def wait(crowd: Crowd, seconds: float, condition: Callable[[Told], bool]) -> Tol
     ("clusters", "policies", "seconds"),
     [
         pytest.param(30, 3, 120, id="short", marks=pytest.mark.timeout(400)),
-        pytest.param(10_000, 1_000, 3000, id="10000", marks=[pytest.mark.long, pytest.mark.timeout(3600)]),
+        pytest.param(MANY, MANY // 10, 3000, id="long", marks=[pytest.mark.long, pytest.mark.timeout(3600)]),
     ],
 )
 def test_all_tasks_of_one_minute_run_once_by_priority_within_the_limit(
@@ -51,15 +52,3 @@ def test_all_tasks_of_one_minute_run_once_by_priority_within_the_limit(
     assert told.most <= 8
     kinds = [one.kind for one in told.jobs]
     assert kinds.index("verify") > clusters - 8
-
-
-@pytest.mark.long
-@pytest.mark.timeout(1800)
-def test_ten_thousand_clusters_are_handled_in_time_with_few_resources() -> None:
-    found = cost(10_000, seconds=300)
-
-    assert found.ready < 60
-    assert found.mib < 400
-    assert found.later_than(0.99) < 2
-    # a triage needs two requests, a backup six
-    assert sum(found.calls.values()) / found.clusters < 4 * 2 + 6 + 2

@@ -22,7 +22,7 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, Resource
 from hasteward.testing.toy.engine import BOXES
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 #: how much faster than real time the operator's clock runs
 SPEED = 20

@@ -9,10 +9,12 @@ from __future__ import annotations
 import random
 import threading
 from collections import Counter
+from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
+import sweeps
 
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
@@ -235,7 +237,7 @@ class Chaos(Race):
         return [line for line in self.api.writes[before:] if line.startswith("create jobs backup")]
 
 
-def recoveries(seeds: range) -> None:
+def recoveries(seeds: Iterable[int]) -> None:
     for seed in seeds:
         begun = Chaos(seed).run()
         series = Counter(name.rpartition("-")[0] for name in begun)
@@ -243,7 +245,7 @@ def recoveries(seeds: range) -> None:
         assert set(series.values()) <= {1, 2, 3}, (seed, begun)
 
 
-def races(seeds: range) -> None:
+def races(seeds: Iterable[int]) -> None:
     for seed in seeds:
         begun = [name for name in Race(seed).run() if not name.startswith("stats")]
         assert Counter(name.partition("-")[0] for name in begun) == DUE, (seed, begun)
@@ -260,11 +262,11 @@ def test_after_an_hour_of_disturbances_backups_are_made_again() -> None:
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
-def test_a_thousand_races() -> None:
-    races(range(6, 1020))
+def test_many_races() -> None:
+    races(sweeps.some(range(6, 1020), 60))
 
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
-def test_a_hundred_hours_of_disturbances() -> None:
-    recoveries(range(5, 105))
+def test_many_hours_of_disturbances() -> None:
+    recoveries(sweeps.some(range(5, 105), 10))

@@ -23,7 +23,7 @@ from hasteward.kit.lease import held_by
 from hasteward.ports.kubernetes import EVENTS, PODS, SECRETS, Resource
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2), pytest.mark.timeout(900)]
 CLUSTERS = Resource("postgresql.cnpg.io", "v1", "clusters")
 DEFINITIONS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 DATABASES = Resource("clinic.hasteward.prplanit.com", "v1alpha1", "standalonedatabases")

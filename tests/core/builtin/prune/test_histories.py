@@ -13,6 +13,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
+import sweeps
 
 from hasteward.builtin.prune.rules import decide, leftovers
 from hasteward.domain.identity import to_tag
@@ -184,4 +185,6 @@ def test_no_history_ends_without_its_last_good_backup() -> None:
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_no_history_of_many_ends_without_its_last_good_backup() -> None:
-    assert sweep(range(HISTORIES, LONG)) > LONG
+    count = sweeps.size(500, LONG)
+
+    assert sweep(range(sweeps.SEED, sweeps.SEED + count)) > count

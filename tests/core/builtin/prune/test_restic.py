@@ -35,7 +35,7 @@ from hasteward.builtin.prune.rules import decide
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.snapshot import entries, manifest_path
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 PASSWORD = "correct horse battery"
 SECRET = Password(lambda: PASSWORD, "the tests")

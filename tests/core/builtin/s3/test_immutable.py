@@ -23,7 +23,7 @@ from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import HastewardError, InvalidInput, PermissionDenied
 from hasteward.domain.snapshot import SnapshotTags
 
-pytestmark = [pytest.mark.servers, needs("weed")]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]
 PASSWORD = "a password"
 BUCKET = "my-backups"
 TAGS = SnapshotTags("cnpg", "pg", "db", "backup", job="j", run="r", proof="commit-1")

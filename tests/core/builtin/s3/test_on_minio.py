@@ -32,7 +32,7 @@ from hasteward.builtin.s3.client import credentials_from
 from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import HastewardError
 
-pytestmark = [pytest.mark.servers, needs("minio"), needs("minio-client")]
+pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("minio"), needs("minio-client")]
 DEPLOY = Path(__file__).parents[4] / "deploy" / "s3"
 REGION = "eu-north-7"
 PASSWORD = "correct horse battery"

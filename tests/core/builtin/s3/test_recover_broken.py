@@ -23,7 +23,7 @@ from hasteward.adapters.restic.program import Program
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshot import SnapshotTags
 
-pytestmark = [pytest.mark.servers, pytest.mark.long, needs("weed")]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), needs("weed")]
 PASSWORD = "a password"
 BUCKET = "my-backups"
 TAGS = SnapshotTags("cnpg", "pg", "db", "backup", run="r", proof="commit-1")

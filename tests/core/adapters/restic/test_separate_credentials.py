@@ -24,6 +24,8 @@ from hasteward.builtin.copy.request import CopyRequest
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 from hasteward.domain.snapshot import SnapshotTags
 
+pytestmark = pytest.mark.wide
+
 PAGE = (Path(__file__).parents[4] / "docs/how-to/copy-to-another-repository.md").read_text(encoding="utf-8")
 S3 = {
     "first": {"AWS_ACCESS_KEY_ID": "first", "AWS_SECRET_ACCESS_KEY": "first-secret"},

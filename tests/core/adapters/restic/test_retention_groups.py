@@ -11,7 +11,7 @@ import pytest
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshot import SnapshotTags
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
 def test_snapshots_of_any_machine_are_one_group_of_retention(
