@@ -5,13 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import replace
-from decimal import Decimal
 from typing import Any
 
 import pytest
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.quota import amount, shortages, usage
 from hasteward.domain.repair import MANIFEST, RepairPlan, RepairRequest
 from hasteward.hookspecs import hookimpl
 from hasteward.kit.admission import Provisions, try_creating
@@ -186,28 +184,3 @@ def test_a_helper_that_is_not_admitted_refuses_the_run_before_its_first_change(
 
     assert caught.value.code == "helper.not_admitted"
     assert (world.kubernetes.writes, world.repository.listed) == ([], [])
-
-
-@pytest.mark.parametrize(
-    ("text", "value"),
-    [("250m", "0.25"), ("1.5Gi", 3 * 2**29), ("1e3", 1000), ("2E", 2 * 10**18), ("5k", 5000), (2, 2)],
-)
-def test_quantities(text: object, value: Any) -> None:
-    assert amount(text) == Decimal(value)
-
-
-def test_a_pod_uses_its_containers_and_sidecars_or_its_largest_init_container() -> None:
-    def asks(cpu: str, **more: str) -> Json:
-        return {"resources": {"limits": {"cpu": cpu}}, **more}
-
-    spec = {"containers": [asks("1")], "initContainers": [asks("1", restartPolicy="Always"), asks("1500m")]}
-
-    assert usage(spec, "requests.cpu") == 2
-    assert usage(spec | {"initContainers": [asks("3")]}, "cpu") == 3
-
-
-def test_a_message_that_was_cut_off_names_no_shortage() -> None:
-    assert (
-        shortages("exceeded quota: q, requested: cpu=1,memory=1Gi, used: cpu=1,memory=1Gi, limited: cpu=…")
-        == ()
-    )

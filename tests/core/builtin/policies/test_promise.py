@@ -1,0 +1,135 @@
+"""What a policy promises, and from which moment a promise counts as broken."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta, timezone
+
+import pytest
+
+from hasteward.builtin.policies.promise import Breach, Kind, Promise, Record, gaps, judge, promises
+from hasteward.builtin.policies.rules import ClusterPolicy, Gap, Method, Upkeep
+from hasteward.builtin.policies.schedule import Schedule
+
+BACKUP, VERIFY, CHECK, PRUNE = (Schedule(f"0 {hour} * * *") for hour in range(4))
+POLICY = ClusterPolicy(
+    "default",
+    backup=BACKUP,
+    verify=VERIFY,
+    repositories=("a", "b"),
+    copy_to=("far",),
+    upkeep=(Upkeep("a", check=CHECK), Upkeep("far", prune=PRUNE)),
+)
+NATIVE = [(Promise(Kind.NATIVE), BACKUP)]
+DUMPS = [
+    (Promise(Kind.BACKUP, "a"), BACKUP),
+    (Promise(Kind.BACKUP, "b"), BACKUP),
+    (Promise(Kind.COPY, "a", "far"), None),
+]
+VERIFIES = [(Promise(Kind.VERIFY, "a"), VERIFY)]
+UPKEEP = [(Promise(Kind.CHECK, "a"), CHECK), (Promise(Kind.PRUNE, "far"), PRUNE)]
+#: 02:00 UTC
+DUE = datetime(2026, 3, 1, 4, tzinfo=timezone(timedelta(hours=2)))
+SINCE = "has succeeded since one was due at 2026-03-01 02:00 UTC"
+
+
+def at(minutes: float) -> datetime:
+    return (DUE + timedelta(minutes=minutes)).astimezone(UTC)
+
+
+@pytest.mark.parametrize(
+    ("policy", "promised"),
+    [
+        (POLICY, DUMPS + VERIFIES + UPKEEP),
+        (replace(POLICY, method=Method.BOTH), NATIVE + DUMPS + VERIFIES + UPKEEP),
+        (replace(POLICY, method=Method.NATIVE), NATIVE + UPKEEP),
+        (replace(POLICY, method=Method.BOTH, backup=None), VERIFIES + UPKEEP),
+        (replace(POLICY, verify=None), DUMPS + UPKEEP),
+        (replace(POLICY, repositories=()), UPKEEP),
+        (replace(POLICY, suspended=True), []),
+    ],
+)
+def test_what_a_policy_promises(policy: ClusterPolicy, promised: list[object]) -> None:
+    assert list(promises(policy)) == promised
+
+
+@pytest.mark.parametrize(
+    ("record", "minutes", "code", "why"),
+    [
+        (Record(DUE), 12, "task.unrecorded", "no run is recorded; is hasteward's operator running?"),
+        (Record(DUE, begun=at(5), error="dump.failed", obstacle="no space"), 12, "dump.failed", "no space"),
+        (Record(DUE, queued=at(5)), 65, "task.waiting", "it waits for other runs to end"),
+        (
+            Record(DUE, queued=at(0), begun=at(5)),
+            65,
+            "task.slow",
+            "it has been running since 2026-03-01 02:05 UTC, for the first time",
+        ),
+        (
+            Record(DUE, seconds=600, begun=at(5)),
+            27,
+            "task.slow",
+            "it has been running since 2026-03-01 02:05 UTC, and usually takes 10 min 00 s",
+        ),
+        (
+            Record(DUE, seconds=2400, begun=at(5)),
+            65,
+            "task.slow",
+            "it has been running since 2026-03-01 02:05 UTC, and usually takes 40 min 00 s",
+        ),
+    ],
+)
+def test_a_promise_is_broken_from_its_deadline_on(record: Record, minutes: int, code: str, why: str) -> None:
+    promise = Promise(Kind.BACKUP, "a")
+
+    assert judge(promise, record, at(minutes - 0.01)) is None
+    assert judge(promise, record, at(minutes)) == Breach(
+        "backup", "a", DUE, code, f"no backup to a {SINCE}: {why}"
+    )
+
+
+@pytest.mark.parametrize(
+    ("promise", "repository", "text"),
+    [
+        (Promise(Kind.COPY, "a", "far"), "far", "copy to far"),
+        (Promise(Kind.NATIVE), "", "native backup"),
+        (Promise(Kind.CHECK, "a"), "a", "check"),
+    ],
+)
+def test_a_breach_names_the_task_and_where_it_writes(promise: Promise, repository: str, text: str) -> None:
+    breach = judge(promise, Record(DUE, error="e", obstacle="why"), at(12))
+
+    assert breach == Breach(promise.kind, repository, DUE, "e", f"no {text} {SINCE}: why")
+
+
+def test_what_is_not_due_cannot_be_broken() -> None:
+    assert judge(Promise(Kind.CHECK, "a"), Record(error="e"), at(10_000)) is None
+
+
+@pytest.mark.parametrize(("usual", "took", "then"), [(None, 0.2, 0), (100, 200, 200), (100, 10, 90)])
+def test_the_usual_time_rises_at_once_and_falls_slowly(usual: int | None, took: float, then: int) -> None:
+    record = Record(DUE, seconds=usual, begun=at(1), error="e", obstacle="why")
+
+    assert record.after_success(at(5), took, at(60)) == Record(at(60), at(5), then)
+
+
+@pytest.mark.parametrize(("due", "then"), [(DUE, DUE), (at(60), at(5)), (None, at(5))])
+def test_a_run_that_fails_is_due_from_then_on_at_the_latest(due: datetime | None, then: datetime) -> None:
+    record = Record(due, at(-60), 30, queued=at(0), begun=at(1))
+
+    assert record.after_failure(at(5), "e", "x" * 601) == Record(
+        then, at(-60), 30, None, None, "e", "x" * 600
+    )
+
+
+def test_gaps_are_those_of_the_policy_and_the_repositories_that_are_known_to_be_gone() -> None:
+    policy = replace(POLICY, upkeep=(), gaps=(Gap("policy.gone", "it is gone"),))
+    own = Breach("policy", "", DUE, "policy.gone", "it is gone")
+
+    assert list(gaps(policy, ["a"], DUE)) == [
+        own,
+        Breach("policy", "", DUE, "repository.gone", "there is no BackupRepository b"),
+        Breach("policy", "", DUE, "repository.gone", "there is no BackupRepository far"),
+    ]
+    assert list(gaps(policy, None, DUE)) == [own]
+    assert list(gaps(replace(policy, suspended=True), [], DUE)) == []
