@@ -1,4 +1,4 @@
-"""What the architecture tests look at: every source file of the project, parsed once."""
+"""Fixtures for the architecture tests: every source file of the project, parsed once."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 TREES = ("core/src", "engines/*/src", "tests/lab/src")
 
-#: place (the path from the checkout's root), text, parsed tree
+#: path relative to the checkout, text, syntax tree
 Sources = list[tuple[str, str, ast.Module]]
 
 

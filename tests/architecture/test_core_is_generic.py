@@ -78,7 +78,7 @@ def test_core_imports_and_answers_with_no_engine_installed(root: Path) -> None:
 
 
 def test_engines_import_only_the_public_half_of_core(sources: Sources) -> None:
-    # Direct imports, by room: what is public may itself import nothing private (the contract "core-layers").
+    # Only direct imports are checked; the contract "core-layers" keeps public packages off private ones.
     offenders = [
         f"{place}: {name}"
         for place, _, tree in sources

@@ -1,4 +1,4 @@
-"""What must not get into the repository, and what must not be there without its reason."""
+"""Checks for content that must not be committed, or only with a stated reason."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from packaging.utils import canonicalize_name
 
 Sources = list[tuple[str, str, ast.Module]]
 
-#: pieces, so that this file does not hold what it looks for
+#: Split up, so that this file does not match its own search.
 REGISTRIES = (
     ("pypi", "org"),
     ("pythonhosted", "org"),

@@ -1,4 +1,4 @@
-"""Docstrings and printing: what a reader may rely on in every source file."""
+"""Rules for docstrings and printing in every source file."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_only_renderers_print(sources: Sources) -> None:
 def test_what_a_package_offers_under_the_name_of_one_of_its_modules_comes_from_there(
     sources: Sources,
 ) -> None:
-    """From anywhere else it is the module, or not, as it was imported before."""
+    """Otherwise the name would refer to the module or to the export, depending on import order."""
     modules = {place for place, _, _ in sources}
     offenders = [
         f"{place}:{node.lineno}: {alias.name}"

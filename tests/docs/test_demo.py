@@ -1,4 +1,4 @@
-"""What the demo shows as typed is what it runs."""
+"""The demo prints exactly the commands that it runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every piece of a configuration file that a page shows is one that is understood."""
+"""Every configuration example in the manual is valid."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ BLOCK = re.compile(r"^```toml\n(.*?)^```", re.MULTILINE | re.DOTALL)
 PAGES = {
     page.name: blocks
     for page in sorted((ROOT / "docs").rglob("*.md"))
-    # a pyproject.toml is none of ours
+    # skip pyproject.toml examples
     if (blocks := [one for one in BLOCK.findall(page.read_text("utf-8")) if "[project]" not in one])
 }
 

@@ -17,21 +17,21 @@ ROOT = Path(__file__).parents[2]
 PAGES = sorted(
     path
     for path in [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *(ROOT / "docs").rglob("*.md")]
-    if "reference" not in path.parts  # made from the command line itself
+    if "reference" not in path.parts  # generated from the command line itself
 )
 BLOCK = re.compile(r"^```(console|sh)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 INLINE = re.compile(r"`(hasteward -?[a-z][^`]*)`")
-#: programs of others that pages show: nothing here can say whether their arguments are right
+#: Third-party programs, whose arguments cannot be checked here.
 NOT_OURS = {
     "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "grep", "gzip", "head", "journalctl",
     "jq", "kubectl", "kustomize", "latest", "logger", "mail", "make", "mariadb", "mkdir", "mv", "pass", "pip",
     "psql", "pytest", "read", "restic", "rm", "sed", "set", "systemctl", "tail", "tar", "tools/image",
     "umask", "vacuumdb", "zcat",
 }  # fmt: skip
-#: a command of the engine that a page writes, which is not installed here; `tests/downstream` runs it
+#: A command of the example engine, which is not installed here; `tests/downstream` runs it.
 OF_THE_TOY = "keyval-tidy"
 SHELL = {"{", "}", "if", "then", "else", "fi", "case", "in", "esac", "while", "do", "done", "!", "sudo"}
-#: inline: the name of a group, or a way of speaking of a command and not the command
+#: Command groups and prefixes that the prose mentions; they are not complete commands.
 SPOKEN = {"hasteward get", "hasteward config", "hasteward lab", "hasteward lab exec"}
 
 
@@ -66,7 +66,7 @@ def commands(line: str) -> Iterator[list[str]]:
 
 
 def understood(words: list[str]) -> None:
-    """Raise if the command line does not know what is asked."""
+    """Raise if the command line rejects these arguments."""
     found = plugins.load(plugins.installed_entry_points())
     asked = parser.parse(words, lambda: found)
     if isinstance(asked, parser.Contributed):

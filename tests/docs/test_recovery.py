@@ -1,4 +1,4 @@
-"""The page for the worst day is done as it stands there: by restic and the databases' own clients alone."""
+"""Runs the disaster recovery page as written, using only restic and the databases' own clients."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ FILL = "CREATE TABLE t (n int PRIMARY KEY, word text); INSERT INTO t VALUES (1, 
 
 
 class Machine:
-    """One without hasteward; the repository and its password are where the page has them."""
+    """A machine without hasteward, with the repository and its password where the page expects them."""
 
     def __init__(self, folder: Path, tool: Hasteward) -> None:
         self.folder, self.tool = folder, tool
@@ -44,7 +44,7 @@ class Machine:
         (self.programs / name).symlink_to(shutil.which(name, path=path or None) or name)
 
     def follow(self, section: str, **environment: str) -> list[str]:
-        """Do what the page says of one kind of database; what its commands have said."""
+        """Run the page's commands for one kind of database; returns their output."""
         first, own = (list(steps(self._part(title))) for title in ("Find the backup", section))
         found = [*first, *own]
         commands = [step.command.replace("/backups/restic", str(self.tool.repository)) for step in found]
@@ -71,7 +71,7 @@ def secret(lab: Lab, name: str) -> dict[str, str]:
 
 @pytest.fixture
 def tool(tmp_path: Path) -> Callable[[Lab | None], Hasteward]:
-    """hasteward as it was, with an empty repository."""
+    """The hasteward that takes the backups, with an empty repository."""
 
     def make(lab: Lab | None) -> Hasteward:
         folder = tmp_path / "before"
@@ -106,7 +106,7 @@ def test_postgresql_of_a_cluster_comes_back(tool: Any, tmp_path: Path) -> None:
 
 @pytest.fixture
 def mariadb(tmp_path: Path) -> Iterator[Any]:
-    """An empty server whose client finds it."""
+    """An empty MariaDB server that the client connects to by default."""
     server = standalone_kit.MariaDB(tmp_path)
     server.start()
     yield server
@@ -143,7 +143,7 @@ def test_a_mysql_comes_back(tool: Any, tmp_path: Path) -> None:
         (tmp_path / ".my.cnf").write_text((new.folder / ".my.cnf").read_text())
         _come_back(MySQL(tmp_path / "old"), "mysql", tool(None), tmp_path)
 
-        # its root keeps the password that it has
+        # The new server's root password is unchanged.
         assert new.run("mysql", "-NB", "shop", text=ROWS, password="") == "2\t21\ttwenty\n"
     finally:
         new.stop()
@@ -153,7 +153,7 @@ ROOT = "not-a-secret"
 
 
 def _come_back(old: Any, kind: str, tool: Hasteward, folder: Path) -> None:
-    """Back up an old server, and do what the page says with a new one, which the client finds."""
+    """Back up the old server, then follow the page to restore into the new one."""
     machine = Machine(folder, tool)
     (tool.folder / "root").write_text(ROOT)
     (tool.folder / "root").chmod(0o600)
@@ -167,7 +167,7 @@ def _come_back(old: Any, kind: str, tool: Hasteward, folder: Path) -> None:
     finally:
         old.stop()
     if kind == "mysql":
-        # the page names the client of MariaDB, and says that MySQL has another one
+        # The page shows MariaDB's client, and says to substitute MySQL's.
         machine.has("mariadb", str(TOOLS / "bin" / "mysql"))
     assert machine.follow("MariaDB and MySQL") == [""]
 
@@ -179,7 +179,7 @@ class Bao:
         self.way = {"BAO_ADDR": address, "HOME": str(home), "PATH": "/usr/bin:/bin"}
 
     def __call__(self, *argv: str, **way: str) -> str:
-        """Run it; again while the server is not ready."""
+        """Run a command, retrying while the server is not ready."""
         deadline = time.monotonic() + 30
         while True:
             words = [f"{openbao_bin()}/bao", *argv]

@@ -28,7 +28,7 @@ print(json.dumps([dataclasses.asdict(row) for row in refusals.rows()]))
 
 @pytest.fixture(scope="module")
 def rows() -> list[dict[str, str]]:
-    """In a process of its own: the generator is a program, and its modules have common names."""
+    """Run the generator in a subprocess, because its modules have names that could clash."""
     folder = str(Path(__file__).with_name("generate"))
     done = subprocess.run([sys.executable, "-c", LIST, folder], capture_output=True, text=True, check=True)
     found: list[dict[str, str]] = json.loads(done.stdout)
@@ -36,7 +36,7 @@ def rows() -> list[dict[str, str]]:
 
 
 def words(text: str) -> str:
-    """What is there before anything is filled in."""
+    """The literal text of a message, without its placeholders."""
     return text.replace("…", "").strip(" /;,.:-")
 
 
@@ -55,7 +55,7 @@ def test_every_refusal_names_evidence_rule_and_next_command(rows: list[dict[str,
 
 
 def test_no_refusal_is_only_its_rule(rows: list[dict[str, str]]) -> None:
-    """Evidence is what was found, so it is filled in; of these few the code itself tells what was found."""
+    """A refusal normally includes run-time evidence; for these few, the code alone is the evidence."""
     bare = {row["code"] for row in rows if "…" not in row["message"]}
 
     assert bare == {
@@ -78,7 +78,7 @@ def test_no_refusal_is_only_its_rule(rows: list[dict[str, str]]) -> None:
 def test_every_gate_and_every_distribution_is_in_the_table(rows: list[dict[str, str]]) -> None:
     gates = {row["code"].removeprefix("gate.") for row in rows if row["code"].startswith("gate.")}
 
-    # one is the mistake of naming a member that is none, and no refusal
+    # The extra one, naming an unknown member, is a usage error rather than a refusal.
     assert set(Rule) <= gates
     assert {row["where"] for row in rows} == {"core", "cnpg", "galera", "sql", "standalone", "vault"}
 

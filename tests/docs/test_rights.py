@@ -25,7 +25,7 @@ PAGE = ROOT / "docs" / "how-to" / "run-without-cluster-admin.md"
 
 
 class Bound(FakeKubernetes):
-    """An API server that lets us do what a role says, and nothing else."""
+    """An API server that allows only what a role grants."""
 
     def __init__(self, role: dict[str, Any]) -> None:
         super().__init__(program=lambda _pod, _argv, _stdin: Result())
@@ -59,7 +59,7 @@ NEEDED = rights(
     Capability.NATIVE,
     Capability.EXTRACT,
 )
-#: only to name the clusters that there are when the one that was asked for is not; a run does without
+#: Only used to list the existing clusters when the requested one is missing; optional.
 TO_HELP = Right("list", CLUSTERS.group, CLUSTERS.plural)
 
 

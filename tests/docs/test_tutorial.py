@@ -15,13 +15,13 @@ from pages import Step, steps, typed_in, untrue
 
 ROOT = Path(__file__).parents[2]
 TUTORIAL = ROOT / "docs" / "tutorial" / "first-backup-and-restore.md"
-#: it takes 20 s of processor time; the machine may be a busy one
+#: It needs 20 s of CPU time; allow for a busy machine.
 TIMEOUT = 240
 
 
 @pytest.fixture
 def shell(tmp_path: Path) -> Iterator[tuple[str, dict[str, str]]]:
-    """The name of a lab of our own, and an environment with a home of its own. No lab is left."""
+    """A unique lab name and an environment with its own home directory. The lab is removed afterwards."""
     name = f"doc{secrets.token_hex(3)}"
     environment = {
         key: value
@@ -44,7 +44,7 @@ def shell(tmp_path: Path) -> Iterator[tuple[str, dict[str, str]]]:
 def test_the_tutorial_runs_as_it_is_written(shell: tuple[str, dict[str, str]], tmp_path: Path) -> None:
     name, environment = shell
     found = list(steps(TUTORIAL.read_text(encoding="utf-8")))
-    # the lab gets our name
+    # Use the test's own lab name.
     commands = [re.sub(r"(hasteward lab [a-z]+)", rf"\1 --name {name}", step.command) for step in found]
 
     statuses, outputs = typed_in(commands, tmp_path, environment, seconds=TIMEOUT)

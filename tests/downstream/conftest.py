@@ -1,4 +1,4 @@
-"""The toy engine: its files, its modules without being installed, and an environment in which it is."""
+"""Fixtures for the example engine: its files, its uninstalled modules, and an environment that has it."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def wheel(project: Path, into: Path) -> Path:
 
 
 def third_parties(into: Path) -> Path:
-    """What we depend on, without what is ours: there is no network where the tests run."""
+    """Link our dependencies, without our own packages, so that no network is needed."""
     into.mkdir()
     for path in Path(sysconfig.get_path("purelib")).iterdir():
         if "hasteward" not in path.name and path.suffix != ".pth":
@@ -103,7 +103,7 @@ def run(environment: Path, tmp_path: Path) -> Run:
 
 @pytest.fixture
 def run_on_the_lab(environment: Path, tmp_path: Path) -> Run:
-    """The same with the lab beside it, the programs that the lab needs on the PATH."""
+    """Like `run`, with the lab importable and its programs on PATH."""
     (site,) = environment.glob("lib/python*/site-packages")
     (site / "lab.pth").write_text(str(ROOT / "tests" / "lab" / "src"), encoding="utf-8")
 

@@ -1,4 +1,4 @@
-"""The command that the toy brings, on fakes."""
+"""The example engine's own command, tested on fakes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The conformance tests can fail: each sin of an engine is found by the test that forbids it."""
+"""The conformance tests can fail: each deliberate engine fault is caught by the matching test."""
 
 from __future__ import annotations
 
@@ -159,7 +159,7 @@ def the_dump_leaves_a_file(patch: Patch, _tests: Any) -> None:
 
 
 def the_load_goes_straight_into_the_store(patch: Patch, tests: Any) -> None:
-    """`cat > STORE` takes a client that died for the end of the file."""
+    """`cat > STORE` cannot tell a dead client from the end of the file."""
     store = module("triage").STORE
     patch.setattr(module("restore"), "LOAD", ["sh", "-c", f"cat > {store}"])
     patch.setattr(module("restore"), "SWAP", ["true"])

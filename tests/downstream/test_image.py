@@ -1,4 +1,4 @@
-"""The image that `tools/image` makes without Docker: an archive whose files are enough to work with."""
+"""The image archive that `tools/image` builds without Docker contains a working installation."""
 
 from __future__ import annotations
 

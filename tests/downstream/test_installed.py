@@ -1,4 +1,4 @@
-"""The toy engine as its user has it: a wheel, installed into a fresh environment, found and addressed."""
+"""The example engine, installed from a wheel into a fresh environment, is discovered and usable."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Run = Callable[..., subprocess.CompletedProcess[str]]
 
 
 def engines(run: Run, **variables: str) -> tuple[dict[str, str], dict[str, str]]:
-    """What `hasteward engines` says: titles of those that work, reasons of those that do not."""
+    """Parse `hasteward engines`: the titles of working engines, and the errors of broken ones."""
     done = run("hasteward", "engines", "--output", "json", **variables)
     assert (done.returncode, done.stderr) == (0, "")
     data = json.loads(done.stdout)["data"]
@@ -62,7 +62,7 @@ class Empty(BaseHTTPRequestHandler):
         self.wfile.write(data)
 
     def log_message(self, *_: object) -> None:
-        """Keep quiet."""
+        """Suppress request logging."""
 
 
 @pytest.fixture
@@ -142,7 +142,7 @@ WRONG_SIGNATURE = """
         def triage(self, context, kluster):
             return None
 """
-#: entry point, source, what is said of it
+#: entry point, source code, expected error
 VARIANTS = {
     "broken import": ("pigeon", "import libpigeon", "ModuleNotFoundError: No module named 'libpigeon'"),
     "misspelt hook": ("pigeon", ENGINE + MISSPELT, "unknown hook 'traige'"),
@@ -156,7 +156,7 @@ VARIANTS = {
 
 
 def plant(folder: Path, name: str, source: str) -> dict[str, str]:
-    """A second distribution, as an installer would leave it, on the path of Python."""
+    """Install a second distribution on Python's path, as an installer would."""
     (folder / "another_engine.py").write_text(textwrap.dedent(source.replace("{name!r}", repr(name))))
     info = folder / "another_engine-1.0.dist-info"
     info.mkdir()

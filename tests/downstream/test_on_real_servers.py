@@ -1,4 +1,4 @@
-"""The toy on the lab, as its author proves it: in a fresh environment, by the second tier of the kit."""
+"""Runs the example engine's real-server conformance tests in a fresh environment."""
 
 from __future__ import annotations
 

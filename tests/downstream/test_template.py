@@ -1,4 +1,4 @@
-"""What a person copies to begin with is an engine already, by the commands of the page."""
+"""The template, copied as the how-to describes, is a working engine."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def mine(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def mine_installed(mine: Path, wheel_of: Callable[[Path, Path], Path], tmp_path: Path) -> dict[str, str]:
-    """The environment in which it is found."""
+    """An environment in which the copy is installed."""
     quiet = ["--quiet", "--disable-pip-version-check", "--no-compile", "--no-index", "--no-deps"]
     site = tmp_path / "site"
     subprocess.run(

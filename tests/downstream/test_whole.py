@@ -1,4 +1,4 @@
-"""What `pip install git+URL` installs: one wheel that brings core and every engine, each as what it is."""
+"""`pip install git+URL` installs one wheel that provides core and every engine as separate distributions."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_every_distribution_is_there_with_its_version_and_its_files(installed: P
     assert {one.version for one in found.values()} == {metadata.version("hasteward")}
     for one in found.values():
         missing = [str(file) for file in one.files or () if not Path(str(file.locate())).exists()]
-        # pip puts the program elsewhere when it is told where to install
+        # With --target, pip puts scripts in a different directory.
         assert [name for name in missing if "bin/" not in name] == []
 
 

@@ -1,1 +1,1 @@
-"""A package, so that its lab ends with it."""
+"""A package, so that the package-scoped lab stops after its last test."""

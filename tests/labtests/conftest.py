@@ -1,4 +1,4 @@
-"""One lab for the folder; every test leaves it as it found it, and the one that does not is named."""
+"""One lab for the folder. Tests must leave it unchanged; one that causes a failover fails."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SHARING = (Path(__file__).parent, Path(__file__).parent / "api")
 
 @pytest.fixture(autouse=True)
 def same_primary(request: pytest.FixtureRequest) -> Iterator[None]:
-    """A failover nobody asked for is told where it happens, with what led to it."""
+    """Fail the test that causes an unexpected failover, with diagnostics."""
     if "lab" not in request.fixturenames or request.path.parent not in SHARING:
         yield
         return
@@ -31,7 +31,7 @@ def same_primary(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 def account(shared: Lab) -> str:
-    """The events, the containers, what the lab itself said, and the last words of the first member."""
+    """Diagnostics: events, container states, the lab's log, and the log tail of the first member."""
     rows = [json.dumps(shared.cluster_object()["status"])]
     rows += [
         f"{row['lastTimestamp']} {row.get('count')} {row['involvedObject']['name']} {row['message']}"

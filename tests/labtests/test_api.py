@@ -1,4 +1,4 @@
-"""The API's own rules, asked without kubectl in between."""
+"""API server semantics, tested directly over HTTP."""
 
 from __future__ import annotations
 

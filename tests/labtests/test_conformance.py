@@ -1,4 +1,4 @@
-"""What the second tier of the kit looks at is there in every lab, also in one without an operator."""
+"""The real-server conformance helpers work in every lab, including one without an operator."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `deploy/` ships is taken by the API server as it is, and keeps to PodSecurity ``restricted``."""
+"""The API server accepts the manifests in `deploy/`, and they meet PodSecurity ``restricted``."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ FOLDERS = sorted(path.parent for path in DEPLOY.rglob("kustomization.yaml") if p
 @pytest.fixture(scope="module")
 def bare() -> Iterator[Lab]:
     with Lab.up(part="bare") as lab:
-        # what deploy/repository is put into
+        # deploy/repository needs the CRDs and the operator's namespace.
         kubectl(lab, "apply", "--server-side", "-k", str(DEPLOY / "crds"))
         kubectl(lab, "apply", "--server-side", "-f", str(DEPLOY / "operator/namespace.yaml"))
         yield lab
@@ -70,7 +70,7 @@ def test_the_parts_of_the_job_are_chosen_by_their_label(component: str, kinds: l
 def test_the_job_has_the_rights_of_the_role_for_repairs() -> None:
     (role,) = [one for one in yaml.safe_load_all(JOB.read_text()) if one["kind"] == "Role"]
     rules = yaml.safe_load((DEPLOY / "rbac/repair.yaml").read_text())["rules"]
-    for rule in rules:  # a Role can give nothing that lies in no namespace
+    for rule in rules:  # a Role cannot grant cluster-scoped resources
         rule["resources"] = [one for one in rule["resources"] if one not in CLUSTER_SCOPED]
 
     assert role["rules"] == rules

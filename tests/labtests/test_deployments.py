@@ -1,4 +1,4 @@
-"""A Deployment keeps so many pods, and replaces them without a gap."""
+"""A Deployment keeps its number of pods, and replaces them without downtime."""
 
 from __future__ import annotations
 

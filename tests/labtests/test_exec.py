@@ -73,7 +73,7 @@ def running(lab: Lab, words: str) -> bool:
 
 
 def memory(lab: Lab) -> int:
-    """What the lab's supervisor holds now, in bytes."""
+    """The resident memory of the lab's supervisor, in bytes."""
     process = lab.state.load_process()
     assert process is not None
     pid = process.pid
@@ -249,7 +249,7 @@ def test_a_slow_reader_holds_the_writer_back(lab: Lab) -> None:
 
 
 def test_a_slow_reader_loses_the_tail_of_a_process_that_has_ended(lab: Lab) -> None:
-    """With status Success, as on a real cluster: 12 of 12 at 1 MB/s through kubectl."""
+    """The status is still Success, as on a real cluster (12 of 12 runs at 1 MB/s through kubectl)."""
 
     async def talk() -> Collected:
         async with lab.client.open_exec("pg-1", ["head", "-c", str(16 << 20), "/dev/zero"]) as socket:

@@ -25,7 +25,7 @@ def run(
     limit: float = 10.0,
     protocols: tuple[str, ...] = ("v5.channel.k8s.io",),
 ) -> Any:
-    """Talk to the end; stdout, status, close code, and whether the connection broke."""
+    """Run an exec to its end; returns stdout, status, close code, and whether the connection broke."""
 
     async def talk() -> Any:
         parts = {1: b"", 2: b"", 3: b""}
@@ -82,7 +82,7 @@ def test_false_success_looks_like_success(faults: Lab) -> None:
 
 
 def test_false_success_of_an_upload_leaves_its_process_waiting(faults: Lab) -> None:
-    """containerd killed under v5: Success, and what arrived is not all; nobody closes the input any more."""
+    """containerd killed under v5: the status is Success, data is missing, and stdin is never closed."""
     faults.add_fault("false-success", command="cat >", after=50_000, stream="stdin")
     script = "cat > /controller/tmp/half; echo done >> /controller/tmp/half"
     _, status, code = run(faults, ["sh", "-c", script], stdin=b"x" * 100_000)

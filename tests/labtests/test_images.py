@@ -1,4 +1,4 @@
-"""Pods run what whoever asked for the lab has brought, by the name of an image."""
+"""Pods run the custom images that were passed to `Lab.up`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the kubelet and the job controller make of how a container ends; and our own image."""
+"""Termination messages and exit codes in the kubelet and the Job controller, and the `hasteward` image."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.wide
 
 
 def build(folder: Path, version: str) -> Path:
-    """A folder with an initdb that says what it is."""
+    """A folder with a stub initdb that prints its version."""
     folder.mkdir()
     program = folder / "initdb"
     program.write_text(f"#!/bin/sh\necho 'initdb (PostgreSQL) {version}'\n")

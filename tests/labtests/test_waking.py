@@ -1,4 +1,4 @@
-"""A loop of the lab that is told to end ends, whatever happens at that moment."""
+"""The lab's loops can always be cancelled."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.wide
 
 
 def test_who_is_cancelled_as_the_news_comes_is_cancelled() -> None:
-    """With `asyncio.wait_for` of Python 3.11 an operator that was taken down in a busy moment went on."""
+    """Python 3.11's `asyncio.wait_for` would swallow this cancellation and keep the operator running."""
 
     async def taken_down() -> None:
         news = asyncio.Event()

@@ -1,4 +1,4 @@
-"""A lab with data, a repository, and hasteward as a person runs it."""
+"""Fixtures: a lab with data, a repository, and the hasteward command line."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def where() -> tuple[str, ...]:
 
 @pytest.fixture
 def left_running(lab: Lab) -> Callable[[Hasteward], list[str]]:
-    """What still runs on behalf of hasteward: here (by the repository's path) and in the pods."""
+    """Lists hasteward's leftover processes, on the host and in the pods."""
     return lambda tool: tool.left_running(lab)
 
 

@@ -65,7 +65,7 @@ def main() -> None:
     store.init()
     engine = Engine(plugin.info(), plugin, frozenset({"dump"}))
     result = backup(engine, context, ClusterRef("synthetic", "db", "pg"), store, BackupOptions())
-    # not ru_maxrss, which keeps the size of the process that started us
+    # Not ru_maxrss, which includes the peak of the parent process.
     status = Path("/proc/self/status").read_text(encoding="ascii")
     peak = next(line.split()[1] for line in status.splitlines() if line.startswith("VmHWM"))
     print(peak, result.size)

@@ -1,8 +1,7 @@
-"""Secrets are where they were put and nowhere else, whatever the commands do.
+"""No command leaks a secret.
 
-Each secret is a canary, a unique value. While the commands run, arguments and environment of every process of
-this machine are read, those in the pods too; afterwards everything that was printed, written, logged or
-recorded is searched.
+Each secret is a canary, a unique value. While the commands run, the arguments and environment of every
+process are scanned, in the pods too; afterwards all output, files, logs and records are searched.
 """
 
 from __future__ import annotations
@@ -24,10 +23,10 @@ import yaml
 from hasteward_lab import canaries
 from hasteward_lab.lab import Lab
 
-#: a second costs ten of them on a machine that is busy
+#: A busy machine can be ten times slower.
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(400)]
 
-#: in a pod: which files hold one of the lines of standard input; the data directory is the database's own
+#: Lists the files in a pod that contain a line of stdin, except in the data directory.
 SEARCH = "grep -rlaF --exclude-dir=pgdata -f - /controller /run /tmp /var /dev/shm 2>/dev/null || true"
 
 
@@ -41,7 +40,7 @@ class World:
     printed: list[tuple[str, str]] = field(default_factory=list)
 
     def run(self, status: int, *argv: str, **environment: str) -> subprocess.CompletedProcess[str]:
-        """Run a command that must end with `status`, and keep what it said."""
+        """Run a command that must exit with `status`, and record its output."""
         done: subprocess.CompletedProcess[str] = self.tool(*argv, **environment)
         said = done.stdout + done.stderr
         assert done.returncode == status, f"{argv}: {said}"
@@ -55,7 +54,7 @@ def fresh(name: str) -> str:
 
 @pytest.fixture
 def world(lab: Lab, hasteward: Any) -> Iterator[World]:
-    """A database and a machine full of canaries."""
+    """Plant canaries in the database and on the host."""
     password = (hasteward.folder / "password").read_text()
     kubeconfig = yaml.safe_load(lab.kubeconfig.read_text())
     (token,) = (user["user"]["token"] for user in kubeconfig["users"] if user["name"] == "admin")
@@ -94,7 +93,7 @@ def world(lab: Lab, hasteward: Any) -> Iterator[World]:
 
 
 def _rekey(tool: Any, old: str, new: str) -> None:
-    """Give the repository the canary as its password; new keys go where restic says."""
+    """Change the repository's password to the canary."""
     (tool.folder / "password").write_text(new)
     (tool.folder / "old").write_text(old)
     environment = tool.environment | {"RESTIC_PASSWORD_FILE": str(tool.folder / "old")}
@@ -104,11 +103,11 @@ def _rekey(tool: Any, old: str, new: str) -> None:
 
 
 def _work(world: World, where: tuple[str, ...]) -> str:
-    """Every command that starts or asks something, the password given in every way; the snapshot made."""
+    """Run every command, passing the password in every supported way; returns the snapshot ID."""
     folder, password = world.tool.folder, world.canaries["password"]
     by_env = {"RESTIC_PASSWORD": password}
     by_file = ("--restic-password-file", str(folder / "password"))
-    # long enough to be seen on a machine that has much else to do
+    # Sleep so that the watch sees the process even on a busy machine.
     by_command = ("--restic-password-command", f"sh -c 'cat {folder}/password; exec sleep 0.5'")
     by_secret = ("--restic-password-secret", "db/canary/password")
     forms = ("--output", "json", "--log-format", "json", "-v", "--report", str(folder / "report"))
@@ -126,7 +125,7 @@ def _work(world: World, where: tuple[str, ...]) -> str:
 
 
 def _fail(world: World, where: tuple[str, ...], snapshot: str) -> None:
-    """Commands that end badly while they hold a secret."""
+    """Run commands that fail while they hold a secret."""
     folder, password = world.tool.folder, world.canaries["password"]
     by_env = {"RESTIC_PASSWORD": password}
     world.run(12, "get", "backups", "--verbose", RESTIC_PASSWORD=world.canaries["wrong"])
@@ -159,7 +158,7 @@ def _log(lab: Lab, pod: str) -> str:
 
 
 def _elsewhere(world: World) -> list[str]:
-    """What the API server, the pods and their logs have kept."""
+    """Search the API server's records, the pods and their logs for canaries."""
     lab = world.lab
     # the database itself holds row and verifier; nothing else may
     kept = {name: value for name, value in world.canaries.items() if name not in {"row", "verifier"}}
@@ -178,7 +177,7 @@ def test_no_command_lets_a_secret_go_anywhere(
     world: World, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:
     folder = world.tool.folder
-    # the store's credentials are for restic; a password command has the environment of whoever configured it
+    # restic needs the store's credentials, and a password command inherits the user's environment.
     allowed = {(name, "cloud") for name in ("restic", "setpriv", "cat", "sleep", "teller", "sh", "env")}
 
     with canaries.Watch(world.canaries, allowed) as seen:

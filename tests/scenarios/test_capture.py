@@ -1,4 +1,4 @@
-"""A branch that the cluster has given up comes back from the files that were captured of it."""
+"""Commits on an abandoned timeline can be recovered from the captured files."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ COUNT = "SELECT mark || ' ' || count(*) FROM ledger GROUP BY mark ORDER BY mark"
 
 
 def write(lab: Lab, pod: str, mark: str, rows: int) -> None:
-    """Rows whose commit was acknowledged."""
+    """Commit rows with a mark."""
     lab.psql(pod, f"INSERT INTO ledger SELECT '{mark}', generate_series(1, {rows})", "app")
 
 

@@ -25,9 +25,9 @@ from hasteward_lab.lab import Lab
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 LOOKS = sweeps.size(12, 300)
-#: most of a change is waiting, so that several clusters change over at once
+#: Changes mostly wait, so run several clusters in parallel.
 CLUSTERS = sweeps.size(1, 3)
-#: in one change
+#: maximum runs per change
 MOST = 12
 
 
@@ -41,13 +41,13 @@ def forking() -> Iterator[Forks]:
 
 
 def watched(seed: int, looks: int, folder: Path, template: Path) -> tuple[list[str], Counter[str]]:
-    """What was wrong in so many looks at one cluster, and during what they were taken."""
+    """Run `looks` commands on one cluster; returns the problems, and the run count by change."""
     folder.mkdir()
     wrong: list[str] = []
     seen = Counter[str]()
-    rolls = random.Random(seed)  # noqa: S311  no secret
-    # An application that stays connected holds a primary up for three minutes when it is to end; not here.
-    # And the operator's own default: with less WAL an old primary could not be rewound, and would be broken.
+    rolls = random.Random(seed)  # noqa: S311  not for security
+    # By default a connected client delays shutdown for three minutes; shorten that. Keep the operator's
+    # default wal_keep_size, because with less WAL an old primary could not be rewound.
     spec = {"smartShutdownTimeout": 10, "postgresql": {"parameters": {"wal_keep_size": "512MB"}}}
     with (
         Lab.up(time_scale=1.0, volume_size="2Gi", spec=spec) as lab,

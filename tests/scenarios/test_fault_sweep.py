@@ -24,7 +24,7 @@ SAMPLE = {point.id for point in random.Random(20261125).sample(table.POINTS, 16)
 
 
 def _init(url: str, environment: dict[str, str]) -> None:
-    """Create a repository with a cheap key: restic measures scrypt, and slowed down it takes less of it."""
+    """Create a repository with a cheap key: restic calibrates scrypt by timing it, so slow it down."""
     child = subprocess.Popen(["restic", "-r", url, "init", "--quiet"], env=environment)
     while child.poll() is None:
         child.send_signal(signal.SIGSTOP)
@@ -70,7 +70,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
 
 
 def assert_all_is_well(world: Any, point: table.Point, done: Any) -> None:
-    """What holds after any fault, whatever it was."""
+    """Assert the invariants that hold after every fault."""
     errors = [line for line in done.err.splitlines() if line.startswith("error:")]
     assert done.code == table.KILLED or done.code in set(ExitCode)
     assert len(errors) == (done.code not in {0, table.KILLED}), done.err

@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""A cluster that was lost and made anew under its old name gets the backup of the old one, and says so."""
+"""A cluster that is recreated under its old name can be restored from the old backup, with a notice."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_a_cluster_made_anew_gets_the_backup_of_the_lost_one(
         assert "snapshot.other_cluster" in {one["code"] for one in answer["warnings"]}
         table = "t" if engine == "cnpg" else "app.t"
         assert ask(anew, f"SELECT whose FROM {table}") == "old"
-        # it holds data by now, and whose they are is remembered here alone
+        # The cluster now holds data, and only the local state records where it came from.
         hasteward.json("restore", *where, "--yes")
         refused = hasteward.answer(
             "restore", *where, "--yes", status=21, XDG_STATE_HOME=str(tmp_path / "none")

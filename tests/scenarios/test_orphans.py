@@ -1,4 +1,4 @@
-"""A stream that a dead run left in a pod is ended by the next run, and nobody else's."""
+"""The next run ends the stream that a dead run left in a pod, and no other process."""
 
 from __future__ import annotations
 

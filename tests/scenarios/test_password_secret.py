@@ -31,7 +31,7 @@ BINDING = {
 
 @pytest.fixture
 def grant(lab: Lab, hasteward: Any) -> Iterator[Callable[[], None]]:
-    """Two Secrets, and a way to bind the role that the page shows; all gone afterwards."""
+    """Two Secrets, and a function that binds the role from the manual; all are removed afterwards."""
     password = base64.b64encode((hasteward.folder / "password").read_bytes()).decode()
     for name in ("restic", "other"):
         body = {

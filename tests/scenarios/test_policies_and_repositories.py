@@ -1,4 +1,4 @@
-"""From an empty repository to a prune by policy, with what stands in the cluster and nothing else."""
+"""From an empty repository to a prune by policy, configured only by objects in the cluster."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ MAIN = ("--backups-path", "kubernetes:main")
 
 @pytest.fixture
 def declared(lab: Lab, hasteward: Any) -> Iterator[Any]:
-    """A BackupRepository for a directory that does not exist yet, and a policy that the cluster is under.
+    """A BackupRepository for a directory that does not exist yet, and a policy for the cluster.
 
-    The command line knows neither path nor password.
+    The command line is given neither path nor password.
     """
 
     def kubectl(*argv: str, stdin: Any = None) -> None:

@@ -287,7 +287,7 @@ def test_the_stored_file_replays_with_plain_psql(
         assert found == expected
 
 
-class fresh_server:  # noqa: N801 - reads as a function where it is used
+class fresh_server:  # noqa: N801 - used like a function
     """An empty PostgreSQL of this machine, in a folder of its own, reachable by its socket."""
 
     def __enter__(self) -> list[str]:
@@ -360,7 +360,7 @@ def test_names_that_are_no_utf8_come_back_with_their_sequences(
     lab = filled
 
     def run(statement: str) -> None:
-        """With # for a byte that is no UTF-8."""
+        """Run a statement in which # stands for a byte that is invalid UTF-8."""
         named = f"replace($q${statement}$q$, '#', convert_from('\\xfc', 'SQL_ASCII'))"
         lab.psql(lab.primary, f"DO $$ BEGIN EXECUTE {named}; END $$", "old")
 

@@ -39,7 +39,7 @@ def assert_one_clear_error(done: subprocess.CompletedProcess[str], exit_code: in
     return errors[0]
 
 
-#: the content of database app, and nothing else that is read from it
+#: Matches only the dump of database app, not other commands that read it.
 DUMP = {"command": "pg_dump --no-owner --no-privileges --encoding=UTF8 -d dbname='app'"}
 STREAM_FAULTS: dict[str, tuple[dict[str, Any], int]] = {
     "cut at the first byte": ({"kind": "cut", "after": 1}, 22),
@@ -51,7 +51,7 @@ STREAM_FAULTS: dict[str, tuple[dict[str, Any], int]] = {
 }
 
 
-#: every byte and every loss is swept on fakes; these prove it on real servers each time, the rest at length
+#: The full sweep runs on fakes. On real servers these run by default, the rest in long runs.
 QUICK = ("cut at the first byte", "stall in the middle", "false Success with truncated data", "no Status")
 
 
@@ -126,7 +126,7 @@ def test_a_dump_that_exits_with_1_makes_no_backup(lab: Any, hasteward: Any, wher
             "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
             " WHERE application_name LIKE 'hasteward%' AND datname = 'app' AND query LIKE '%COPY%'"
         )
-        # in one session: a new one for every look would be slower than the dump
+        # Poll within one session: reconnecting for each poll would be slower than the dump.
         look = f"PERFORM pg_stat_clear_snapshot(), count(*) FROM ({sql}) t; PERFORM pg_sleep(0.002);"
         while not stop.is_set():
             lab.psql(pod, f"DO $$ BEGIN FOR i IN 1..500 LOOP {look} END LOOP; END $$")
@@ -189,7 +189,7 @@ def test_a_full_repository_makes_no_backup(
 
         assert done.returncode in {1, 4}, done.stderr
         assert_one_clear_error(done, done.returncode)
-        # the manifest may have found room; alone it is no backup
+        # The manifest may have been saved, but alone it is not a backup.
         assert tool.backups() == []
     finally:
         subprocess.run(["umount", str(mount)], check=True)

@@ -1,4 +1,4 @@
-"""What tests of the command line share: settings by name, and a line that works for every command."""
+"""Helpers for command line tests: settings by name, and valid arguments for every command."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hasteward.cli.verb import load_verb
 from hasteward.config.resolve import Given, Settings, resolve
 from hasteward.config.setting import Setting
 
-#: a cluster and a repository as they are typed, with a job
+#: A jobs file for the cluster and repository given as flags.
 _JOBS = """\
 engine = "{-e}"
 cluster = "{-c}"
@@ -21,7 +21,7 @@ backups_path = "{--backups-path}"
 [jobs.backup]
 """
 
-#: they ask restic, S3 or a scratch server itself, where the fakes have none
+#: These commands call restic, S3 or a scratch server directly, so they cannot run on fakes.
 OF_REAL_REPOSITORIES = {
     "check",
     "copy",
@@ -49,7 +49,7 @@ def settings(
 
 
 def typed(command: str, there: tuple[str, ...], folder: Path) -> list[str]:
-    """A command line that works: `there` is a cluster and a repository, and `folder` is for a file."""
+    """Valid arguments for a command. `there` selects cluster and repository; files go into `folder`."""
     verb = load_verb(command)
     jobs = folder / "jobs.toml"
     jobs.write_text(_JOBS.format(**dict(zip(there[::2], there[1::2], strict=True))), encoding="utf-8")

@@ -1,7 +1,4 @@
-"""Objects of our custom resources, and what the API server has against those that are wrong.
-
-The messages are those of Kubernetes 1.34.
-"""
+"""Our custom resources, valid and invalid, with the error messages of Kubernetes 1.34."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ FIVE_FIELDS = "a schedule has five fields"
 
 
 def made(kind: str, spec: dict[str, Any], name: str = "one") -> dict[str, Any]:
-    """An object; what has a namespace is in `default`."""
+    """Build an object; namespaced kinds go into `default`."""
     meta = {"name": name} | ({"namespace": "default"} if kind == "StandaloneDatabase" else {})
     return {"apiVersion": API, "kind": kind, "metadata": meta, "spec": spec}
 

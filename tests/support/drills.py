@@ -47,13 +47,13 @@ class Drills:
         return self.hasteward("verify", *self.where, "--scratch-namespace", NAMESPACE, *more, status=status)
 
     def left(self) -> list[str]:
-        """What is in the namespace."""
+        """The pods and claims left in the drill namespace."""
         kinds = ("pods", "persistentvolumeclaims")
         rows = [self.lab.client.call("GET", f"/api/v1/namespaces/{NAMESPACE}/{kind}") for kind in kinds]
         return [item["metadata"]["name"] for row in rows for item in row["items"]]
 
     def saved(self) -> Self:
-        """With one backup."""
+        """Create the repository and take one backup."""
         cheap_repository(Path(self.environment["HASTEWARD_BACKUPS_PATH"]), "x")
         self.hasteward("backup", *self.where)
         return self

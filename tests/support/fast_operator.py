@@ -1,6 +1,6 @@
-"""The operator with Jobs, on a virtual clock. Kubernetes is emulated: its API, and what becomes of Jobs.
+"""The operator on a virtual clock, with an emulated Kubernetes API and Job controller.
 
-Its metrics are read every minute, as Prometheus would, and `alerts` evaluates the shipped rules on them.
+Its metrics are scraped every minute, and `alerts` evaluates the shipped rules on them.
 """
 
 from __future__ import annotations
@@ -57,10 +57,10 @@ NAMESPACE = "hasteward"
 
 @dataclass(frozen=True)
 class Fate:
-    """What becomes of a Job.
+    """The outcome of a Job.
 
-    It runs for `minutes`, None for ever, and ends with `status`, None if killed.
-    With `pending`, the status of its pod stays that. With `refused`, it gets no pod, but that Event.
+    It runs for `minutes` (None: forever) and exits with `status` (None: killed). `pending` keeps its pod in
+    that status; `refused` records that Event instead of creating a pod.
     """
 
     minutes: int | None = 2
@@ -90,7 +90,7 @@ class _Line:
 
 
 class FastOperator:
-    """A toy cluster with a policy, the repositories `near` and `far`, and an operator that has just begun."""
+    """A toy cluster with a policy, the repositories `near` and `far`, and a freshly started operator."""
 
     def __init__(self, *, limit: int = 10, start: datetime = START, **spec: Any) -> None:
         self.toy, self.clock = ToyWorld(), VirtualClock(start)
@@ -113,7 +113,7 @@ class FastOperator:
         self.cluster(CLUSTER.name, policy="default")
         self.restart()
 
-    # -- what people do ----------------------------------------------------------------------------------
+    # -- user actions --
 
     def policy(self, **spec: Any) -> None:
         spec = {"repositories": ["near"], "pruneSchedule": ""} | spec
@@ -155,7 +155,7 @@ class FastOperator:
             key.partition("{")[2][:-1]: value for key, value in found if key.startswith(f"hasteward_{name}{{")
         }
 
-    # -- the operator ------------------------------------------------------------------------------------
+    # -- the operator --
 
     def kill(self) -> None:
         self._operator = None
@@ -213,7 +213,7 @@ class FastOperator:
     def _box(self) -> Json:
         return next(one.now for one in self.api.history if one.key[0] == BOXES.title and one.now)
 
-    # -- Kubernetes --------------------------------------------------------------------------------------
+    # -- Kubernetes --
 
     def _start_jobs(self) -> None:
         for change in self.api.history[self._seen :]:
@@ -271,7 +271,7 @@ def _series(name: str, labels: Mapping[str, str]) -> str:
 
 
 def alerts(name: str, scrapes: list[dict[str, float]], expected: Mapping[str, Iterable[int]]) -> Json:
-    """A test for promtool: each expression is true at its times, which are numbers of scrapes."""
+    """Build a promtool test: each expression must be true at its listed scrape numbers."""
     values: dict[str, list[str]] = defaultdict(lambda: ["_"] * len(scrapes))
     rules = ALERTS.read_text()
     used = {series for series in set().union(*scrapes) if series.partition("{")[0] in rules}

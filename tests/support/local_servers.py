@@ -1,10 +1,10 @@
-"""What tests with servers of their own on this machine share."""
+"""Helpers for tests that start local servers."""
 
 from __future__ import annotations
 
 import socket
 
-#: of every MariaDB and MySQL
+#: the system schemas of MariaDB and MySQL
 _OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys"}
 
 
@@ -16,5 +16,5 @@ def free_port() -> int:
 
 
 def of_users(schemas: str) -> list[str]:
-    """What SHOW DATABASES says, without the server's own."""
+    """The output of SHOW DATABASES without the system schemas."""
     return [name for name in schemas.splitlines() if name not in _OWN_SCHEMAS]

@@ -1,4 +1,4 @@
-"""The commands of a page, typed into a shell as they stand there, and whether the page tells the truth."""
+"""Runs the commands of a manual page in a shell, and compares their output with the page."""
 
 from __future__ import annotations
 
@@ -56,10 +56,7 @@ def typed_in(
     interpreter: str = "sh",
     seconds: float = 240,
 ) -> tuple[list[int], list[str]]:
-    """Type the commands into one shell; their statuses, and what each has said.
-
-    When it takes too long, what was done until then.
-    """
+    """Run the commands in one shell; returns their exit codes and outputs, partial ones on timeout."""
     mark = f"--{secrets.token_hex(8)}"
     script = "".join(["exec 2>&1\n", *(f"{command}\necho {mark} $?\n" for command in commands)])
     with (folder / "said").open("w+", encoding="utf-8") as said:
@@ -82,7 +79,7 @@ def typed_in(
 
 
 def untrue(found: Sequence[Step], outputs: Sequence[str]) -> Iterator[str]:
-    """Every line that the page shows and the command did not say."""
+    """Yield each line that the page shows but the command did not print."""
     for step, output in zip(found, outputs, strict=True):
         real = {_stable(line) for line in output.splitlines()}
         for line in step.shown:

@@ -1,6 +1,6 @@
-"""Looks at a cluster that is written to all the time, each at a random moment while it changes over.
+"""Runs hasteward at random moments while a cluster under write load goes through routine changes.
 
-In real time: what an operator and a kubelet take ten seconds for must take that long here too.
+The lab runs in real time, so that the operator's and the kubelet's delays are realistic.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from hasteward_lab.state import LabError
 CLUSTER = ("-e", "cnpg", "-c", "pg", "-n", "db")
 COMMANDS = (("triage",), ("triage", "--deep"), ("repair", "--dry-run"))
 HEALTHY, HIBERNATION = "Cluster in healthy state", "cnpg.io/hibernation"
-#: how a triage or a repair may end; everything else is a fault of its own
+#: The acceptable exit codes of a triage or repair.
 ENDS = {0, 20, 21}
 SETTLES_WITHIN, ENDS_WITHIN = 300.0, 300.0
-#: a clone takes ten seconds and more, in which people look
+#: Throttle clones to ten seconds or more, so that runs can observe one.
 RATE = {"lab.hasteward/clone-rate": "5M"}
 BULK = "CREATE TABLE bulk AS SELECT repeat(md5(n::text), 30) AS t FROM generate_series(1, 60000) AS n"
-#: an application: one session that writes all the time, and comes back when it is lost
+#: A client that writes continuously in one session and reconnects when it is lost.
 WRITER = r"""
 while :; do
   psql -XAtq "host=pg-rw dbname=app user=app connect_timeout=2 tcp_user_timeout=2000" <<'SQL'
@@ -41,7 +41,7 @@ done
 
 @dataclass(frozen=True)
 class Change:
-    """How a change is asked for, by what `kubectl` or its plugin writes, and when it has come to its end."""
+    """A routine change: how to request it, and how to tell that it is over."""
 
     name: str
     ask: Callable[[Lab, random.Random], None]
@@ -50,7 +50,7 @@ class Change:
 
 @dataclass(frozen=True)
 class Look:
-    """One run of hasteward: when, during what, and what it said."""
+    """One run of hasteward: when it ran, during which change, and its result."""
 
     during: str
     after: float
@@ -85,20 +85,20 @@ class Look:
 
 @dataclass(frozen=True)
 class Writes:
-    """When writes of the application succeeded and failed, by the clock."""
+    """The timestamps of the client's successful and failed writes."""
 
     succeeded: tuple[float, ...]
     failed: tuple[float, ...]
 
     def all_failed(self, began: float, ended: float) -> bool:
-        """Whether there were any between two moments, and none of them succeeded."""
+        """Whether writes were attempted in the interval and all of them failed."""
         return any(began <= at <= ended for at in self.failed) and not any(
             began <= at <= ended for at in self.succeeded
         )
 
 
 def faults(look: Look, writes: Writes) -> list[str]:
-    """What no look may say while a healthy cluster changes over."""
+    """List what the run reported wrongly about a healthy cluster in transition."""
     data = look.answer.get("data") or {}
     codes = {error["code"] for error in look.answer.get("errors") or ()}
     remedies = [row["remedy"] for row in look.report.get("diagnoses", ())]
@@ -117,17 +117,17 @@ def faults(look: Look, writes: Writes) -> list[str]:
 
 @dataclass
 class Watched:
-    """A cluster that changes over again and again, and the looks at it."""
+    """A cluster that goes through changes, and the runs made on it."""
 
     lab: Lab
     hasteward: Hasteward
-    #: runs that need not load Python's modules first: more looks fit into a change
+    #: preforked runs start faster, so that more fit into a change
     forks: Forks
     rolls: random.Random
     looks: list[Look] = field(default_factory=list)
 
     def begin(self) -> None:
-        """Let an application write."""
+        """Load data and start the writing client."""
         lab = self.lab
         lab.client.call("PATCH", lab.cluster_path, {"metadata": {"annotations": RATE}})
         lab.psql(lab.primary, BULK)
@@ -145,24 +145,24 @@ class Watched:
         lab.wait(lambda: bool(self.writes().succeeded), 60)
 
     def writes(self) -> Writes:
-        """What the application says of its writes so far."""
+        """The client's writes so far, from its log."""
         rows = [line.split() for line in self.lab.chaos.log("writer").splitlines()]
         told = [(row[0], float(row[1])) for row in rows if len(row) == 2 and row[0] in {"ok", "no"}]
         return Writes(*(tuple(at for word, at in told if word == wanted) for wanted in ("ok", "no")))
 
     def through(self, change: Change, most: int) -> Iterator[Look]:
-        """Ask for a change and look up to `most` times until it is over."""
+        """Request a change, and run up to `most` commands until it is over."""
         change.ask(self.lab, self.rolls)
         begun = time.monotonic()
         for number in range(most):
-            # The first at any moment; those after it soon, for a look takes a good part of a change.
+            # Start the first run at a random moment, and later ones soon after, because each takes a while.
             time.sleep(self.rolls.uniform(0, 3 if number else 15))
             if change.over(self.lab):
                 return
             yield self.look(change.name, time.monotonic() - begun)
 
     def settles(self, change: Change) -> None:
-        """Wait till a change is over; LabError says how the cluster is that does not come to an end."""
+        """Wait until a change is over; on timeout, LabError describes the cluster."""
         try:
             self.lab.wait(lambda: change.over(self.lab), SETTLES_WITHIN)
         except LabError as error:
@@ -222,7 +222,7 @@ def _scale(members: int) -> Callable[[Lab, random.Random], None]:
 
 
 def _fail_over(lab: Lab, rolls: random.Random) -> None:
-    """The primary's pod goes, or its server dies."""
+    """Delete the primary's pod or kill its server."""
     primary = lab.primary
     if rolls.random() < 0.5:
         lab.delete_pod(primary, grace=0)
@@ -230,7 +230,7 @@ def _fail_over(lab: Lab, rolls: random.Random) -> None:
         lab.kill(primary)
 
 
-#: played in rounds, each in an order of its own; what belongs together stays together
+#: Groups of changes. Each round shuffles the groups and keeps the order within them.
 CHANGES = (
     (Change("clone", _clone, settled),),
     (Change("scale-up", _scale(4), settled), Change("scale-down", _scale(3), settled)),
@@ -246,7 +246,7 @@ CHANGES = (
 
 
 def rounds(rolls: random.Random) -> Iterator[Change]:
-    """Changes without end."""
+    """Yield changes forever."""
     while True:
         for together in rolls.sample(CHANGES, len(CHANGES)):
             yield from together

@@ -1,6 +1,6 @@
-"""Several processes of `hasteward serve --inside` on a lab, all with the same time.
+"""Several `hasteward serve --inside` processes on a lab, sharing one clock.
 
-As a program, it is one of these processes: the file of its clock, and the arguments of `hasteward serve`.
+Run as a program, this module is one replica; its arguments are the clock file and those of `hasteward serve`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Replicas:
         self._running: dict[int, subprocess.Popen[bytes]] = {}
 
     def start(self) -> None:
-        """Start another one."""
+        """Start another replica."""
         port, folder = free_port(), self._site.folder
         environment = os.environ | {"KUBECONFIG": str(self._site.lab.kubeconfig), "HOME": str(folder)}
         argv = [
@@ -62,12 +62,12 @@ class Replicas:
         return status
 
     def words(self) -> str:
-        """The last messages of all."""
+        """The log tails of all replicas."""
         files = sorted(self._site.folder.glob("*.log"), key=lambda file: file.stat().st_mtime)
         return "\n".join(f"{file.name}: {file.read_text(errors='replace')[-3000:]}" for file in files)
 
     def end(self) -> None:
-        """End all."""
+        """Kill all replicas."""
         for process in self._running.values():
             process.kill()
         for process in self._running.values():

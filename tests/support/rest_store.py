@@ -1,6 +1,6 @@
-"""A repository in a folder, served over HTTP with the failures of networks. `stores` has the real servers.
+"""A restic REST server with injectable network failures; `stores` has the real servers.
 
-The protocol is that of https://restic.readthedocs.io/en/stable/REST_backend.html, version 1.
+It implements version 1 of https://restic.readthedocs.io/en/stable/REST_backend.html.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import ClassVar
 
-#: what is done to a request: nothing, an answer of this status, or a connection that is cut
+#: A `Trouble` returns 0 to serve a request, an HTTP status to fail it, or CUT to drop the connection.
 CUT = -1
 Trouble = Callable[[str, str], int]
 
 
 def none(_method: str, _path: str) -> int:
-    """All is well."""
+    """Inject no failure."""
     return 0
 
 
@@ -36,11 +36,11 @@ class Store(ThreadingHTTPServer):
 
     @property
     def location(self) -> str:
-        """The repository's, for restic."""
+        """The repository location for restic."""
         return f"rest:http://127.0.0.1:{self.server_port}/"
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """A client that was ended has nothing to say."""
+        """Ignore errors from killed clients."""
 
 
 class _Request(BaseHTTPRequestHandler):
@@ -68,7 +68,7 @@ class _Request(BaseHTTPRequestHandler):
             return
         file = folder / name[:2] / name if kind == "data" else folder / name if name else folder
         if self.command == "POST":
-            # as a whole or not at all
+            # Write atomically.
             file.with_suffix(".part").write_bytes(body)
             file.with_suffix(".part").rename(file)
             self._say(200)
@@ -95,7 +95,7 @@ class _Request(BaseHTTPRequestHandler):
             self.wfile.write(content)
 
     def log_message(self, *_arguments: object) -> None:
-        """Nobody reads it."""
+        """Suppress request logging."""
 
 
 @contextmanager

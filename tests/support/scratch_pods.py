@@ -1,4 +1,4 @@
-"""Scratch pods whose programs are real ones of this machine."""
+"""Fake scratch pods that run real programs on the host."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from pathlib import Path
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing import Program, Result
 
-#: what a pod's own volume is called in it
+#: the mount point of the pod's volume
 _SCRATCH = "/scratch"
-#: a pipe that belongs to the user of the pod, who may then open it again as /dev/fd/N; and no password
+#: Pipe stdin through a pipe that the pod's user owns and can reopen as /dev/fd/N; fd 7 has no password.
 _OWN_INPUT = ("sh", "-c", 'cat | "$@" 7</dev/null', "sh")
 
 
@@ -38,7 +38,7 @@ class ScratchPods:
         if "-drill-" not in pod.name:
             return self.others(pod, argv, stdin)
         if any("/dev/tcp/" in word for word in argv):
-            return Result()  # whether the pod reaches the members: nothing is to be reached from here
+            return Result()  # the isolation probe: report that no member is reachable
         folder = self.folders.get(pod.name) or self._folder(pod.name)
         done = subprocess.run(
             [*self.prefix, *_OWN_INPUT, *(word.replace(_SCRATCH, str(folder)) for word in argv)],
@@ -56,7 +56,7 @@ class ScratchPods:
         return folder
 
     def close(self) -> None:
-        """End the servers, and delete their files, as it happens with a pod."""
+        """Kill the servers and delete their files, as deleting a pod would."""
         for folder in self.folders.values():
             if (pid := folder / "pid").exists():
                 with contextlib.suppress(ProcessLookupError):

@@ -1,7 +1,7 @@
-"""`hasteward serve` on a lab, with a clock that goes at the speed of the world and can be moved on at once.
+"""`hasteward serve` on a lab, with a clock that runs in real time and can jump forward.
 
-A clock that is only faster would break Leases and time-outs, so `monotonic` and `sleep` are those of the
-machine: to the operator, a jump is what a machine sees that was asleep.
+A faster clock would break Leases and timeouts, so `monotonic` and `sleep` are real. To the operator, a jump
+looks like a resume from suspend.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ SPACES = Resource("", "v1", "namespaces")
 
 
 class JumpingClock(SystemClock):
-    """How far it is ahead stands in a file, so that several processes have the same time."""
+    """A clock whose offset is stored in a file, so that several processes share it."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
@@ -64,11 +64,11 @@ class JumpingClock(SystemClock):
         return super().now() + timedelta(seconds=float(self._file.read_text(encoding="ascii")))
 
     def jump(self, to: datetime) -> None:
-        """It is now `to`."""
+        """Set the current time to `to`."""
         self._write((to - datetime.now(UTC)).total_seconds())
 
     def interrupt(self, thread: threading.Thread) -> None:
-        """Ctrl-C in a thread, the next time that it asks for the time."""
+        """Raise KeyboardInterrupt in a thread the next time it reads the clock."""
         self._over = thread.ident
 
 
@@ -102,7 +102,7 @@ class Site:
         self.api.create(resource, "", {**about, "metadata": {"name": name}, "spec": dict(spec)})
 
     def do(self, request: Request, world: World | None = None) -> Finished:
-        """What a person does beside the operator."""
+        """Run a request as a user would, next to the operator."""
         return run(request, world=world or self.world, confirmation=Confirmation(agreed=True))
 
     def snapshots(self, repository: str) -> list[Snapshot]:
@@ -113,7 +113,7 @@ class Site:
         return sorted((one for one in found if one.tags.type == "backup"), key=lambda one: one.time)
 
     def runs(self) -> list[dict[str, Any]]:
-        """What the operator remembers of its runs."""
+        """The ConfigMaps in which the operator records its runs."""
         return self.api.list(CONFIG_MAPS, NAMESPACE, labels="app.kubernetes.io/managed-by=hasteward")
 
 
@@ -146,7 +146,7 @@ class Serving:
         return metrics(self.port)
 
     def idle(self) -> bool:
-        """Whether nothing runs or waits, and everything that ended was told."""
+        """Whether no run is active or queued, and every finished one has its summary."""
         assert self.ended is None, self.ended
         told = all(f"{PREFIX}summary" in one["metadata"]["annotations"] for one in self.site.runs())
         found = self.metrics()
@@ -156,7 +156,7 @@ class Serving:
 
 
 def metrics(port: int) -> dict[str, float]:
-    """All metrics of a replica by name and labels, without the prefix of all names."""
+    """A replica's metrics by name and labels, without the `hasteward_` prefix."""
     with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=20) as answer:
         text = answer.read().decode()
     found = re.findall(r"^hasteward_(\S+(?:{.*})?) (\S+)$", text, re.MULTILINE)
@@ -171,7 +171,7 @@ def until(holds: Callable[[], bool], seconds: float, what: Callable[[], Any] = l
 
 
 class Beside:
-    """The lab's API server, and one in memory for one namespace and one group of resources."""
+    """Routes one namespace and one API group to an in-memory server, and the rest to the lab's."""
 
     def __init__(self, lab: Kubernetes, other: Kubernetes, cluster: ClusterRef, group: str) -> None:
         self._lab, self._other = lab, other
@@ -204,5 +204,5 @@ class Beside:
 
 
 def world_of(site: Site, **more: Any) -> World:
-    """The world of the site, changed."""
+    """The site's `World` with some fields replaced."""
     return replace(site.world, **more)

@@ -19,13 +19,13 @@ from pathlib import Path
 import pytest
 from local_servers import free_port
 
-#: of weed, every port has a second one at this distance
+#: weed also listens on each of its ports plus this offset
 _BESIDE = 10_000
 EVERYTHING = ("Admin", "Read", "Write", "List", "Tagging")
 
 
 def needs(program: str) -> pytest.MarkDecorator:
-    """For a test that a machine without the program cannot run."""
+    """Skip a test if the program is not installed."""
     return pytest.mark.skipif(not shutil.which(program), reason=f"needs {program} on PATH (make setup)")
 
 
@@ -33,7 +33,10 @@ def needs(program: str) -> pytest.MarkDecorator:
 def rest_server(
     folder: Path, users: Mapping[str, str] | None = None, options: Sequence[str] = ()
 ) -> Iterator[str]:
-    """The URL of restic-rest-server over `folder`, without ``rest:``. With `users` it asks who comes."""
+    """Run restic-rest-server on `folder`; yields its URL without ``rest:``.
+
+    `users` enables authentication.
+    """
     port = free_port()
     door = ["--no-auth"]
     if users:
@@ -47,8 +50,10 @@ def rest_server(
 
 @contextlib.contextmanager
 def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]]) -> Iterator[str]:
-    """The URL of an S3 server, without ``s3:``. Of each access key, its secret and what it may do
-    (`EVERYTHING`, or ``Read:BUCKET`` and the like). The first write to it takes 15 s, whatever one does.
+    """Run an S3 server; yields its URL without ``s3:``.
+
+    `identities` maps each access key to its secret and permissions (`EVERYTHING`, or ``Read:BUCKET`` and the
+    like). The first write always takes 15 s.
     """
     ports = [_pair() for _ in range(4)]
     master, volume, filer, door = map(str, ports)
@@ -74,7 +79,7 @@ def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]])
 
 @dataclass(frozen=True)
 class Minio:
-    """A running MinIO. `root` are the variables of its first account."""
+    """A running MinIO. `root` holds the environment variables of its root account."""
 
     url: str
     root: Mapping[str, str]
@@ -100,7 +105,7 @@ class Minio:
 
 @contextlib.contextmanager
 def minio_server(folder: Path, region: str) -> Iterator[Minio]:
-    """MinIO on this machine alone: without its console, its search for updates and its reports."""
+    """Run MinIO on loopback, without its console, update checks and telemetry."""
     port, user, password = free_port(), "root-of-the-tests", "the-secret-of-root"
     environment = {"PATH": os.environ["PATH"], "HOME": str(folder), "MINIO_SITE_REGION": region}
     environment |= {"MINIO_ROOT_USER": user, "MINIO_ROOT_PASSWORD": password}
@@ -117,7 +122,7 @@ def _sha1(password: str) -> str:
 
 
 def _pair() -> int:
-    """A port whose second one is free, too."""
+    """A free port whose companion at the offset `_BESIDE` is free too."""
     while True:
         port = free_port() % 20_000 + 20_000
         with contextlib.suppress(OSError), socket.socket() as one, socket.socket() as other:
@@ -153,7 +158,7 @@ def _connects(port: int) -> bool:
 
 
 def _answers(port: int, path: str = "/status") -> bool:
-    """Whether S3 answers a request: it listens before its other parts do."""
+    """Whether S3 answers a request; it listens before its other components are ready."""
     with contextlib.suppress(OSError, http.client.HTTPException):
         door = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
         with contextlib.closing(door):

@@ -76,7 +76,7 @@ def shape_table(shape: type) -> Iterator[str]:
 
 
 def json_type(hint: object) -> str:
-    """What a reader of the JSON meets."""
+    """The JSON type of a Python type hint."""
     arguments = typing.get_args(hint)
     if type(None) in arguments:
         return f"{json_type(arguments[0])} or null"
@@ -103,7 +103,7 @@ EXAMPLES: dict[str, events.Event] = {
 
 
 def jsonl_events() -> Iterator[str]:
-    """Every event with a line of it."""
+    """Every event, with an example line."""
     yield "## Events"
     yield ""
     yield "`--output jsonl` prints one event per line as it happens ([schema](schema/events.json))."

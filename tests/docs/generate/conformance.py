@@ -36,7 +36,7 @@ TIERS = {
 
 
 def conformance() -> Iterator[str]:
-    """What an engine must keep."""
+    """Render the page of the conformance tests."""
     yield "# Conformance"
     yield "The tests that an engine must pass, as classes to subclass. An engine that passes those on fakes"
     yield "is listed; one that also passes those on real servers is called supported."

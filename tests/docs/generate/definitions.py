@@ -33,8 +33,9 @@ AGE = ("Age", "date", ".metadata.creationTimestamp", 0)
 
 @dataclass(frozen=True)
 class Definition:
-    """What a CustomResourceDefinition says beside its schema. `columns` have a name, a type, a path and a
-    priority: those with 1 are shown by ``-o wide``.
+    """The parts of a CustomResourceDefinition besides its schema.
+
+    Each of `columns` has a name, type, path and priority; priority 1 is shown only by ``-o wide``.
     """
 
     about: str
@@ -48,11 +49,11 @@ class Definition:
 
     @property
     def file(self) -> Path:
-        """Where it stands."""
+        """The path of its manifest."""
         return FOLDER / f"{self.kind.lower()}.yaml"
 
     def body(self) -> Schema:
-        """The object."""
+        """The CustomResourceDefinition object."""
         properties: Schema = {"spec": structural(self.spec)}
         if self.status:
             properties["status"] = structural(self.status)
@@ -146,9 +147,7 @@ DEFINITIONS = (
 
 
 def structural(model: type[BaseModel]) -> Schema:
-    """The schema of a model in the form that a CustomResourceDefinition must have: without references, and
-    without alternatives for what may be missing.
-    """
+    """A model's structural schema: references inlined, and optional fields without a null alternative."""
     whole = model.model_json_schema(by_alias=True)
     return _plain(whole, whole.get("$defs", {}))
 
@@ -178,7 +177,7 @@ def _plain(schema: Schema, shared: Schema) -> Schema:
 
 
 class _Dumper(yaml.SafeDumper):
-    """Lists stand a step below their key, as people write them."""
+    """Indents lists below their key."""
 
     def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:
         del indentless

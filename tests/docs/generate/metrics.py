@@ -7,7 +7,7 @@ from itertools import groupby
 
 from hasteward.builtin.operator.metrics import FAMILIES, PREFIX, STATUSES, Family, MetricType
 
-#: by the first word of their names
+#: section titles by the first word of a metric's name
 ABOUT = {
     "promise": "Promises",
     "backup": "Backups",

@@ -20,7 +20,7 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]
 
 
 def code(text: object) -> str:
-    """In backticks; nothing for nothing."""
+    """Wrap text in backticks, unless it is empty."""
     return f"`{text}`" if text not in (None, "") else ""
 
 

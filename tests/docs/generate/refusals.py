@@ -1,7 +1,7 @@
 """refusals.md, from every place in the code that refuses.
 
-What is found is a call of `Refused`, of a method that makes one (`_refuse`, `refused`), or of a gate's
-`Refusal`. What is filled in while it runs reads as `…`.
+It finds calls of `Refused`, of methods that build one (`_refuse`, `refused`), and of a gate's `Refusal`.
+Values that are only known at run time are shown as `…`.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Source:
-    """One module, and what every module has, for looking up what a name stands for."""
+    """One parsed module, with access to all others for resolving names."""
 
     where: str
     file: Path
@@ -43,7 +43,7 @@ class Source:
 
     @cached_property
     def constants(self) -> dict[str, ast.expr]:
-        """What the module's own names stand for."""
+        """The module's top-level assignments, by name."""
         return {
             target.id: node.value
             for node in self.tree.body
@@ -61,7 +61,7 @@ class Everything:
 
     @cached_property
     def functions(self) -> dict[str, list[tuple[Source, ast.FunctionDef]]]:
-        """By name."""
+        """All function definitions, by name."""
         found: dict[str, list[tuple[Source, ast.FunctionDef]]] = {}
         for source in self.sources:
             for function in _functions(source.tree):
@@ -70,13 +70,13 @@ class Everything:
 
     @cached_property
     def constants(self) -> dict[str, ast.expr]:
-        """Those that modules share, by their names."""
+        """The public constants of all modules, by name."""
         shared = {name: value for source in self.sources for name, value in source.constants.items()}
         return {name: value for name, value in shared.items() if name.isupper() and not name.startswith("_")}
 
     @cached_property
     def keywords(self) -> dict[str, list[tuple[Source, ast.FunctionDef | None, ast.expr]]]:
-        """What is handed over under a name: how a field that is read elsewhere was filled."""
+        """All keyword arguments by name, used to find the values that a field can have."""
         found: dict[str, list[tuple[Source, ast.FunctionDef | None, ast.expr]]] = {}
         for source in self.sources:
             inner = _enclosing(source.tree)
@@ -96,7 +96,7 @@ class Reader:
     met: AbstractSet[str] = frozenset()
 
     def either(self, node: ast.expr | None) -> str:
-        """All that it may read like."""
+        """All texts that the expression can have, joined by slashes."""
         return "" if node is None else " / ".join(dict.fromkeys(self.texts(node)))
 
     def texts(self, node: ast.expr) -> list[str]:
@@ -124,7 +124,7 @@ class Reader:
         return found or [FILLED]
 
     def _filled_in(self, part: ast.expr) -> str:
-        """A part of a text; what stands for one text only is written out."""
+        """Render one part of an f-string; a name with a single known value is expanded."""
         if isinstance(part, ast.Constant):
             return str(part.value)
         known = isinstance(part, ast.FormattedValue) and isinstance(part.value, ast.Name)
@@ -181,7 +181,7 @@ def refusals() -> Iterator[str]:
     yield "The codes are stable, the words are not. Of several messages, one is an example;"
     yield f"`{FILLED}` stands for the evidence."
     yield ""
-    # of several, the last one wins, and the longest says the most
+    # If a code has several messages, keep the longest.
     messages = {row.code: row.message for row in sorted(rows(), key=lambda row: len(row.message))}
     yield from table(("code", "message"), [(f"`{code}`", _cell(messages[code])) for code in sorted(messages)])
 
@@ -239,7 +239,7 @@ def _said(call: ast.Call, reader: Reader) -> Iterator[tuple[str, str, str]]:
 
 
 def _rules(node: ast.expr, reader: Reader) -> list[str]:
-    """The names of the rules; one that is held by a name may be any of those given to it."""
+    """The rule names that an expression can have; a variable may hold any value assigned to it."""
     if isinstance(node, ast.Attribute):
         return [node.attr]
     assert reader.function is not None
@@ -253,7 +253,7 @@ def _rules(node: ast.expr, reader: Reader) -> list[str]:
 
 
 def _made_by(name: str, reader: Reader) -> tuple[str, str]:
-    """What stands before the code that the method is told, and the next command where none is told."""
+    """The code prefix and the default hint of a method that builds refusals."""
     for source, function in reader.source.everything.functions.get(name, []):
         if source.where != reader.source.where:
             continue

@@ -35,18 +35,19 @@ def _number(release: str) -> tuple[int, ...]:
 
 
 KUBECTLS = _kubectls()
-# They exec over WebSockets and know the commands the transcripts use; older ones have a file of their own.
+# These exec over WebSockets and have every command that the transcripts use. Older versions are tested in
+# test_old_kubectl.py.
 CURRENT = sorted((each for each in KUBECTLS if _number(each) >= (1, 30)), key=_number, reverse=True)
 OLD = [each for each in KUBECTLS if _number(each) < (1, 29)]
 
 
 def _one(release: str) -> Any:
-    """The newest is tried in every run, the others when there is time."""
+    """Test the newest version by default and the others only in long runs."""
     return pytest.param(release, marks=[] if release == CURRENT[0] else [pytest.mark.long])
 
 
 class Kubectl(Protocol):
-    """Runs one kubectl; what it printed, and AssertionError when it did not end as it should."""
+    """Runs one kubectl and returns its output; asserts the exit code."""
 
     def __call__(self, *argv: str, stdin: Any = None, code: int = 0, context: str = "") -> str:
         """Run to the end."""
@@ -65,7 +66,7 @@ def old_kubectl(request: pytest.FixtureRequest, lab: Lab) -> Kubectl:
 
 
 def runner(lab: Lab, program: str) -> Kubectl:
-    """What runs this kubectl."""
+    """Create a runner for this kubectl binary."""
     env = {"PATH": os.environ["PATH"], "HOME": str(lab.state.root), "KUBECONFIG": str(lab.kubeconfig)}
 
     def run(*argv: str, stdin: Any = None, code: int = 0, context: str = "") -> str:
@@ -92,7 +93,7 @@ class Forwarding(Protocol):
     def __call__(
         self, release: str, what: str, port: int
     ) -> contextlib.AbstractContextManager[tuple[int, Callable[[], str]]]:
-        """Yield the local port, and what reads kubectl's next complaint."""
+        """Yield the local port, and a function that reads kubectl's next error line."""
 
 
 @pytest.fixture
@@ -120,7 +121,7 @@ def space(lab: Lab) -> Iterator[str]:
     """A namespace of the test's own."""
     name = f"t{os.urandom(3).hex()}"
     lab.client.call("POST", "/api/v1/namespaces", {"metadata": {"name": name}})
-    # What a controller puts into a fresh namespace is there before a test looks.
+    # Wait until the namespace controller has populated the namespace.
     path = f"/api/v1/namespaces/{name}/configmaps"
     lab.wait(lambda: bool(lab.client.call("GET", path)["items"]))
     yield name

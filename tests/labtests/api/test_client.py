@@ -74,7 +74,7 @@ def test_the_dynamic_client_applies_on_the_server(api: Any, space: str) -> None:
 
 @pytest.mark.parametrize("content", ["x" * 70_000, b"\xff" * 70_000], ids=["text", "bytes"])
 def test_exec_closes_its_input_with_v5(api: Any, lab: Lab, content: str | bytes) -> None:
-    """The client's own stream: its input has an end only since v5, and it may be text or bytes."""
+    """The client's stream can close stdin only since v5, and may send text or bytes."""
     open_stream = stream(
         client.CoreV1Api(api).connect_get_namespaced_pod_exec,
         "pg-2",

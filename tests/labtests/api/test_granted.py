@@ -41,7 +41,7 @@ def environment(lab: Lab, tmp_path: Path) -> dict[str, str]:
 
 @pytest.fixture
 def tool(environment: dict[str, str]) -> Tool:
-    """The command line; the first argument is the context."""
+    """Runs hasteward; the first argument is the kubeconfig context."""
 
     def run(context: str, *argv: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
@@ -58,18 +58,18 @@ def tool(environment: dict[str, str]) -> Tool:
 
 @dataclass(frozen=True)
 class Story:
-    """What people do in a role, till it has used all that it may."""
+    """Runs commands under each role, to exercise all of its permissions."""
 
     lab: Lab
     tool: Tool
 
     def asks_for(self, role: str, *argv: str, code: int = 0) -> None:
-        """Run the tool in a role and make sure that it ends as it should."""
+        """Run hasteward under a role and assert its exit code."""
         done = self.tool(role, *argv, "-e", "cnpg", "-n", self.lab.namespace)
         assert done.returncode == code, done.stderr
 
     def lose_everything(self, member: str) -> None:
-        """A member's data is gone, and its server with it: stopped first, or it would write again."""
+        """Delete a member's data; stop its server first, or it would write files again."""
         self.lab.fence(member)
         self.lab.wait(lambda: not any(line.startswith("postgres") for line in self.lab.processes(member)))
         self.lab.exec(member, ["sh", "-c", "rm -rf $PGDATA/* $PGDATA/.??*"])
@@ -87,9 +87,9 @@ def story(lab: Lab, tool: Tool) -> Story:
     return Story(lab, tool)
 
 
-#: What a triage tries in every role, and lives without.
+#: Permissions that triage tries under every role but can do without.
 TRIED = {"get pods/exec", "create pods/exec", "get pods/log"}
-#: For a full primary and for a promotion; the engine's tests of these on real servers have this role.
+#: Only needed for a full primary and for a promotion, which the engine's tests run under this role.
 RARE = {
     "create persistentvolumeclaims",
     "delete persistentvolumeclaims",
@@ -102,12 +102,12 @@ RARE = {
 def test_the_three_roles_are_what_is_used_and_no_more(
     story: Story, environment: dict[str, str], tmp_path: Path
 ) -> None:
-    """Each story goes through all that its role is for, down to the name that is not there."""
+    """Each role runs every command it is meant for, including one on an unknown cluster."""
     here = ("-c", story.lab.cluster)
     lease = f"/apis/coordination.k8s.io/v1/namespaces/{story.lab.namespace}/leases"
     cluster = f"/apis/postgresql.cnpg.io/v1/namespaces/{story.lab.namespace}/clusters/{story.lab.cluster}"
     story.lab.client.call("PATCH", cluster, {"spec": {"backup": {"volumeSnapshot": {"className": "csi"}}}})
-    # Without exec the servers cannot be asked: not known.
+    # Without exec the servers cannot be queried, so their health is unknown.
     story.asks_for("view", "triage", *here, code=20)
     assert story.tool("backup", "init").returncode == 0
     for role, second in (("backup", ("backup",)), ("repair", ("restore", "--yes"))):
@@ -117,7 +117,7 @@ def test_the_three_roles_are_what_is_used_and_no_more(
         # The first run makes the Lease, the second takes it over.
         story.asks_for(role, "backup", *here)
         story.asks_for(role, *second, *here)
-        # The operator makes it: a Backup is created and looked at.
+        # A native backup creates a Backup object and watches it.
         story.asks_for(role, "backup", "--method", "native", *here)
     made = story.lab.client.call("GET", cluster.replace(f"clusters/{story.lab.cluster}", "backups"))["items"]
     assert [(one["spec"]["method"], one["status"]["phase"]) for one in made] == [
@@ -125,24 +125,24 @@ def test_the_three_roles_are_what_is_used_and_no_more(
         ("volumeSnapshot", "completed"),
     ]
     story.lab.client.call("PATCH", cluster, {"spec": {"backup": None}})
-    # Why a server is down is in its pod's log.
+    # Triage reads the pod's log to find why a server is down.
     story.lab.stop("pg-3")
     for role in ("backup", "repair"):
         story.asks_for(role, "triage", *here, code=20)
-    # What a repair would have saved of it becomes a dump, in a pod that the repair role may make.
+    # Exporting a capture converts it to a dump, in a pod that the repair role may create.
     captured = [sys.executable, str(CAPTURE), str(story.lab.kubeconfig), "3"]
     subprocess.run(captured, env=environment, check=True, timeout=120)
     story.asks_for("repair", "export", "-i", "3", "-o", str(tmp_path / "pg-3.sql"), *here)
     story.lab.start("pg-3")
     story.lab.wait_ready("pg-3")
-    # A member that is made anew, and one that the operator makes anew because it holds nothing.
+    # Reseed one member, then have the operator recreate an empty one.
     story.asks_for("repair", "repair", "--yes", *here, "-i", "3", "--force")
     story.lose_everything("pg-2")
     story.asks_for("repair", "repair", "--yes", *here)
     for role in ("view", "backup", "repair"):
         for kind in ("policies", "repositories"):
             story.tool(role, "get", kind)
-        # The list of clusters is asked for when one is not found, and those of all engines by a look at all.
+        # Clusters are listed when one is not found, and `get status` lists those of all engines.
         story.asks_for(role, "triage", "-c", "nobody", code=3)
         looked = story.tool(role, "get", "status", "-n", story.lab.namespace)
         assert looked.returncode == (20 if role == "view" else 0), looked.stdout + looked.stderr

@@ -1,6 +1,7 @@
-"""A kubectl from before WebSockets, as Debian 12 ships it (1.20): SPDY, and one OpenAPI document in protobuf.
+"""A kubectl without WebSockets (1.20, as in Debian 12): SPDY, and OpenAPI v2 in protobuf.
 
-What it cannot do here: `explain` of built-in kinds, and `--dry-run=server`, which it wants to see there.
+`explain` of built-in kinds and `--dry-run=server` do not work with it, because they need that document to
+describe the built-in kinds.
 """
 
 from __future__ import annotations

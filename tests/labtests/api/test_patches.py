@@ -1,4 +1,4 @@
-"""Patches and ownership of fields, by themselves: no server, milliseconds."""
+"""Unit tests of patches and field ownership, without a server."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
 def eventually(check: Callable[[], Any], limit: float = 15.0) -> Any:
-    """Wait till a check gives something."""
+    """Wait until a check returns a true value."""
     deadline = time.monotonic() + limit
     while not (found := check()):
         assert time.monotonic() < deadline, "it never came to that"
@@ -32,7 +32,7 @@ def eventually(check: Callable[[], Any], limit: float = 15.0) -> Any:
 
 
 def raw_text(lab: Lab, path: str) -> str:
-    """What a path answers that is no JSON."""
+    """GET a path whose response is not JSON."""
     config = lab.state.load_config()
     headers = {"Authorization": f"Bearer {config.tokens['admin']}"}
     request = urllib.request.Request(f"https://127.0.0.1:{config.port}{path}", headers=headers)
@@ -215,7 +215,7 @@ def test_a_kubelet_that_dies_leaves_the_process_waiting_on_its_input(faults: Lab
     assert asyncio.run(talk()) == 1006
     time.sleep(0.5)
     lines = faults.processes("pg-1")
-    # Still reading, neither gone nor past its input.
+    # The process is still blocked on stdin: it has neither exited nor seen EOF.
     assert any(line == "cat" for line in lines)
     assert not any(line == "sleep 33" for line in lines)
     faults.exec("pg-1", ["pkill", "-x", "cat"])

@@ -1,4 +1,4 @@
-"""port-forward of every kubectl of this machine: SPDY by itself, or inside a WebSocket."""
+"""port-forward with every installed kubectl, over SPDY and over WebSocket."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def tls() -> ssl.SSLContext:
 
 
 def check(forwarded: Any, release: str) -> None:
-    """The status port answers on the pod's localhost; a port where nobody listens is told by its number."""
+    """The status port answers on the pod's localhost; the error for a closed port names the port."""
     with (
         forwarded(release, "pod/pg-1", 8000) as (port, _),
         socket.create_connection(("127.0.0.1", port), timeout=10) as plain,

@@ -1,4 +1,4 @@
-"""SPDY as kubectl speaks it; the transcripts show the rest."""
+"""SPDY framing as kubectl uses it; test_transcripts.py covers the rest."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ def test_server_side_apply_owns_fields_and_tells_conflicts(kubectl: Any, space: 
     told = kubectl(*other, stdin=config_map("s", a="2", c="2"), code=1)
     assert 'Apply failed with 1 conflict: conflict with "kubectl": .data.a' in told
     assert kubectl(*other, "--force-conflicts", stdin=config_map("s", a="2", c="2")).endswith("applied\n")
-    # What the first manager leaves out goes; what it lost to the other stays.
+    # Fields that the first manager omits are removed, except those that the other took over.
     kubectl(*apply, stdin=config_map("s", d="4"))
     assert json.loads(kubectl("get", "-n", space, "cm/s", "-o", "jsonpath={.data}")) == {
         "a": "2",

@@ -27,7 +27,7 @@ def maps(lab: Lab, space: str) -> str:
 
 
 def watch(lab: Lab, path: str, limit: float = 5.0) -> Iterator[dict[str, Any]]:
-    """The events of a watch till the server ends it; TimeoutError after so long a silence."""
+    """Yield the events of a watch until the server ends it; TimeoutError after `limit` silent seconds."""
     config = lab.state.load_config()
     tls = ssl.create_default_context(cafile=str(lab.state.ca))
     connection = http.client.HTTPSConnection("127.0.0.1", config.port, context=tls, timeout=limit)

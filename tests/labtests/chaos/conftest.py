@@ -31,7 +31,7 @@ def chaos_lab() -> Iterator[Lab]:
 
 @pytest.fixture
 def lab(chaos_lab: Lab) -> Iterator[Lab]:
-    """The lab, whole again afterwards whatever a test did."""
+    """The lab, with all faults undone after each test."""
     yield chaos_lab
     chaos_lab.clear_faults()
     chaos_lab.chaos.heal()

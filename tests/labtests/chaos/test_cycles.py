@@ -1,4 +1,4 @@
-"""Labs come and go without a trace, many times, killed or not, side by side, and for an ordinary user."""
+"""Labs start and stop without leftovers: repeatedly, when killed, in parallel, and without root."""
 
 from __future__ import annotations
 
@@ -113,7 +113,7 @@ with Lab.up("plain", members=2, volume_size="256Mi", time_scale=0.1) as lab:
 
 
 def interpreter() -> str:
-    """A Python that anybody may run: this one's home may be closed to others, then Debian's own."""
+    """A Python that any user can run: this one if its path is world-accessible, else Debian's."""
     real = Path(sys.executable).resolve()
     open_to_all = all(each.stat().st_mode & 0o001 for each in (real, *real.parents))
     return str(real) if open_to_all else "/usr/bin/python3"
@@ -128,7 +128,7 @@ def test_an_ordinary_user_has_the_whole_lab(tmp_path: Path) -> None:
         os.chown(home, NOBODY, NOBODY)
         argv = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups", *argv]
     env = {"PATH": os.environ["PATH"], "HOME": str(home), "TMPDIR": str(home), "PYTHONDONTWRITEBYTECODE": "1"}
-    # without the standard library, which that interpreter has itself and ours may lie in a closed home
+    # Leave out the standard library: that interpreter has its own, and ours may be inaccessible.
     packages = [one for one in sys.path if "site-packages" in one or not one.startswith(sys.base_prefix)]
     env["PYTHONPATH"] = os.pathsep.join(filter(None, packages))
     env["HASTEWARD_LAB_HOME"] = str(home / "labs")

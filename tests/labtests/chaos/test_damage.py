@@ -70,7 +70,7 @@ def test_only_the_files_of_a_claim_can_be_damaged(lab: Lab, path: str) -> None:
 
 
 def test_a_lost_claim_is_really_lost(lab: Lab, eventually: Callable[..., None]) -> None:
-    """The operator then clones a new one; the mark of the old one is gone."""
+    """The operator then clones a new volume, which lacks the marker file."""
     lab.exec("pg-3", ["touch", "/var/lib/postgresql/data/mark"])
     old = lab.pod("pg-3")["metadata"]["uid"]
     lab.chaos.lose_pvc("pg-3")

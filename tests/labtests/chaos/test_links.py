@@ -39,7 +39,7 @@ def test_a_partition_loses_both_ways_and_heals(lab: Lab, eventually: Callable[..
 
 
 def test_a_one_way_partition_loses_one_way(lab: Lab) -> None:
-    """The answers of pg-2 vanish, so nobody gets through to it; what it is sent does arrive."""
+    """pg-2's replies are dropped, so connections to it fail, but it still receives packets."""
     received = "cat /sys/class/net/eth0/statistics/rx_packets 2>/dev/null || grep eth0 /proc/net/dev"
     lab.chaos.partition("pg-2", "pg-1", one_way=True)
     before = _packets(lab.exec("pg-2", ["sh", "-c", received]).stdout)
@@ -81,7 +81,7 @@ def test_a_slow_link_is_slow_and_a_lossy_one_loses(lab: Lab) -> None:
     lab.chaos.degrade("pg-3", loss=1.0)
     assert reach(lab, "pg-2", "pg-3") == SILENT
     lab.chaos.heal()
-    # a busy machine may be slow as well, but not every time
+    # Take the minimum, because a busy machine can slow down single attempts.
     assert min(seconds_to_reach(lab) for _ in range(5)) < 0.6
 
 
@@ -98,7 +98,7 @@ def test_a_pod_and_the_api_can_be_parted(lab: Lab) -> None:
 
 
 def test_nothing_is_routed_out_of_the_lab(lab: Lab) -> None:
-    """A pod has the lab's own net and nothing behind it: not the machine's other addresses, not the world."""
+    """A pod can reach only the lab's network, neither the host's other addresses nor the internet."""
     routes = lab.exec("pg-1", ["cat", "/proc/net/route"]).stdout.decode().splitlines()[1:]
     assert {row.split()[0] for row in routes} == {"eth0"}
     probe = (
@@ -115,7 +115,7 @@ def test_nothing_is_routed_out_of_the_lab(lab: Lab) -> None:
     assert done.stdout.decode().strip() == "done", done.stderr
     links = lab.exec("pg-1", ["sh", "-c", "cut -d: -f1 /proc/net/dev | tail -n +3"]).stdout.decode().split()
     assert sorted(links) == ["eth0", "lo"]
-    # The lab's own net has a bridge and the pods' links on it, and no way to the machine's.
+    # The lab's network namespace has only the bridge and the pods' links.
     first = Path(f"/proc/{lab.state.load_process().pid}/task/{lab.state.load_process().pid}/children")
     supervisor = first.read_text(encoding="ascii").split()[0]
     rows = Path(f"/proc/{supervisor}/net/dev").read_text(encoding="ascii").splitlines()[2:]
@@ -126,7 +126,7 @@ def test_nothing_is_routed_out_of_the_lab(lab: Lab) -> None:
 
 def _addresses_of_this_machine() -> list[str]:
     found = []
-    with open("/proc/net/fib_trie", encoding="ascii") as stream:  # noqa: PTH123 - a line after another of procfs
+    with open("/proc/net/fib_trie", encoding="ascii") as stream:  # noqa: PTH123 - procfs
         last = ""
         for line in stream:
             words = line.split()

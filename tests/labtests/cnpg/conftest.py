@@ -1,4 +1,4 @@
-"""A cluster whose operator may be pushed about, and the questions its tests ask again and again."""
+"""A CloudNativePG cluster for tests that disturb its operator, and common queries on it."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
 HEALTHY = "Cluster in healthy state"
-# Short of log on purpose: what is not held by a slot is gone after a few segments.
+# Keep little WAL on purpose: segments that no slot retains are soon removed.
 PARAMETERS = {"wal_keep_size": "0", "min_wal_size": "32MB", "max_wal_size": "64MB"}
 
 
 class Site:
-    """A lab with the looks these tests take."""
+    """A lab with the queries that these tests need."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -36,7 +36,7 @@ class Site:
         return next((row["status"] for row in rows if row["type"] == kind), "")
 
     def healthy(self, timeout: float = 60.0) -> None:
-        """Wait till all is as it should be, and streams."""
+        """Wait until the cluster is healthy and all replicas stream."""
         members = self.lab.cluster_object()["spec"]["instances"]
 
         def settled() -> bool:
@@ -52,32 +52,32 @@ class Site:
         streams = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
 
         def streaming() -> bool:
-            with contextlib.suppress(LabError):  # a primary that has just started again takes no query yet
+            with contextlib.suppress(LabError):  # a restarted primary may not accept queries yet
                 return int(self.lab.psql(self.lab.primary, streams)) >= members - 1
             return False
 
         self.until(streaming, timeout)
 
     def until(self, check: Callable[[], bool], timeout: float = 30.0) -> None:
-        """Wait till a check holds; if it never does, the status is told, and what the unready ones say."""
+        """Wait until a check holds; on timeout, report the status and the logs of unready members."""
         deadline = time.monotonic() + timeout
         while not check():
             assert time.monotonic() < deadline, self.account()
             time.sleep(0.05)
 
     def account(self) -> str:
-        """The status, and the last words of every member that is not ready."""
+        """The status, and the log tail of every member that is not ready."""
         status = self.status
         ready = status.get("instancesStatus", {}).get("healthy", [])
         rows = [json.dumps(status, indent=1)]
         for pod in sorted(set(self.lab.pods) - set(ready)):
-            # One whose container has not started has no log to ask for.
+            # A container that has not started has no log.
             with contextlib.suppress(OSError):
                 rows += [f"{pod}:", *(json.dumps(line) for line in self.logs(pod, "tailLines=40"))]
         return "\n".join(rows)
 
     def stays(self, check: Callable[[], bool], seconds: float) -> None:
-        """Make sure a check holds all the time."""
+        """Assert that a check holds for `seconds`."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             assert check(), json.dumps(self.status, indent=1)
@@ -133,7 +133,7 @@ class Site:
         self.lab.client.call("DELETE", path)
 
     def mark_unrecoverable(self, pod: str) -> None:
-        """Give an instance up."""
+        """Annotate an instance as unrecoverable."""
         path = f"/api/v1/namespaces/{self.lab.namespace}/pods/{pod}"
         body = {"metadata": {"annotations": {"alpha.cnpg.io/unrecoverable": "true"}}}
         self.lab.client.call("PATCH", path, body)
@@ -145,14 +145,14 @@ class Site:
         return done.stdout.decode().strip()
 
     def churn(self, segments: int = 8) -> None:
-        """Let the primary go through so many segments, and forget what nobody holds."""
+        """Advance the primary by `segments` WAL segments, and checkpoint to remove unretained ones."""
         for _ in range(segments):
             self.lab.psql(self.lab.primary, "SELECT txid_current(), pg_switch_wal()")
         self.lab.psql(self.lab.primary, "CHECKPOINT")
 
 
 def raw(lab: Lab, path: str) -> str:
-    """A call whose answer is no JSON."""
+    """GET a path whose response is not JSON."""
     import urllib.request
 
     client = lab.client
@@ -175,8 +175,8 @@ def shared() -> Iterator[Site]:
 def site(shared: Site) -> Site:
     """The file's cluster, healthy before each test.
 
-    It keeps no WAL and has no archive, and a killed primary forgets what is older than its own recovery. The
-    last checkpoint that all have in common, which pg_rewind goes back to, must not be older than that.
+    It keeps no extra WAL and has no archive, so a killed primary drops the WAL from before its crash
+    recovery. The checkpoint ensures that pg_rewind's last common checkpoint is newer than that.
     """
     shared.healthy()
     shared.lab.psql(shared.lab.primary, "CHECKPOINT")
@@ -185,5 +185,5 @@ def site(shared: Site) -> Site:
 
 @pytest.fixture
 def site_of() -> Callable[[Lab], Site]:
-    """For tests that need a cluster of their own kind."""
+    """Wraps a lab in a `Site`, for tests that need their own cluster."""
     return Site

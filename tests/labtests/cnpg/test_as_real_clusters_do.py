@@ -1,6 +1,6 @@
-"""What was seen on real clusters (CloudNativePG 1.30): a lab that does otherwise hides faults of a tool.
+"""The lab reproduces behaviour observed on real CloudNativePG 1.30 clusters.
 
-Sources are files of CloudNativePG 1.30, as in test_status_and_fencing.py.
+Docstrings cite paths in the CloudNativePG 1.30 sources.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def answers(site: Any, pod: str, sql: str, wanted: str) -> bool:
 
 @contextmanager
 def written_to(site: Any) -> Iterator[None]:
-    """Clients that write all the time, to whoever is primary."""
+    """Write continuously to the current primary."""
     over = threading.Event()
     site.lab.psql(site.lab.primary, "CREATE TABLE IF NOT EXISTS busy (t text)")
 
@@ -60,7 +60,9 @@ def written_to(site: Any) -> Iterator[None]:
 
 
 def test_a_replica_that_was_promoted_by_hand_is_rewound_within_seconds(site: Any) -> None:
-    """IMC/instance_controller.go reconcileOldPrimary: it ends itself, and its stray commits are gone."""
+    """internal/management/controller/instance_controller.go, reconcileOldPrimary: it shuts down, and its own
+    commits are lost.
+    """
     primary, stray = site.lab.primary, replicas(site)[0]
     site.lab.psql(stray, "SELECT pg_promote()")
     site.lab.psql(stray, "CREATE TABLE stray AS SELECT 1 AS n")
@@ -72,9 +74,9 @@ def test_a_replica_that_was_promoted_by_hand_is_rewound_within_seconds(site: Any
 
 
 def test_a_new_pod_is_not_ready_for_ten_seconds_although_its_server_streams(site: Any) -> None:
-    """pkg/specs/pods.go: the startup probe finds no server yet, and comes again ten seconds later.
+    """pkg/specs/pods.go: the first startup probe finds no server, and the next comes ten seconds later.
 
-    A minute here, for on a busy machine a tenth of ten seconds is no time.
+    The test uses a minute, because the scaled period would be too short on a busy machine.
     """
     pod = replicas(site)[0]
     patch(site, {"probes": {"startup": {"periodSeconds": 60}}})
@@ -101,7 +103,9 @@ def test_a_fenced_pod_stays_ready_for_a_while(site: Any) -> None:
 
 
 def test_a_primary_restarts_in_place_and_every_replica_reconnects(site: Any) -> None:
-    """PLG/restart, IMC/instance_controller.go restartPrimaryInplaceIfRequested: no failover."""
+    """internal/cmd/plugin/restart, and restartPrimaryInplaceIfRequested in the instance manager: no
+    failover.
+    """
     primary = site.lab.primary
     before = (site.container(primary)["restartCount"], site.status["timelineID"])
     begun = site.lab.psql(primary, "SELECT pg_postmaster_start_time()")
@@ -134,7 +138,7 @@ def test_a_rolling_restart_ends_with_the_primary_and_does_not_change_it(site: An
 
 
 def test_a_zeroed_pg_control_is_mended_by_an_annotation(site: Any) -> None:
-    """IC/cluster_unrecoverable.go: the instance is made anew, under its old name, and is healthy soon."""
+    """internal/controller/cluster_unrecoverable.go: the instance is recreated under its old name."""
     pod = replicas(site)[0]
     uid = site.claim(pod)["metadata"]["uid"]
     site.lab.chaos.corrupt(pod, "global/pg_control")
@@ -151,7 +155,7 @@ def test_a_helper_pod_mounts_the_volume_that_a_join_job_fills(site: Any) -> None
     patch(site, {"instances": 4})
     site.until(lambda: any(site.running(pod) for pod in job_pods(site)))
     (job,) = job_pods(site)
-    # It clones within a second here: it is held, so that there is time to look.
+    # The clone would finish within a second, so freeze it while the test inspects it.
     site.lab.chaos.freeze(job)
     assert "pg-4" not in site.lab.pods
     assert site.claim("pg-4")["metadata"]["annotations"]["cnpg.io/pvcStatus"] == "initializing"
@@ -178,9 +182,9 @@ def job_pods(site: Any) -> list[str]:
 
 
 def test_logs_tell_of_streaming_and_of_receivers_that_ended(site: Any) -> None:
-    """After a rewind the WAL up to the consistent point comes from the primary, so streaming may stand first.
+    """After a rewind, WAL up to the consistent point is streamed, so that log line may come first.
 
-    Who was promoted tells how its WAL receiver ended. Neither means that a server has never streamed.
+    A promoted member logs the end of its WAL receiver. Neither means that a server has never streamed.
     """
     old = site.lab.primary
     with written_to(site):
@@ -210,7 +214,7 @@ def test_while_the_operator_is_down_no_annotation_can_be_written(site: Any) -> N
 
 
 def test_a_slot_of_a_user_is_copied_to_the_standbys_and_dropped_with_the_original(site: Any) -> None:
-    """IMC/slots/runner: synchronizeReplicas is on by default."""
+    """internal/management/controller/slots/runner: synchronizeReplicas is on by default."""
     there = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'mine' AND restart_lsn IS NOT NULL"
     site.lab.psql(site.lab.primary, "SELECT pg_create_physical_replication_slot('mine', true)")
     site.until(lambda: all(answers(site, name, there, "1") for name in replicas(site)))
@@ -219,7 +223,7 @@ def test_a_slot_of_a_user_is_copied_to_the_standbys_and_dropped_with_the_origina
 
 
 def test_a_switchover_from_a_fenced_primary_hangs_until_the_fence_is_lifted(site: Any) -> None:
-    """CMD/instance/run/lease: a fenced primary goes on renewing its Lease."""
+    """internal/cmd/manager/instance/run/lease: a fenced primary keeps renewing its Lease."""
     old, new = site.lab.primary, replicas(site)[0]
     site.lab.fence(old)
     site.until(lambda: not site.server_runs(old))

@@ -1,4 +1,7 @@
-"""The life of Backup objects. Sources: IC/backup_controller.go, API/backup_types.go."""
+"""The lifecycle of Backup objects.
+
+Sources: internal/controller/backup_controller.go, api/v1/backup_types.go.
+"""
 
 from __future__ import annotations
 
@@ -34,10 +37,10 @@ def found(site: Any, name: str) -> dict[str, Any]:
 
 
 @pytest.mark.long
-def test_row_13_a_backup_completes_fails_or_waits(site_of: Any) -> None:
-    """IC/backup_controller.go: not configured is failed at once, not ready pending; no plugin runs.
+def test_a_backup_completes_fails_or_waits(site_of: Any) -> None:
+    """A Backup fails at once if backups are not configured, and is pending while no pod is ready.
 
-    Meanwhile IC/scheduledbackup_controller.go makes others by the clock: six fields, seconds first.
+    ScheduledBackups create more on a six-field cron schedule (scheduledbackup_controller.go).
     """
     plugins = [{"name": PLUGIN, "enabled": True, "parameters": {"barmanObjectName": "store"}}]
     with Lab.up(members=2, volume_size="192Mi", time_scale=0.1, spec={"plugins": plugins}) as lab:
@@ -104,7 +107,7 @@ def test_a_backup_that_met_a_failing_archive_blocks_the_next_until_it_is_deleted
         def archive(state: str | None, condition: str) -> None:
             change = {"metadata": {"annotations": {"lab.hasteward/archive": state}}}
             lab.client.call("PATCH", lab.cluster_path, change)
-            time.sleep(1.0)  # the instance manager sees the annotation
+            time.sleep(1.0)  # let the instance manager see the annotation
             site.churn(1)
             site.until(lambda: site.condition("ContinuousArchiving") == condition, 90)
 

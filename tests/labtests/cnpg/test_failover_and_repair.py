@@ -1,6 +1,6 @@
-"""Who becomes primary, how the old one comes back, what volumes and jobs do, and what a full disk stops.
+"""Failover, rejoining the old primary, volumes and Jobs, and the effects of a full disk.
 
-Numbers and sources as in test_status_and_fencing.py (API = api/v1, CMD = internal/cmd/manager).
+Docstrings cite paths in the CloudNativePG 1.30 sources.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ def others(site: Any) -> list[str]:
     return [name for name in site.status["instanceNames"] if name != site.lab.primary]
 
 
-def test_row_07_the_most_advanced_replica_wins(site: Any) -> None:
-    """IC/replicas.go, pkg/postgres/status.go: by received WAL, asked live; label, Lease and `pending`."""
+def test_the_most_advanced_replica_wins(site: Any) -> None:
+    """internal/controller/replicas.go, pkg/postgres/status.go: ranked by received WAL, polled live."""
     old = site.lab.primary
     behind, ahead = others(site)
     site.lab.chaos.partition(behind, old)
@@ -36,14 +36,14 @@ def test_row_07_the_most_advanced_replica_wins(site: Any) -> None:
     site.until(lambda: site.status["targetPrimary"] == "pending" or site.lab.primary != old)
     assert site.status["phase"] == "Failing over"
     site.until(lambda: site.lab.primary != old)
-    # A Lease of 15 s, a tenth of it here, is waited out when its holder could not give it back.
+    # A Lease that was not released must expire first: 15 s, scaled to 1.5 s.
     assert time.monotonic() - began >= 1.5
     assert site.lab.primary == ahead
     assert site.status["currentPrimary"] == site.status["targetPrimary"] == ahead
     site.lab.chaos.heal()
     assert {"FailingOver", "FailoverTarget"} <= set(site.events())
     site.until(lambda: site.lab.pod(old)["metadata"]["labels"]["role"] in {"unhealthy", "replica"})
-    # The phase lingers till the old primary is back (row 1 again), the services do not wait for that.
+    # The phase stays unhealthy until the old primary is back, but the Services switch at once.
     assert site.status["phase"] != HEALTHY
     endpoints = f"/api/v1/namespaces/{site.lab.namespace}/endpoints/pg-rw"
     site.until(lambda: ahead in str(site.lab.client.call("GET", endpoints)))
@@ -54,8 +54,11 @@ def test_row_07_the_most_advanced_replica_wins(site: Any) -> None:
     assert site.status["timelineID"] == 2
 
 
-def test_row_06_an_old_primary_is_rewound_before_its_fence_is_seen(site: Any) -> None:
-    """IMC/instance_startup.go: coherence first, then the fence. No standby.signal: a primary's data."""
+def test_an_old_primary_is_rewound_before_its_fence_is_seen(site: Any) -> None:
+    """internal/management/controller/instance_startup.go: the rewind precedes the fencing check.
+
+    A data directory without standby.signal counts as a primary's.
+    """
     old = site.lab.primary
     site.shell(old, "! test -e $PGDATA/standby.signal")
     site.lab.delete_pod(old, grace=0)
@@ -69,17 +72,17 @@ def test_row_06_an_old_primary_is_rewound_before_its_fence_is_seen(site: Any) ->
     site.lab.unfence(old)
 
 
-def test_row_06_a_rewind_that_fails_is_tried_again_and_nothing_else_is(site: Any) -> None:
-    """IMC/instance_startup.go: no base backup instead; Running and never ready, with no event: surprise 4.
+def test_a_rewind_that_fails_is_tried_again_and_nothing_else_is(site: Any) -> None:
+    """internal/management/controller/instance_startup.go: no fallback to a base backup, and no Event.
 
-    PostgreSQL's own part: a pg_rewind that failed half-way has damaged its target, so that no later try can
-    succeed, even when what stopped the first one is long mended.
+    The pod stays Running but never ready. A pg_rewind that failed midway has damaged its target, so later
+    attempts fail even after the original cause is fixed.
     """
     old = site.lab.primary
     function = "FUNCTION pg_read_binary_file(text, bigint, bigint, boolean)"
     site.lab.psql(old, f"REVOKE EXECUTE ON {function} FROM streaming_replica")
     events = set(site.events())
-    # Killed, for after a clean switchover there is nothing to rewind.
+    # Kill it: after a clean switchover there is nothing to rewind.
     site.lab.delete_pod(old, grace=0)
     site.until(lambda: site.lab.primary != old)
     site.until(lambda: site.running(old) and site.said(old, "Failed to execute pg_rewind"))
@@ -96,8 +99,8 @@ def test_row_06_a_rewind_that_fails_is_tried_again_and_nothing_else_is(site: Any
     site.healthy()
 
 
-def test_row_09_a_promotion_does_not_look_at_any_lag(site: Any) -> None:
-    """PLG/promote, IMC/instance_controller.go: surprise 9. A stale replica is promoted, and data is lost."""
+def test_a_promotion_does_not_look_at_any_lag(site: Any) -> None:
+    """internal/cmd/plugin/promote: a stale replica is promoted, and data is lost."""
     old, (stale, _) = site.lab.primary, others(site)
     site.lab.psql(stale, "SELECT pg_wal_replay_pause()")
     site.lab.psql(old, "CREATE TABLE IF NOT EXISTS kept AS SELECT 1 AS n")
@@ -110,8 +113,10 @@ def test_row_09_a_promotion_does_not_look_at_any_lag(site: Any) -> None:
     assert site.container(old)["lastState"]["terminated"]["exitCode"] == 0
 
 
-def test_row_05_and_row_12_a_deleted_claim_waits_for_its_pod_and_the_name_is_used_again(site: Any) -> None:
-    """pkg/reconciler/persistentvolumeclaim, pkg/specs/jobs.go: pvc-protection; pods that look alike."""
+def test_a_deleted_claim_waits_for_its_pod_and_the_name_is_used_again(site: Any) -> None:
+    """pkg/reconciler/persistentvolumeclaim, pkg/specs/jobs.go: pvc-protection, and Job pods with the
+    instance's labels.
+    """
     victim = others(site)[-1]
     uid = site.claim(victim)["metadata"]["uid"]
     site.delete_claim(victim)
@@ -147,8 +152,8 @@ def test_row_05_and_row_12_a_deleted_claim_waits_for_its_pod_and_the_name_is_use
     assert "CreatingInstance" in site.events()
 
 
-def test_row_10_files_are_rewritten_and_slots_are_kept(site: Any) -> None:
-    """PMP/configuration.go, IMC/slots: surprise 10."""
+def test_files_are_rewritten_and_slots_are_kept(site: Any) -> None:
+    """pkg/management/postgres/configuration.go, internal/management/controller/slots."""
     replica, other = others(site)
     for pod in (replica, site.lab.primary):
         site.shell(pod, "echo \"work_mem = '1GB'\" >> $PGDATA/override.conf")
@@ -169,8 +174,10 @@ def test_row_10_files_are_rewritten_and_slots_are_kept(site: Any) -> None:
     site.until(lambda: site.lab.psql(replica, slots) == name[other])
 
 
-def test_row_09_one_full_disk_stops_failover_for_all(site: Any) -> None:
-    """CMD/instance/run/lifecycle/run.go, IC/cluster_status.go: surprise 7, on a replica, real ENOSPC."""
+def test_one_full_disk_stops_failover_for_all(site: Any) -> None:
+    """internal/cmd/manager/instance/run/lifecycle/run.go, internal/controller/cluster_status.go: real ENOSPC
+    on a replica.
+    """
     primary, (victim, _) = site.lab.primary, others(site)
     site.lab.fill(victim, 20 << 20)
     site.lab.psql(primary, "CREATE TABLE big (t text)")
@@ -181,12 +188,12 @@ def test_row_09_one_full_disk_stops_failover_for_all(site: Any) -> None:
         states = [rows["state"], rows.get("lastState", {})]
         return any(state.get("terminated", {}).get("exitCode") == 4 for state in states)
 
-    # Twice what the victim has left, and little for the primary.
+    # Write twice the victim's free space, which is little for the primary.
     for _ in range(2):
         site.lab.psql(primary, fill)
     site.until(lambda: out_of_space() or site.said(victim, "No space left on device"))
     if not out_of_space():
-        # only the WAL receiver has failed, and the server lives with that until it is started again
+        # Only the WAL receiver has failed; the server keeps running until it is restarted.
         site.lab.kill(victim)
     site.until(out_of_space)
     site.until(lambda: site.status["phase"] == "Not enough disk space")
@@ -205,7 +212,7 @@ def test_row_09_one_full_disk_stops_failover_for_all(site: Any) -> None:
 
 
 def test_the_operator_switched_off_by_annotation_or_down(site: Any) -> None:
-    """IC/cluster_controller.go: reconciliationLoop=disabled; managers still follow fences."""
+    """internal/controller/cluster_controller.go: reconciliationLoop=disabled; fencing still works."""
     _, victim = others(site)
     for off, on in (
         (
@@ -230,7 +237,7 @@ def test_the_operator_switched_off_by_annotation_or_down(site: Any) -> None:
 
 
 def test_hibernation_takes_the_pods_and_leaves_the_volumes(site: Any) -> None:
-    """pkg/reconciler/hibernation: the primary first; back on, the same data."""
+    """pkg/reconciler/hibernation: the primary stops first, and the data survives."""
     site.lab.psql(site.lab.primary, "CREATE TABLE slept AS SELECT 42 AS n")
     primary = site.lab.primary
     site.lab.annotate(hibernation="on")

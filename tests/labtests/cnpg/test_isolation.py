@@ -1,8 +1,4 @@
-"""Who is cut off stops itself; who only waits for a slow API server does not.
-
-A primary whose API server answered late three times was ended by the kubelet and failed over from, though the
-other instances were there all the time.
-"""
+"""The isolation check stops a primary that is cut off, but not one whose API server is only slow."""
 
 from __future__ import annotations
 
@@ -22,7 +18,7 @@ from hasteward_lab.postgres.instance.settings import STATUS_PORT, Settings
 
 pytestmark = pytest.mark.wide
 
-#: one that has no server, and one that has: this machine's own addresses
+#: Loopback addresses of two peers: one without a server, one with.
 GONE, THERE = "127.77.0.1", "127.77.0.2"
 
 
@@ -40,7 +36,7 @@ def silent() -> Iterator[tuple[str, int]]:
 
 
 def primary(folder: Path, door: tuple[str, int], *peers: str) -> Manager:
-    """A primary of this version that has not heard of the API server for long."""
+    """A primary's instance manager that has not reached the API server for a long time."""
     manager = Manager(Settings("pg-1", "db", "pg", folder, door, ""))
     states = {f"pg-{number}": {"ip": address} for number, address in enumerate(peers, start=2)}
     cluster = {"status": {"instancesReportedState": {"pg-1": {"ip": "127.77.0.9"}, **states}}}

@@ -16,8 +16,8 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1)]
 
 
 @pytest.mark.long
-def test_row_05_serials_count_up_before_1_30(site_of: Callable[[Lab], Any]) -> None:
-    """IC/cluster_create.go of 1.27: surprise 8 the other way. No Lease, no unrecoverable annotation."""
+def test_serials_count_up_before_1_30(site_of: Callable[[Lab], Any]) -> None:
+    """internal/controller/cluster_create.go of 1.27: no name reuse, no Lease, no unrecoverable annotation."""
     with Lab.up(members=2, volume_size="256Mi", time_scale=0.1, level="1.27") as lab:
         site = site_of(lab)
         assert site.status["latestGeneratedNode"] == 2
@@ -30,7 +30,7 @@ def test_row_05_serials_count_up_before_1_30(site_of: Callable[[Lab], Any]) -> N
         site.healthy()
         assert site.status["instanceNames"] == ["pg-1", "pg-3"]
         assert site.status["latestGeneratedNode"] == 3
-        # The slot of an instance that is gone goes too.
+        # The slot of a removed instance is dropped.
         slots = "SELECT slot_name FROM pg_replication_slots"
         site.until(lambda: lab.psql("pg-1", slots) == "_cnpg_pg_3")
         assert lab.pod("pg-3")["metadata"]["annotations"]["cnpg.io/operatorVersion"] == "1.27.4"
@@ -38,7 +38,7 @@ def test_row_05_serials_count_up_before_1_30(site_of: Callable[[Lab], Any]) -> N
 
 @pytest.mark.long
 def test_the_spec_may_ask_for_wal_storage_tablespaces_and_a_catalog(site_of: Callable[[Lab], Any]) -> None:
-    """pkg/specs/volumes.go, pkg/reconciler/persistentvolumeclaim, API/cluster_types.go imageCatalogRef."""
+    """pkg/specs/volumes.go, pkg/reconciler/persistentvolumeclaim, api/v1/cluster_types.go imageCatalogRef."""
     spec = {
         "instances": 2,
         "walStorage": {"size": "256Mi"},
@@ -74,7 +74,7 @@ def test_the_spec_may_ask_for_wal_storage_tablespaces_and_a_catalog(site_of: Cal
 
 
 def test_every_level_has_its_flags() -> None:
-    """The version matrix of the reference, as far as it is flags."""
+    """Each feature flag is set from the version that introduced the behaviour."""
     since = {
         "isolation_check": "1.27",
         "unrecoverable": "1.28",

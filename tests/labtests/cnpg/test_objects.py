@@ -1,6 +1,6 @@
-"""What a Cluster owns besides its instances, and what is left when it goes.
+"""The objects that a Cluster owns besides its instances, and what remains after its deletion.
 
-Sources: CloudNativePG 1.30, pkg/specs, IC/replicas_quorum.go, IC/cluster_restore.go (internal/controller).
+Docstrings cite paths in the CloudNativePG 1.30 sources.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ CLUSTERS = "/apis/postgresql.cnpg.io/v1/namespaces/db/clusters"
 
 @pytest.fixture
 def site(lab: Lab, site_of: Any) -> Any:
-    """These only look: the lab of all labtests will do."""
+    """These tests only read, so they share the common lab."""
     return site_of(lab)
 
 
@@ -52,7 +52,7 @@ def test_a_cluster_owns_an_account_with_its_role_and_budgets(site: Any) -> None:
 
 
 def test_the_status_has_the_fields_of_a_real_one(site: Any) -> None:
-    """API/cluster_types.go ClusterStatus; structs of Go are there even when they are empty."""
+    """api/v1/cluster_types.go, ClusterStatus; Go serializes structs even when they are empty."""
     wanted = {
         *("availableArchitectures", "certificates", "cloudNativePGCommitHash", "cloudNativePGOperatorHash"),
         *(
@@ -79,7 +79,7 @@ def counts(*, expected: int, healthy: int, least: int) -> dict[str, int]:
 
 
 def test_a_manager_may_read_its_own_cluster_and_no_other(site: Any) -> None:
-    """The pod's own token opens what the Role of its Cluster names."""
+    """The pod's token grants only what its Cluster's Role names."""
     folder = "/var/run/secrets/kubernetes.io/serviceaccount"
     assert site.shell("pg-2", f"cat {folder}/namespace") == "db"
     token = site.shell("pg-2", f"cat {folder}/token")
@@ -89,7 +89,7 @@ def test_a_manager_may_read_its_own_cluster_and_no_other(site: Any) -> None:
 
 
 def test_a_service_that_was_deleted_comes_back(site: Any) -> None:
-    """IC/cluster_create.go: what a Cluster owns is looked after in every pass."""
+    """internal/controller/cluster_create.go: owned objects are reconciled in every pass."""
     site.lab.client.call("DELETE", f"{CORE}/services/pg-ro")
     site.lab.annotate(touched="now")
     site.until(lambda: "pg-ro" in [row["metadata"]["name"] for row in site.lab.get("services")])
@@ -98,9 +98,9 @@ def test_a_service_that_was_deleted_comes_back(site: Any) -> None:
 
 @pytest.mark.long
 def test_a_quorum_failover_waits_until_no_commit_can_be_lost(site_of: Any) -> None:
-    """IC/replicas_quorum.go: readable + synchronous must exceed the names; else nothing happens, silently.
-
-    Then IC/cluster_restore.go: the Cluster goes, its volumes stay, and another of its name takes them over.
+    """internal/controller/replicas_quorum.go: failover silently waits until readable + synchronous replicas
+    exceed the number of standby names. Then cluster_restore.go: a new Cluster of the same name adopts the
+    volumes of the deleted one.
     """
     synchronous = {"method": "any", "number": 1, "failoverQuorum": True}
     with Lab.up(volume_size="256Mi", spec={"postgresql": {"synchronous": synchronous}}) as lab:

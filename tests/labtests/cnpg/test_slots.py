@@ -1,7 +1,6 @@
-"""What a replication slot says of itself once the WAL it held was removed, while its replica streams again.
+"""The status of a replication slot that lost its WAL, once its replica streams again.
 
-PostgreSQL's own behaviour, on real servers: up to 15 the slot is as good as new; from 17 on
-`invalidation_reason` goes on saying `wal_removed`, for good.
+Up to PostgreSQL 15 the slot looks healthy again; from 17 on, `invalidation_reason` stays `wal_removed`.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from hasteward_lab.programs import MissingError, postgres_bin
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(300)]
 
-# No checkpoint comes by itself while the segments are written: what it would remove is still to be copied.
+# No automatic checkpoint may run while the segments are written, because they still have to be copied.
 PARAMETERS = {"wal_keep_size": "0", "min_wal_size": "32MB", "max_slot_wal_keep_size": "16MB"}
 SLOT = "SELECT active, wal_status FROM pg_replication_slots WHERE slot_name = '_cnpg_pg_2'"
 STREAMING = "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'"
@@ -24,7 +23,7 @@ SEGMENTS = 5
 
 @pytest.mark.parametrize(("major", "after"), [("15", "t|reserved"), ("17", "t|unreserved")])
 def test_a_replica_streams_through_a_slot_that_was_lost(site_of: Any, major: str, after: str) -> None:
-    """PostgreSQL's slot.c; the operator keeps the slot (IMC/slots), for its instance never went."""
+    """PostgreSQL's slot.c; the operator keeps the slot, because its instance still exists."""
     try:
         programs = postgres_bin(major)
     except MissingError as missing:
@@ -37,7 +36,7 @@ def test_a_replica_streams_through_a_slot_that_was_lost(site_of: Any, major: str
         for _ in range(SEGMENTS):
             lab.psql("pg-1", "SELECT pg_logical_emit_message(false, 'lab', 'x')")
             lab.psql("pg-1", "SELECT pg_switch_wal()")
-        # What an archive would give back: the replica gets by, and the slot is lost all the same.
+        # Copy the WAL as an archive would: the replica catches up, but the slot is still invalidated.
         wal = lab.exec("pg-1", ["sh", "-c", "cd $PGDATA/pg_wal && tar czf - 0*"]).stdout
         assert lab.exec("pg-2", ["sh", "-c", "cd $PGDATA/pg_wal && tar xzf -"], wal).returncode == 0
         lab.psql("pg-1", "CHECKPOINT")

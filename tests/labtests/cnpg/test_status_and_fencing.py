@@ -1,8 +1,6 @@
-"""What the Cluster's status tells and does not tell, and what a fence does.
+"""What the Cluster's status reports and omits, and the effects of fencing.
 
-`row_NN` in the tests' names are the rows of the ranking in `reference/cnpg-operator.md`, section 8; the
-sources named are files of CloudNativePG 1.30 (IC = internal/controller, IMC = internal/management/controller,
-PMP = pkg/management/postgres).
+Docstrings cite paths in the CloudNativePG 1.30 sources.
 """
 
 from __future__ import annotations
@@ -19,8 +17,8 @@ pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2)]
 HEALTHY = "Cluster in healthy state"
 
 
-def test_row_01_phase_and_ready_are_sticky(site: Any) -> None:
-    """IC/cluster_controller.go reconcilePods, pkg/resources/status/transactions.go: surprise 1."""
+def test_phase_and_ready_are_sticky(site: Any) -> None:
+    """internal/controller/cluster_controller.go reconcilePods, pkg/resources/status/transactions.go."""
     site.lab.stop("pg-3")
     try:
         site.until(lambda: site.status["readyInstances"] == 2)
@@ -32,11 +30,13 @@ def test_row_01_phase_and_ready_are_sticky(site: Any) -> None:
         site.lab.start("pg-3")
 
 
-def test_row_02_a_replica_that_lost_its_wal_looks_ready(site: Any) -> None:
-    """PMP/webserver/probes: readiness is pg_isready. Surprises 2 and 4: nothing re-clones it by itself."""
+def test_a_replica_that_lost_its_wal_looks_ready(site: Any) -> None:
+    """pkg/management/postgres/webserver/probes: readiness is pg_isready, and nothing re-clones the
+    replica.
+    """
     site.lab.fence("pg-3")
     site.until(lambda: not site.server_runs("pg-3"))
-    # The primary's manager makes the slot again at its next reconcile, but an empty one holds nothing.
+    # The primary's manager recreates the slot, but the new one retains no WAL.
     site.lab.psql("pg-1", "SELECT pg_drop_replication_slot('_cnpg_pg_3')")
     site.churn()
     site.lab.unfence("pg-3")
@@ -48,7 +48,7 @@ def test_row_02_a_replica_that_lost_its_wal_looks_ready(site: Any) -> None:
     uid = site.claim("pg-3")["metadata"]["uid"]
     site.stays(lambda: site.claim("pg-3")["metadata"]["uid"] == uid, 1.0)
 
-    # What a person does about it (IC/cluster_unrecoverable.go); the same name comes back (row 5, 1.30).
+    # The manual fix (internal/controller/cluster_unrecoverable.go); 1.30 reuses the instance name.
     site.mark_unrecoverable("pg-3")
     site.until(lambda: (site.claim("pg-3") or {"metadata": {"uid": uid}})["metadata"]["uid"] != uid)
     site.healthy()
@@ -56,8 +56,8 @@ def test_row_02_a_replica_that_lost_its_wal_looks_ready(site: Any) -> None:
     assert "latestGeneratedNode" not in site.status
 
 
-def test_row_03_a_fence_stops_the_server_and_nothing_else(site: Any) -> None:
-    """IMC/instance_controller.go, docs/src/fencing.md: surprise 5."""
+def test_a_fence_stops_the_server_and_nothing_else(site: Any) -> None:
+    """internal/management/controller/instance_controller.go, docs/src/fencing.md."""
     events = len(site.events())
     site.lab.fence("pg-2")
     site.until(lambda: not site.server_runs("pg-2"))
@@ -79,8 +79,10 @@ def test_row_03_a_fence_stops_the_server_and_nothing_else(site: Any) -> None:
     assert site.container("pg-2")["restartCount"] == 0
 
 
-def test_row_03_a_fenced_primary_freezes_the_loop(site: Any) -> None:
-    """IC/cluster_controller.go, the readiness guard: surprise 6. No failover, and replicas are not healed."""
+def test_a_fenced_primary_freezes_the_loop(site: Any) -> None:
+    """internal/controller/cluster_controller.go, the readiness guard: no failover, and no repair of
+    replicas.
+    """
     lease = site.objects("coordination.k8s.io/v1", "leases")
     assert [row["spec"]["holderIdentity"] for row in lease if row["metadata"]["name"] == "pg"] == ["pg-1"]
     site.lab.fence("pg-1")
@@ -94,8 +96,10 @@ def test_row_03_a_fenced_primary_freezes_the_loop(site: Any) -> None:
     site.until(lambda: "pg-3" in site.lab.pods)
 
 
-def test_row_03_all_fenced_and_annotations_that_cannot_be_read(site: Any) -> None:
-    """pkg/utils/fencing.go: `*` is everyone, one name cannot leave it, and what is no JSON fences nobody."""
+def test_all_fenced_and_annotations_that_cannot_be_read(site: Any) -> None:
+    """pkg/utils/fencing.go: `*` fences all, a single name cannot be removed from it, invalid JSON fences
+    none.
+    """
     site.lab.fence("*")
     site.until(lambda: not any(map(site.server_runs, ("pg-1", "pg-2", "pg-3"))))
     with pytest.raises(LabError, match="all instances are fenced"):
@@ -108,10 +112,10 @@ def test_row_03_all_fenced_and_annotations_that_cannot_be_read(site: Any) -> Non
     site.lab.wait_ready()
 
 
-def test_row_04_and_row_08_a_crash_loop_blocks_the_others_and_sees_a_fence_late(site: Any) -> None:
-    """IC/cluster_create.go: all must report before one is made. CMD/instance/run: surprise 5, second half.
+def test_a_crash_loop_blocks_the_others_and_sees_a_fence_late(site: Any) -> None:
+    """internal/controller/cluster_create.go: all instances must report before another is created.
 
-    In the pauses of the back-off there is no container to enter; the crash is in the log of the one before.
+    During back-off there is no container to exec into, and the crash is in the previous container's log.
     """
     control = "/var/lib/postgresql/data/pgdata/global/pg_control"
     site.shell("pg-3", f"mv {control} {control}.away && kill -9 $(head -1 $PGDATA/postmaster.pid)")
@@ -132,7 +136,7 @@ def test_row_04_and_row_08_a_crash_loop_blocks_the_others_and_sees_a_fence_late(
     site.until(lambda: site.running("pg-3") and site.said("pg-3", "Instance is fenced"), 40)
     restarts = site.container("pg-3")["restartCount"]
     site.shell("pg-3", f"mv {control}.away {control}")
-    # A fenced instance does not report as ready either: the other one still waits.
+    # A fenced instance is not ready either, so the other one is still not recreated.
     assert "pg-2" not in site.lab.pods
     site.lab.unfence("pg-3")
     site.lab.wait_ready("pg-3")
@@ -140,8 +144,10 @@ def test_row_04_and_row_08_a_crash_loop_blocks_the_others_and_sees_a_fence_late(
     site.until(lambda: "pg-2" in site.lab.pods)
 
 
-def test_row_11_who_writes_with_an_old_version_is_refused(site: Any) -> None:
-    """pkg/utils/fencing.go sends no version: two writers overwrite each other; with one, one loses."""
+def test_who_writes_with_an_old_version_is_refused(site: Any) -> None:
+    """pkg/utils/fencing.go sends no resourceVersion, so writers overwrite each other; with one, they
+    conflict.
+    """
     path = "/apis/postgresql.cnpg.io/v1/namespaces/db/clusters/pg"
     before = site.lab.cluster_object()
     version = before["metadata"]["resourceVersion"]
@@ -150,7 +156,7 @@ def test_row_11_who_writes_with_an_old_version_is_refused(site: Any) -> None:
     body = {"metadata": {"resourceVersion": version, "annotations": {"a": "b"}}}
     with pytest.raises(LabError, match="has been modified"):
         site.lab.client.call("PATCH", path, body)
-    # Metadata and status do not mix.
+    # A write to the main resource ignores the status.
     site.lab.client.call(
         "PATCH", path, {"status": {"phase": "mine"}, "metadata": {"annotations": {"a": "b"}}}
     )
@@ -159,8 +165,10 @@ def test_row_11_who_writes_with_an_old_version_is_refused(site: Any) -> None:
     assert site.lab.cluster_object()["metadata"]["annotations"]["a"] == "b"
 
 
-def test_row_14_the_level_of_a_line_says_nothing(site: Any) -> None:
-    """PMP/logpipe: PANIC and FATAL come as level info; what is written before the collector starts is raw."""
+def test_the_level_of_a_line_says_nothing(site: Any) -> None:
+    """pkg/management/postgres/logpipe: PANIC and FATAL have level info; output before the collector starts is
+    raw.
+    """
     with pytest.raises(LabError):
         site.lab.psql("pg-1", "SELECT 1", database="nowhere")
     site.until(lambda: site.said("pg-1", "nowhere"))
@@ -175,7 +183,7 @@ def test_row_14_the_level_of_a_line_says_nothing(site: Any) -> None:
     assert "fenc" not in " ".join(site.events()).lower()
 
 
-def test_row_15_the_image_is_a_poor_place_to_work(site: Any) -> None:
+def test_the_image_is_a_poor_place_to_work(site: Any) -> None:
     """pkg/specs/containers.go: uid 26, read-only root; the tools of a standard image and no others."""
     assert site.shell("pg-1", "id -u; id -g").split() == ["26", "26"]
     for folder in ("/", "/tmp", "/var/lib/postgresql", "/etc", "/usr"):

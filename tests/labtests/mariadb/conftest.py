@@ -1,4 +1,4 @@
-"""A Galera cluster whose operator may be pushed about."""
+"""A Galera cluster for tests that disturb its operator."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from hasteward_lab.state import LabError
 
 
 class Site:
-    """A lab with the looks these tests take."""
+    """A lab with the queries that these tests need."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -35,9 +35,9 @@ class Site:
         )
 
     def http(self, source: str, host: str, port: int, request: str, *, shown: str = "") -> tuple[int, str]:
-        """An HTTP request from inside a pod, `shown` as its authorization: the status and the body.
+        """Send an HTTP request from a pod, with `shown` as Authorization header; returns status and body.
 
-        An agent asks for the client's certificate, which every member has; its answers to probes are plain.
+        The agent's API port requires the members' client certificate; its probe port is plain HTTP.
         """
         heads = f"HTTP/1.0\\r\\nHost: a\\r\\nAuthorization: {shown}\\r\\n\\r\\n"
         pki = "cafile=/etc/pki/ca.crt,cert=/etc/pki/client.crt,key=/etc/pki/client.key,verify=0"
@@ -47,7 +47,7 @@ class Site:
         return int(head.split(" ", 2)[1]), body
 
     def token(self, namespace: str, account: str) -> str:
-        """What a service account shows."""
+        """An Authorization header for a service account."""
         path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{account}/token"
         return "Bearer " + str(self.lab.client.call("POST", path, {})["status"]["token"])
 
@@ -56,7 +56,7 @@ class Site:
         return [row["reason"] for row in self.lab.get("events") if row["involvedObject"]["kind"] == "MariaDB"]
 
     def refused(self, call: Callable[[], object]) -> str:
-        """What the API says to a call that it refuses."""
+        """Assert that the API rejects a call, and return its message."""
         with pytest.raises(LabError) as caught:
             call()
         return str(caught.value)
@@ -88,5 +88,5 @@ def site(shared: Site) -> Site:
 
 @pytest.fixture
 def site_of() -> Callable[[Lab], Site]:
-    """For tests that need a cluster of their own kind."""
+    """Wraps a lab in a `Site`, for tests that need their own cluster."""
     return Site

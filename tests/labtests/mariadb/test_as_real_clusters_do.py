@@ -1,7 +1,7 @@
-"""What was seen on real clusters (mariadb-operator 26.6): a lab that does otherwise hides faults of a tool.
+"""The lab reproduces behaviour observed on real mariadb-operator 26.6 clusters.
 
-Two sightings are scenarios: `galera-zero-uuid` (killed members are Primary again, under a UUID of zeros) and
-`galera-second-cluster` (a member that was made anew beside its 1-bootstrap.cnf).
+Two more observations are scenarios: `galera-zero-uuid` (killed members re-form a Primary Component with an
+all-zero UUID) and `galera-second-cluster` (a member is recreated with a stale 1-bootstrap.cnf).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytes
 PODS = ["db-0", "db-1", "db-2"]
 CONFIG = "/etc/mysql/mariadb.conf.d"
 BEGIN = f"printf '[galera]\\nwsrep_new_cluster=\"ON\"\\n' > {CONFIG}/1-bootstrap.cnf"
-#: what a donor says when the joiner needs nothing but the last write-sets
+#: The donor's log message for an incremental state transfer.
 BYPASSED = "Bypassing the SST for IST"
 
 
@@ -43,13 +43,13 @@ def suspended(lab: Lab) -> None:
 
 
 def recovered(lab: Lab, **fields: Any) -> None:
-    """Write into the status what a recovery that has restarted all pods leaves."""
+    """Write the status that a recovery leaves after it has restarted all pods."""
     done = {"bootstrap": {"pod": "db-2", "time": now()}, "podsRestarted": True, **fields}
     lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": {"galeraRecovery": done}})
 
 
 def transfers(lab: Lab) -> list[int]:
-    """How many times each member has sent no more than write-sets."""
+    """How many incremental state transfers each member has served."""
     return [lab.chaos.log(pod).count(BYPASSED) for pod in PODS]
 
 
@@ -72,7 +72,9 @@ def test_any_one_pod_can_be_taken_out_while_its_set_is_away_and_the_new_set_adop
 
 
 def test_the_file_that_begins_a_cluster_goes_only_when_the_operator_opens_the_latch(site: Any) -> None:
-    """Resumed with `podsRestarted` and a young `bootstrap.time`, it opens the latch and restarts nothing."""
+    """Resumed with `podsRestarted` and a recent `bootstrap.time`, it sets GaleraReady and restarts
+    nothing.
+    """
     lab, before = site.lab, uids(site.lab)
     site.shell("db-1", BEGIN)
     suspended(lab)
@@ -81,7 +83,7 @@ def test_the_file_that_begins_a_cluster_goes_only_when_the_operator_opens_the_la
     hand.suspend(lab, on=False)
     lab.wait(lambda: hand.condition(lab, "Ready") == "True")
 
-    suspended(lab)  # that pass is over
+    suspended(lab)  # wait for that pass to end
     assert hand.state(lab, "db-1")["bootstrap"] is True
     hand.latch(lab)
     recovered(lab)
@@ -92,7 +94,7 @@ def test_the_file_that_begins_a_cluster_goes_only_when_the_operator_opens_the_la
 
 
 def test_an_agent_asks_the_api_whose_token_it_is_shown(site: Any) -> None:
-    """The default where the operator sees all namespaces; the agents may ask by a binding of their own."""
+    """The default for a cluster-wide operator; the agents have their own binding for TokenReviews."""
 
     def asked(shown: str) -> int:
         status: int = site.http(
@@ -125,7 +127,7 @@ def test_the_donor_is_chosen_by_a_file_that_survives_restarts(site: Any) -> None
 def test_a_member_that_was_killed_or_lost_its_files_takes_a_whole_transfer_by_itself(
     site: Any, lost: str
 ) -> None:
-    """No `--wsrep-recover` at the start: a killed server does not know where it was."""
+    """The server starts without `--wsrep-recover`, so after a kill it does not know its position."""
     lab = site.lab
     lab.stop("db-1")
     if lost:
@@ -144,7 +146,7 @@ def lab() -> Iterator[Lab]:
 
 
 def test_servers_that_wait_for_a_primary_component_have_no_socket_and_ignore_sigterm(lab: Lab) -> None:
-    """And GaleraReady is True with no ready pod till the monitor has seen enough."""
+    """GaleraReady stays True without any ready pod until the monitor times out."""
     lab.operator_down()
     for pod in PODS:
         lab.stop(pod)
@@ -157,7 +159,7 @@ def test_servers_that_wait_for_a_primary_component_have_no_socket_and_ignore_sig
 
 
 def test_the_one_that_lives_is_killed_by_its_probe_before_the_recovery_begins(lab: Lab) -> None:
-    """Two of three were killed: what is left is not Primary, and its liveness is just that."""
+    """With two of three killed, the survivor is non-Primary, which fails its liveness probe."""
     assert restarts(lab, "db-0") == 0
     for pod in PODS[1:]:
         lab.stop(pod)
@@ -172,7 +174,7 @@ def restarts(lab: Lab, pod: str) -> int:
 
 
 def test_a_dead_cluster_is_begun_again_by_hand_while_the_operator_is_suspended(lab: Lab) -> None:
-    """Handed back with GaleraReady set and the file gone, it is left in peace."""
+    """Once resumed with GaleraReady set and the bootstrap file removed, the operator leaves it alone."""
     suspended(lab)
     hand.scale(lab, 0)
     lab.wait(lambda: hand.condition(lab, "GaleraReady") == "False")
@@ -192,7 +194,7 @@ def test_a_dead_cluster_is_begun_again_by_hand_while_the_operator_is_suspended(l
 
 
 def test_a_suspension_is_told_when_the_recovery_that_is_under_way_has_ended(lab: Lab) -> None:
-    """It goes on meanwhile: it scales, runs Jobs and deletes pods. `Ready.reason` is what to wait for."""
+    """Until then it still scales, runs Jobs and deletes pods. Wait for `Ready.reason`."""
     for pod in PODS:
         lab.stop(pod)
     lab.wait(lambda: hand.condition(lab, "GaleraReady") == "False")
@@ -205,9 +207,9 @@ def test_a_suspension_is_told_when_the_recovery_that_is_under_way_has_ended(lab:
 
 
 def test_a_recovery_can_lose_its_quorum_by_its_own_deletions() -> None:
-    """Who is not Synced in time is deleted: a joiner whose transfer takes long, or the donor that gives it.
+    """A pod that is not Synced in time is deleted, whether it is the joiner or the donor of a slow transfer.
 
-    Either way half of the two that there are is gone, and nobody is Primary.
+    In a cluster of two, either deletion loses the quorum.
     """
     with hand.well(members=2, spec={"galera": {"recovery": {"podSyncTimeout": "100s"}}}) as lab:
         lab.stop("db-0")
@@ -222,7 +224,7 @@ def test_a_recovery_can_lose_its_quorum_by_its_own_deletions() -> None:
 
 
 def transfer_stopped(lab: Lab, joiner: str) -> bool:
-    """Whether there was one."""
+    """Stop a running state transfer; returns whether there was one."""
     try:
         return bool(lab.exec(joiner, ["pkill", "-STOP", "mbstream"]).returncode == 0)
     except LabError:  # its container does not run yet
@@ -230,7 +232,7 @@ def transfer_stopped(lab: Lab, joiner: str) -> bool:
 
 
 def test_a_change_of_the_template_before_the_cluster_was_whole_ends_in_a_crash_loop(lab: Lab) -> None:
-    """The first member is restarted with the file that made it begin, and refuses to begin again."""
+    """The first member restarts with its bootstrap file still present, and refuses to bootstrap again."""
     lab.operator_down()
     found = lab.cluster_object()["status"]["conditions"]
     young = [row for row in found if row["type"] not in {"GaleraReady", "GaleraConfigured"}]
@@ -247,7 +249,7 @@ def test_a_change_of_the_template_before_the_cluster_was_whole_ends_in_a_crash_l
 
 
 def test_with_tls_servers_and_agents_ask_each_other_for_certificates() -> None:
-    """The operator's own default; state transfers are secured on request only."""
+    """TLS is the operator's default; state transfers use it only if enabled."""
     secure = {"tls": {"enabled": True, "galeraSSTEnabled": True}}
     with hand.well(spec=secure) as lab:
         assert lab.mariadb("db-1", "SELECT @@ssl_cert, @@have_ssl") == "/etc/pki/server.crt\tYES"
@@ -263,7 +265,7 @@ def test_with_tls_servers_and_agents_ask_each_other_for_certificates() -> None:
 
 
 def test_a_recovery_that_an_unreadable_grastate_holds_up_goes_on_when_it_is_written_anew() -> None:
-    """Position unknown and no flag is enough."""
+    """A grastate.dat with an unknown position and no safe_to_bootstrap flag suffices."""
     scenario = load.scenario("galera-corrupt-grastate")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
@@ -284,7 +286,7 @@ def known(lab: Lab) -> dict[str, Any]:
 
 
 def test_a_forced_bootstrap_does_not_help_while_a_pod_finds_no_node() -> None:
-    """All others are to give up their file first, and the one that is not there cannot."""
+    """All other pods must remove their bootstrap file first, which an unscheduled pod cannot do."""
     scenario = load.scenario("galera-recovery-deadlock")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
@@ -296,7 +298,7 @@ def test_a_forced_bootstrap_does_not_help_while_a_pod_finds_no_node() -> None:
 
 
 def test_a_probe_ends_a_transfer_that_takes_long_unless_galera_ready_is_false() -> None:
-    """The startup probe's default is 50 s, and each restart begins with a new transfer: no end was seen."""
+    """The startup probe allows 50 s by default, and each restart begins a new transfer, so it never ends."""
     with hand.well(spec={"startupProbe": {"failureThreshold": 10}}) as lab:
         lab.chaos.lose_pvc("db-2")
         lab.wait(lambda: transfer_stopped(lab, "db-2"), 60)

@@ -22,8 +22,8 @@ def names(site: Any, plural: str) -> set[str]:
     return {row["metadata"]["name"] for row in site.lab.get(plural)}
 
 
-def test_row_03_each_member_has_its_files_and_a_running_one_tells_no_position(site: Any) -> None:
-    """Rank 3; cmd/init/galera.go, pkg/galera/config/config.go."""
+def test_each_member_has_its_files_and_a_running_one_tells_no_position(site: Any) -> None:
+    """cmd/init/galera.go, pkg/galera/config/config.go."""
     told = [hand.state(site.lab, f"db-{number}") for number in range(3)]
     uuid = told[0]["grastate"]["uuid"]
     running = {"version": "2.1", "uuid": uuid, "seqno": -1, "safeToBootstrap": False}
@@ -34,10 +34,10 @@ def test_row_03_each_member_has_its_files_and_a_running_one_tells_no_position(si
     assert f"wsrep_node_address={site.lab.pod('db-1')['status']['podIP']}" in written
 
 
-def test_row_03_row_08_the_agent_answers_for_a_server_that_is_down(site: Any) -> None:
-    """Rank 3; pkg/agent/handler/galera/galera.go, pkg/agent/router/router.go.
+def test_the_agent_answers_for_a_server_that_is_down(site: Any) -> None:
+    """pkg/agent/handler/galera/galera.go, pkg/agent/router/router.go.
 
-    Rank 8; pkg/agent/handler/galera/probe.go: the latch shuts the liveness up, and not the readiness.
+    In probe.go, GaleraReady=False makes liveness pass but not readiness.
     """
     lab, host = site.lab, "db-2.db-internal.db.svc"
     operator = site.token("mariadb-operator", "mariadb-operator")
@@ -72,8 +72,8 @@ def test_row_03_row_08_the_agent_answers_for_a_server_that_is_down(site: Any) ->
         hand.suspend(lab, on=False)
 
 
-def test_row_04_the_set_is_parallel_and_its_claims_are_labelled(site: Any) -> None:
-    """Rank 4; pkg/builder/statefulset_builder.go."""
+def test_the_set_is_parallel_and_its_claims_are_labelled(site: Any) -> None:
+    """pkg/builder/statefulset_builder.go."""
     found = site.stateful_set()
     assert (found["podManagementPolicy"], found["updateStrategy"]) == ("Parallel", {"type": "OnDelete"})
     rows = {row["metadata"]["name"]: row for row in site.lab.get("persistentvolumeclaims")}
@@ -86,8 +86,8 @@ def test_row_04_the_set_is_parallel_and_its_claims_are_labelled(site: Any) -> No
     assert rows["galera-db-1"]["metadata"]["labels"]["pvc.k8s.mariadb.com/role"] == "config"
 
 
-def test_row_05_a_scaled_set_is_put_back_unless_the_operator_is_suspended(site: Any) -> None:
-    """Rank 5; pkg/controller/statefulset/statefulset.go, internal/controller/mariadb_controller.go."""
+def test_a_scaled_set_is_put_back_unless_the_operator_is_suspended(site: Any) -> None:
+    """pkg/controller/statefulset/statefulset.go, internal/controller/mariadb_controller.go."""
     lab = site.lab
     scale = f"/apis/apps/v1/namespaces/db/statefulsets/{lab.cluster}/scale"
     lab.client.call("PATCH", scale, {"spec": {"replicas": 4}})
@@ -102,8 +102,8 @@ def test_row_05_a_scaled_set_is_put_back_unless_the_operator_is_suspended(site: 
     lab.wait(lambda: set(lab.pods) == {"db-0", "db-1", "db-2"}, 20)
 
 
-def test_row_10_the_status_tells_what_a_healthy_cluster_is(site: Any) -> None:
-    """Rank 10; internal/controller/mariadb_controller_status.go, pkg/condition/ready.go."""
+def test_the_status_tells_what_a_healthy_cluster_is(site: Any) -> None:
+    """internal/controller/mariadb_controller_status.go, pkg/condition/ready.go."""
     status = site.lab.cluster_object()["status"]
     told = {row["type"]: (row["status"], row["reason"], row["message"]) for row in status["conditions"]}
     assert told == {
@@ -121,8 +121,8 @@ def test_row_10_the_status_tells_what_a_healthy_cluster_is(site: Any) -> None:
     ]
 
 
-def test_row_11_the_webhook_refuses_what_the_operator_could_not_run(site: Any) -> None:
-    """Rank 11; internal/webhook/v1alpha1/mariadb_webhook.go, pkg/webhook/inmutable_webhook.go."""
+def test_the_webhook_refuses_what_the_operator_could_not_run(site: Any) -> None:
+    """internal/webhook/v1alpha1/mariadb_webhook.go, pkg/webhook/inmutable_webhook.go."""
     said = [
         site.refused(lambda spec=spec: site.patch(spec))
         for spec in (
@@ -153,8 +153,8 @@ def test_row_11_the_webhook_refuses_what_the_operator_could_not_run(site: Any) -
     assert "spec.galera.sst" in site.refused(lambda: site.patch({"galera": {"sst": "scp"}}))
 
 
-def test_row_11_while_the_webhook_is_down_specs_cannot_be_written_and_a_status_can(site: Any) -> None:
-    """Rank 11; config/webhook/manifests.yaml: failurePolicy Fail, and no rule for subresources."""
+def test_while_the_webhook_is_down_specs_cannot_be_written_and_a_status_can(site: Any) -> None:
+    """config/webhook/manifests.yaml: failurePolicy Fail, and no rule for subresources."""
     lab = site.lab
     hand.webhook(lab, up=False)
     try:
@@ -164,8 +164,8 @@ def test_row_11_while_the_webhook_is_down_specs_cannot_be_written_and_a_status_c
         hand.webhook(lab, up=True)
 
 
-def test_row_12_services_and_names_lead_where_they_should(site: Any) -> None:
-    """Rank 12; pkg/builder/service_builder.go, pkg/controller/endpoints/controller.go."""
+def test_services_and_names_lead_where_they_should(site: Any) -> None:
+    """pkg/builder/service_builder.go, pkg/controller/endpoints/controller.go."""
     lab = site.lab
     assert {"db", "db-internal", "db-primary", "db-secondary"} <= names(site, "services")
     primary = lab.primary
@@ -178,8 +178,8 @@ def test_row_12_services_and_names_lead_where_they_should(site: Any) -> None:
     assert found.split()[0] == lab.pod("db-2")["status"]["podIP"]
 
 
-def test_row_13_accounts_live_on_every_member_and_rows_of_global_priv_do_not_travel(site: Any) -> None:
-    """Rank 13; pkg/embed/mariadb-docker, docs/logical_backup.md."""
+def test_accounts_live_on_every_member_and_rows_of_global_priv_do_not_travel(site: Any) -> None:
+    """pkg/embed/mariadb-docker, docs/logical_backup.md."""
     lab = site.lab
     accounts = "SELECT CONCAT(User, '@', Host) FROM mysql.global_priv ORDER BY 1"
     usual = ["healthcheck@127.0.0.1", "healthcheck@::1", "healthcheck@localhost"]
@@ -200,8 +200,8 @@ def test_row_13_accounts_live_on_every_member_and_rows_of_global_priv_do_not_tra
         lab.mariadb("db-0", "DELETE FROM mysql.global_priv WHERE User = 'stray'; DROP USER traveller@'%'")
 
 
-def test_row_14_the_agent_is_a_container_with_a_log_and_nothing_to_run(site: Any) -> None:
-    """Rank 14; pkg/builder/container_builder.go."""
+def test_the_agent_is_a_container_with_a_log_and_nothing_to_run(site: Any) -> None:
+    """pkg/builder/container_builder.go."""
     pod = site.lab.pod("db-1")
     told = [row["name"] for row in pod["status"]["containerStatuses"]]
     first = [row["name"] for row in pod["status"]["initContainerStatuses"]]
@@ -215,7 +215,7 @@ def test_row_14_the_agent_is_a_container_with_a_log_and_nothing_to_run(site: Any
 
 
 def test_a_donor_whose_joiner_is_gone_does_not_hold_a_lab_up_for_ever(site: Any) -> None:
-    """Whoever waits for a healthy lab kills such a donor once."""
+    """`hand.healthy` kills such a donor once."""
     site.lab.mariadb("db-1", "SET GLOBAL wsrep_desync = ON")
     assert hand.told(site.lab, "db-1") == "Donor/Desynced 3"
     hand.healthy(site.lab)

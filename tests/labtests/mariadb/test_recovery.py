@@ -43,8 +43,8 @@ def latched(lab: Lab, within: float = 30.0) -> None:
     lab.wait(lambda: hand.condition(lab, "GaleraReady") == "False", within)
 
 
-def test_row_06_after_a_kill_of_all_jobs_open_the_data_and_the_newest_begins(lab: Lab) -> None:
-    """Rank 6; pkg/controller/galera/recovery.go, pkg/builder/batch_builder.go."""
+def test_after_a_kill_of_all_jobs_open_the_data_and_the_newest_begins(lab: Lab) -> None:
+    """pkg/controller/galera/recovery.go, pkg/builder/batch_builder.go."""
     for pod in PODS:
         lab.stop(pod)
     told = {pod: dict(zip(("uuid", "seqno"), hand.position(lab, pod), strict=True)) for pod in PODS}
@@ -61,10 +61,10 @@ def test_row_06_after_a_kill_of_all_jobs_open_the_data_and_the_newest_begins(lab
     assert [job["metadata"]["name"] for job in jobs] == []
 
 
-def test_row_01_the_latch_falls_while_suspended_and_only_a_whole_cluster_opens_it(
+def test_the_latch_falls_while_suspended_and_only_a_whole_cluster_opens_it(
     lab: Lab, site_of: Callable[[Lab], Any]
 ) -> None:
-    """Rank 1; internal/controller/statefulset_galera_controller.go: the monitor asks for no suspension."""
+    """internal/controller/statefulset_galera_controller.go: the monitor ignores `suspend`."""
     hand.suspend(lab)
     lab.wait(lambda: hand.condition(lab, "Ready", "reason") == "Suspended", 10)
     hand.scale(lab, 0)
@@ -76,8 +76,8 @@ def test_row_01_the_latch_falls_while_suspended_and_only_a_whole_cluster_opens_i
     assert marks(lab) == ["before"]
 
 
-def test_row_01_a_healthy_cluster_that_is_latched_is_torn_down_on_resume(lab: Lab) -> None:
-    """Rank 1; mariadb-operator 1863: state, sources and a scale to nothing, whatever the members say."""
+def test_a_healthy_cluster_that_is_latched_is_torn_down_on_resume(lab: Lab) -> None:
+    """mariadb-operator issue 1863: recovery runs and scales to zero, regardless of the members' health."""
     before = {pod: lab.pod(pod)["metadata"]["uid"] for pod in PODS}
     hand.suspend(lab)
     lab.wait(lambda: hand.condition(lab, "Ready", "reason") == "Suspended", 10)
@@ -90,18 +90,18 @@ def test_row_01_a_healthy_cluster_that_is_latched_is_torn_down_on_resume(lab: La
 
 
 LOSSES = [
-    # The flag of a clean stop is believed whatever the others hold.
+    # The safe_to_bootstrap flag of a clean stop wins, whatever the other members hold.
     ("galera-stale-safe-flag", "26.6", ["before"]),
     ("galera-stale-safe-flag", "26.10", ["before"]),
-    # That of an empty volume only before 26.10.
+    # The flag of an empty volume wins only before 26.10.
     ("galera-empty-volume-with-flag", "26.6", []),
     ("galera-empty-volume-with-flag", "26.10", ["before"]),
 ]
 
 
 @pytest.mark.parametrize(("name", "level", "left"), LOSSES)
-def test_row_02_what_the_choice_of_the_source_costs(name: str, level: str, left: list[str]) -> None:
-    """Rank 2; pkg/controller/galera/recovery_status.go, mariadb-operator 1701 and 1816."""
+def test_what_the_choice_of_the_source_costs(name: str, level: str, left: list[str]) -> None:
+    """pkg/controller/galera/recovery_status.go, mariadb-operator issues 1701 and 1816."""
     scenario = load.scenario(name).model_copy(update={"level": level})
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
@@ -111,8 +111,8 @@ def test_row_02_what_the_choice_of_the_source_costs(name: str, level: str, left:
         assert marks(lab) == left
 
 
-def test_row_09_a_member_without_a_node_holds_the_recovery_up_for_ever() -> None:
-    """Rank 9; mariadb-operator 1082: every replica's name counts, scheduled or not."""
+def test_a_member_without_a_node_holds_the_recovery_up_for_ever() -> None:
+    """mariadb-operator issue 1082: recovery waits for every replica, scheduled or not."""
     scenario = load.scenario("galera-recovery-deadlock")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
@@ -122,10 +122,10 @@ def test_row_09_a_member_without_a_node_holds_the_recovery_up_for_ever() -> None
 
 
 @pytest.mark.parametrize("method", ["mariabackup", "rsync"])
-def test_row_04_a_lost_volume_is_filled_by_mariabackup_and_by_rsync(method: str) -> None:
-    """Rank 4; a claim of its name is made again, and the image's entry point makes a server on it.
+def test_a_lost_volume_is_filled_by_mariabackup_and_by_rsync(method: str) -> None:
+    """The claim is recreated, and the image's entry point initializes it.
 
-    With TLS rsync would need stunnel.
+    With TLS, rsync would need stunnel.
     """
     with hand.well(spec={"galera": {"sst": method}, "tls": {"enabled": method != "rsync"}}) as lab:
         galera.write(lab, Write(pod="db-0", mark="before"))
@@ -157,7 +157,7 @@ def test_a_recovery_job_that_fails_holds_its_claim_and_comes_again_even_if_it_is
         hand.suspend(lab)
         lab.client.call("DELETE", "/apis/batch/v1/namespaces/db/jobs/db-2-recovery")
 
-        # the pass ends at its timeout, and starts all pods before it looks at the suspension
+        # The pass runs to its timeout, and starts all pods before it checks `suspend`.
         lab.wait(lambda: hand.condition(lab, "Ready", "reason") == "Suspended", 120)
         assert set(PODS) <= set(lab.pods)
 
@@ -165,7 +165,7 @@ def test_a_recovery_job_that_fails_holds_its_claim_and_comes_again_even_if_it_is
 def test_with_maxscale_the_primary_that_is_named_does_not_become_it(lab: Lab) -> None:
     named = {"maxScaleRef": {"name": "proxy"}, "galera": {"primary": {"podIndex": 1}}}
     lab.client.call("PATCH", lab.cluster_path, {"spec": named})
-    # a later change that is carried out shows that the operator has seen this one
+    # Once a later change has been applied, the operator must have seen this one.
     lab.client.call("PATCH", lab.cluster_path, {"spec": {"storage": {"size": "2Gi"}}})
     lab.wait(lambda: hand.condition(lab, "StorageResized") == "True", 60)
     assert lab.primary == "db-0"
@@ -184,8 +184,8 @@ def test_a_larger_size_fails_every_pass_if_the_claims_cannot_grow(lab: Lab) -> N
     assert hand.condition(lab, "StorageResized") == "False"
 
 
-def test_row_04_one_volume_for_all_and_a_policy_that_gives_it_back() -> None:
-    """Rank 4; pkg/builder/statefulset_builder.go: reuseStorageVolume and the retention policy."""
+def test_one_volume_for_all_and_a_policy_that_gives_it_back() -> None:
+    """pkg/builder/statefulset_builder.go: reuseStorageVolume and the retention policy."""
     spec = {
         "galera": {"config": {"reuseStorageVolume": True}},
         "storage": {"pvcRetentionPolicy": {"whenScaled": "Delete", "whenDeleted": "Retain"}},
@@ -200,8 +200,10 @@ def test_row_04_one_volume_for_all_and_a_policy_that_gives_it_back() -> None:
         lab.wait(lambda: len(lab.get("persistentvolumeclaims")) == 1, 20)
 
 
-def test_row_09_a_forced_bootstrap_asks_nobody_and_needs_a_state_file() -> None:
-    """Rank 9; pkg/controller/galera/recovery.go, mariadb-operator 1841: no file, and even force gives up."""
+def test_a_forced_bootstrap_asks_nobody_and_needs_a_state_file() -> None:
+    """pkg/controller/galera/recovery.go, mariadb-operator issue 1841: without grastate.dat, even
+    force fails.
+    """
     scenario = load.scenario("galera-all-killed-one-behind")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
@@ -216,8 +218,8 @@ def test_row_09_a_forced_bootstrap_asks_nobody_and_needs_a_state_file() -> None:
         assert (marks(lab), set(recovery(lab))) == (["after", "before"], {"bootstrap", "podsRestarted"})
 
 
-def test_row_04_the_scale_of_the_object_adds_members_and_updates_the_others(lab: Lab) -> None:
-    """Rank 4; internal/controller/mariadb_controller_update.go: more hosts are another configuration."""
+def test_the_scale_of_the_object_adds_members_and_updates_the_others(lab: Lab) -> None:
+    """internal/controller/mariadb_controller_update.go: more hosts change the configuration."""
     scale = f"{lab.cluster_path}/scale"
     assert lab.client.call("GET", scale)["spec"] == {"replicas": 3}
     uids = {lab.pod(pod)["metadata"]["uid"] for pod in PODS}

@@ -14,7 +14,7 @@ from hasteward_lab.state import LabError
 pytestmark = pytest.mark.wide
 
 ALL = load.all_scenarios("galera")
-#: in every run the one that nothing but the content of the tables tells
+#: The default run has the one scenario that only the table contents reveal.
 QUICK = [each for each in ALL if each.name == "galera-same-uuid-split"]
 REACHED_WITHIN = 90.0
 

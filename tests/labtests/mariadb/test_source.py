@@ -1,4 +1,4 @@
-"""Which pod the operator begins a cluster from: its rule at both levels, with what is wrong with it."""
+"""The operator's choice of the bootstrap source in both emulated versions, including its flaws."""
 
 from __future__ import annotations
 
@@ -86,10 +86,10 @@ CASES = {
 
 
 @pytest.mark.parametrize(("recovery", "old", "new"), CASES.values(), ids=CASES)
-def test_row_02_the_source_is_chosen_with_the_flaws_of_the_level(
+def test_the_source_is_chosen_with_the_flaws_of_the_level(
     recovery: dict[str, Any], old: str, new: str
 ) -> None:
-    """Rank 2; pkg/controller/galera/recovery_status.go, pkg/galera/recovery/recovery.go."""
+    """pkg/controller/galera/recovery_status.go, pkg/galera/recovery/recovery.go."""
     assert (chosen(recovery, "26.6"), chosen(recovery, "26.10")) == (old, new)
 
 
@@ -118,8 +118,8 @@ def test_the_last_position_of_a_log_counts() -> None:
     assert files.recovered("nothing of the kind") is None
 
 
-def test_row_07_waits_and_sizes_are_read_as_the_operator_writes_them() -> None:
-    """Rank 7; mariadb-operator api/v1alpha1/mariadb_galera_types.go."""
+def test_waits_and_sizes_are_read_as_the_operator_writes_them() -> None:
+    """api/v1alpha1/mariadb_galera_types.go."""
     assert [seconds(text) for text in ("10s", "5m", "1h30m", "500ms")] == [10.0, 300.0, 5400.0, 0.5]
     sizes = [least_size({"minClusterSize": size}, 3) for size in (1, "50%", "100%")]
     assert (sizes, least_size({}, 3)) == ([1, 2, 3], 1)

@@ -1,4 +1,4 @@
-"""The scenario files themselves: complete, well-formed, told truly in the documentation."""
+"""The scenario files are complete and well-formed."""
 
 from __future__ import annotations
 

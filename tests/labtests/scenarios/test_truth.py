@@ -15,7 +15,7 @@ from hasteward_lab.state import state_dir
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2)]
 
 ALL = load.all_scenarios()
-# In every run one for each verdict; the others when there is time.
+# One scenario for each verdict by default; the others in long runs.
 VERDICTS = {each.expect.authority: each for each in reversed(ALL) if not each.long}
 QUICK = list(VERDICTS.values())
 LONG = [each for each in ALL if each not in QUICK]

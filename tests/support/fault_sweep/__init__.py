@@ -1,1 +1,1 @@
-"""One table of faults and the two worlds it is played in: on fakes, and on the lab."""
+"""One table of faults, with drivers that run it on fakes and on the lab."""

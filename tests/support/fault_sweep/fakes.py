@@ -1,4 +1,4 @@
-"""One point of the fault table, played on fakes: the whole command line, a virtual clock, no server."""
+"""Runs one point of the fault table on fakes: the whole command line, a virtual clock, no server."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Done:
     err: str
 
 
-#: which call of the fake repository a call of the table is, and its count in a run
+#: Maps the table's repository calls to the fake repository's method and call number.
 STORE_CALLS = {
     ("backup", "open"): ("open", 1),
     ("backup", "save"): ("save.write", 2),
@@ -58,7 +58,7 @@ STORE_CALLS = {
     ("restore", "manifest"): ("read_small", 1),
     ("restore", "read"): ("read.chunk", 2),
 }
-#: as above, for the moments of signals
+#: The same mapping for the moments at which signals are sent.
 MOMENTS = {
     ("backup", "open"): ("open", 1),
     ("backup", "dump"): ("save.write", 3),
@@ -90,7 +90,7 @@ TROUBLES: dict[str, tuple[type[HastewardError], str]] = {
 
 
 def trouble(name: str) -> HastewardError:
-    """What the restic adapter raises for it (tests/core/adapters/restic shows that)."""
+    """The error that the restic adapter raises for this repository fault."""
     kind, code = TROUBLES.get(name, (RunFailed, "restic.failed"))
     return kind(f"the repository failed: {name}", code=code)
 
@@ -112,18 +112,18 @@ def api_error(code: int) -> HastewardError:
 
 @dataclass
 class SweepWorld:
-    """Everything a run needs, faked, and one fault at a time in it."""
+    """A fully faked environment for a run, with one injected fault at a time."""
 
     folder: Path
     server: Server = field(default_factory=Server)
     clock: SweepClock = field(default_factory=SweepClock)
     counts: dict[str, int] = field(default_factory=dict)
-    #: name of the call, which one of them, and what then happens
+    #: call name, call number, and the effect
     strikes: list[tuple[str, int, Callable[[], None]]] = field(default_factory=list)
     dead: HastewardError | Killed | None = None
-    #: stored bytes as they were before they rotted
+    #: the original bytes of corrupted snapshots
     kept: dict[str, bytes] = field(default_factory=dict)
-    #: how often the fault was met
+    #: how often the fault fired
     struck: int = 0
 
     def __post_init__(self) -> None:
@@ -164,7 +164,7 @@ class SweepWorld:
 
     def _called(self, name: str) -> None:
         if name == "exec":
-            return  # told with its command
+            return  # reported separately, with its command
         self._count(name)
         self._count(ANY_API)
         self._fail_if_dead()
@@ -199,7 +199,7 @@ class SweepWorld:
         self.strikes.append((call, which, act))
 
     def arm(self, point: table.Point) -> None:
-        """Put the point's fault in force."""
+        """Inject the point's fault."""
         verb = "restore" if point.verb == "export" else point.verb
         match point.injection:
             case table.Frame(stream, channel, damage, place):
@@ -222,7 +222,7 @@ class SweepWorld:
                 self._arm_gone(what, moment)
 
     def fail_call(self, k: int, code: int | str) -> None:
-        """The k-th call fails, of the API with a status or (`store`) of the repository."""
+        """Fail the k-th API call with status `code`, or the k-th repository call if `code` is `store`."""
         if code == "store":
             self._strike(ANY_STORE, k, _raising(trouble("full")))
         else:
@@ -277,7 +277,7 @@ class SweepWorld:
             error = gone[what]
 
             def go() -> None:
-                # the exec itself still began; every call after it meets with this
+                # The exec itself starts; every later call fails with this error.
                 self.strikes.append(("exec toyswap", 0, _raising(error)))
                 if what == "api":
                     self.strikes += [(name, 0, _raising(error)) for name in API_CALLS["lease.release"]]
@@ -285,7 +285,7 @@ class SweepWorld:
             self._strike(f"exec {PROGRAM[moment]}", 1, go)
 
     def _rot(self, what: str) -> None:
-        """The stored bytes of the latest data snapshot are no longer the ones that were saved."""
+        """Corrupt the stored bytes of the latest data snapshot."""
         data = next(snapshot for snapshot in self.repository.listed if snapshot.tags.type == "backup")
         self.struck += 1
         stored = bytearray(self.repository.files[data.id])
@@ -299,13 +299,13 @@ class SweepWorld:
         self.repository.files[data.id] = bytes(stored)
 
     def disarm(self) -> None:
-        """End the fault; what it did stays."""
+        """Remove the fault, but not its effects."""
         self.strikes.clear()
         self.server.dies.clear()
         self.kubernetes.accident = None
         self.dead = None
         self.repository.files |= self.kept
-        # a Lease that could not be given back is waited for; all others must be free at once
+        # Let an unreleased Lease expire; in all other cases it must be free at once.
         if self.holder:
             self.clock.sleep(600)
 
@@ -315,13 +315,13 @@ class SweepWorld:
         return str(leases[0]["spec"]["holderIdentity"]) if leases else ""
 
     def restored_by_hand(self) -> None:
-        """Put a proven backup there and damage what is live, as a restore finds it."""
+        """Prepare for a restore: take a proven backup, then damage the live data."""
         self.target.unlink(missing_ok=True)
         assert self.run("backup").code == 0
         self.server.live = OLD
 
     def all_proven_backups(self) -> list[bytes]:
-        """The bytes of every snapshot that counts, each read from the store."""
+        """The stored bytes of every proven snapshot."""
         from hasteward.domain.snapshot import entries
 
         proven = [entry for entry in entries(self.repository.listed) if entry.proven]

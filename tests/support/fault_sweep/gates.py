@@ -1,4 +1,4 @@
-"""Moments of a run that can be waited for: something is held there until it is let go."""
+"""Gates that hold a run at a known point until the test releases it."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def wait_for(condition: Callable[[], object], what: str) -> None:
 
 
 class Gate(Protocol):
-    """Closed when it is made; `reached` waits until the run stands before it."""
+    """Starts closed; `reached` waits until the run is blocked at the gate."""
 
     def reached(self) -> None: ...
 
@@ -31,7 +31,7 @@ class Gate(Protocol):
 
 
 class StoreGate:
-    """A request of restic's that is not answered."""
+    """Holds a restic request without answering it."""
 
     def __init__(self, backend: Any, *steps: tuple[str, str, int]) -> None:
         self._backend = backend
@@ -45,7 +45,7 @@ class StoreGate:
 
 
 class StreamGate:
-    """An exec that stands still after some bytes."""
+    """Stalls an exec after some bytes."""
 
     def __init__(self, lab: Any, **fault: Any) -> None:
         self._lab = lab
@@ -60,7 +60,7 @@ class StreamGate:
 
 
 class LockGate:
-    """A table that the dump has to wait for."""
+    """Locks a table, so that the dump has to wait."""
 
     LOCK = "BEGIN; LOCK TABLE t IN ACCESS EXCLUSIVE MODE; SELECT pg_sleep(50);"
     WAITING = "SELECT count(*) FROM pg_locks WHERE NOT granted"
@@ -82,14 +82,14 @@ class LockGate:
         wait_for(lambda: self._lab.psql(self._pod, self.WAITING) != "0", "a dump that waits for the lock")
 
     def release(self) -> None:
-        # a pod that was deleted took the lock with it
+        # If the pod was deleted, the lock is gone already.
         with contextlib.suppress(LabError):
             self._lab.psql(self._pod, self.END)
         self._thread.join(_PATIENCE)
 
 
 class Door:
-    """A way to the API that can be shut: every connection through it ends, and nobody gets in."""
+    """A TCP proxy to the API. Closing it drops all connections and refuses new ones."""
 
     def __init__(self, port: int) -> None:
         self._target = port
@@ -130,7 +130,7 @@ class Door:
 
 
 def processes(needle: str) -> dict[int, list[str]]:
-    """The restics of the repository whose URL this is, and their helpers: pid and words."""
+    """The restic processes for this repository URL and their helpers, as argv by PID."""
     found: dict[int, list[str]] = {}
     parents: dict[int, tuple[int, list[str]]] = {}
     for entry in Path("/proc").glob("[0-9]*"):

@@ -1,4 +1,4 @@
-"""One point of the fault table, played on the lab: real servers, real restic, the real command line."""
+"""Runs one point of the fault table on the lab: real servers, real restic, the real command line."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from fault_sweep.gates import Door, Gate, LockGate, StoreGate, StreamGate, proce
 WHERE = ("-e", "cnpg", "-c", "pg", "-n", "db")
 PASSWORD = "correct horse battery"
 TOOLS = Path(__file__).parents[3] / ".tools" / "bin"
-#: what the command of each exec contains, and no other one
+#: A substring that identifies the command of each exec.
 MATCH = {
     "dump": "pg_dump --no-owner --no-privileges --encoding=UTF8 -d dbname='app'",
     "load": "synchronous_commit=off",
@@ -36,7 +36,7 @@ VERBS: dict[str, tuple[str, ...]] = {
     "restore": ("--database", "app", "--yes", "--no-keep-old"),
     "export": ("-o", "export.sql.gz", "--force"),
 }
-#: the requests by which a call of the store is told apart: every restic begins with GET config
+#: The HTTP requests that identify each repository call; every restic run starts with GET config.
 STEPS: dict[tuple[str, str], tuple[tuple[str, str, int], ...]] = {
     ("backup", "open"): (("GET", "config", 1),),
     ("backup", "save"): (("POST", "locks", 1),),
@@ -100,7 +100,7 @@ class Forks:
 
 @dataclass
 class LabWorld:
-    """The lab, a repository behind a REST backend with accidents, and one fault at a time."""
+    """The lab and a repository behind a fault-injecting REST backend, with one fault at a time."""
 
     lab: Any
     backend: Any
@@ -108,27 +108,27 @@ class LabWorld:
     folder: Path
     pristine: Path
     environment: dict[str, str]
-    #: the rows of the database as they are backed up, and as a restore finds them
+    #: the database's rows at backup time, and after the damage
     content: str = ""
     damaged: str = ""
-    #: the stored file, and how long the section that is loaded is in it
+    #: the stored file, and the length of the section that is loaded
     whole: bytes | None = None
     load_bytes: int = 0
     clock: dict[str, Any] | None = None
-    #: changes of the environment for the struck run only
+    #: environment overrides for the faulty run only
     changed: dict[str, str] = field(default_factory=dict)
-    #: what is done while the run is held at a gate
+    #: `act` is called while the run is held at `gate`
     gate: Gate | None = None
     act: Callable[[int], None] | None = None
-    #: faults of the API that nothing met with: a test of nothing
+    #: API faults that never fired, which would make the test vacuous
     missed: list[Any] = field(default_factory=list)
-    #: put right what the fault left, in this order
+    #: cleanup steps, in order
     afterwards: list[Callable[[], None]] = field(default_factory=list)
 
     # -- running
 
     def run(self, verb: str, *extra: str) -> Done:
-        """Run a verb to its end; with a gate, do the act there."""
+        """Run a command to its end; if a gate is set, call `act` when the run reaches it."""
         argv = [*verb.split(), *(() if verb == "get backups" else WHERE), *VERBS.get(verb, ()), *extra]
         pid = self.forks.start(argv, self.environment | self.changed, self.folder, self.clock)
         try:
@@ -146,7 +146,7 @@ class LabWorld:
         return Done(code, (self.folder / "err").read_text())
 
     def prepare(self) -> None:
-        """Fill the database, make the one good backup, and learn what it holds."""
+        """Fill the database, take one good backup, and record its content."""
         self.sql(CONTENT, "app")
         self.content = self.live()
         done = self.run("backup", "--output", "json")
@@ -189,7 +189,7 @@ class LabWorld:
         return str(self.lab.psql(self.lab.primary, text, database))
 
     def reset(self) -> None:
-        """The repository with its one good backup, and nothing else."""
+        """Reset the repository to its one good backup."""
         shutil.rmtree(self.backend.root)
         shutil.copytree(self.pristine, self.backend.root)
         self.target.unlink(missing_ok=True)
@@ -197,7 +197,7 @@ class LabWorld:
     # -- the fault
 
     def arm(self, point: table.Point) -> list[str]:
-        """Put the fault in force; more arguments for the run."""
+        """Inject the fault; returns extra arguments for the run."""
         store = "restore" if point.verb == "export" else point.verb
         match point.injection:
             case table.Frame():
@@ -260,7 +260,7 @@ class LabWorld:
             self.gate = StoreGate(self.backend, *STEPS[verb, call])
             self.act = lambda _pid: self._signal_restic(signal.SIGKILL, manifest=call == "manifest")
         else:
-            # no answer at all is a time-out
+            # Code 0 means no response, which causes a timeout.
             self.backend.strike(*STEPS[verb, call], code=STATUS.get(trouble, 0))
 
     def _rot(self, how: str) -> None:
@@ -276,7 +276,7 @@ class LabWorld:
         pack.write_bytes(content)
 
     def _lock(self) -> None:
-        """Somebody's prune holds the repository, and stands still."""
+        """Hold the repository's lock with a stopped prune."""
         held = self.backend.strike(("POST", "locks", 1), ("GET", "index", 1))
         environment = self.environment | {"RESTIC_REPOSITORY": self.backend.url}
         child = subprocess.Popen(
@@ -286,7 +286,7 @@ class LabWorld:
         child.send_signal(signal.SIGSTOP)
 
         def end() -> None:
-            # in order: a prune that is killed leaves a lock, and that is not ours to judge
+            # Let the prune finish: killing it would leave a stale lock that is not the run's fault.
             child.send_signal(signal.SIGCONT)
             child.wait(60)
 
@@ -298,7 +298,7 @@ class LabWorld:
         return {pid: words for pid, words in running.items() if words[0].endswith("restic")}
 
     def _signal_restic(self, number: int, *, manifest: bool = False) -> None:
-        """Send a signal to the restic at work: of two, the one that saves the manifest, or the other."""
+        """Signal the running restic; if there are two, `manifest` selects the one that saves the manifest."""
         restics = self._restics()
         told = {pid for pid, words in restics.items() if any("manifest.json" in word for word in words)}
         chosen = (told if manifest else set(restics) - told) or set(restics)
@@ -306,11 +306,11 @@ class LabWorld:
         for pid in chosen:
             os.kill(pid, number)
         if isinstance(self.gate, StoreGate):
-            # answered at once, it could be done before it has noticed its signal
+            # Wait for its exit; if the gate opened at once, it could finish before handling the signal.
             wait_for(lambda: not chosen & set(self._restics()), "the end of a restic that got a signal")
 
     def _signal_helper(self, number: int) -> None:
-        """The dump may wait for its lock before restic has come so far as to start its helper."""
+        """Signal restic's helper, which may start only after the dump is already waiting for its lock."""
 
         def helpers() -> list[int]:
             running = processes(self.backend.url)
@@ -342,7 +342,7 @@ class LabWorld:
 
     def _arm_signal(self, verb: str, point: table.Signal) -> None:
         number = signal.Signals[point.signal]
-        # the store is what a reading restic waits for, whoever then waits for restic
+        # During a restore, restic can only be held at a read from the store.
         moment = "read" if (verb, point.process) == ("restore", "restic") else point.moment
         self.gate = self._gate_at(verb, moment)
         match point.process:
@@ -389,7 +389,7 @@ class LabWorld:
             self.door.shut()
 
     def disarm(self) -> None:
-        """End the fault; what it did to the world stays."""
+        """Remove the fault, but not its effects."""
         self.missed = [row for row in self.lab.faults() if not row["met"]]
         self.lab.clear_faults()
         self.backend.calm()
@@ -409,7 +409,7 @@ def settle(world: LabWorld) -> None:
     def answers() -> bool:
         try:
             return world.live() != ""
-        except Exception:  # noqa: BLE001 - whatever it says meanwhile
+        except Exception:  # noqa: BLE001 - any error means not ready yet
             return False
 
     wait_for(answers, "a database that answers")

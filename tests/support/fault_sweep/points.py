@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from itertools import product
 
 KILLED = -9
-#: what the end of the process may be when the work failed, or when the proof did
+#: exit codes
 FAILED, UNPROVEN, REFUSED, STOPPED = 1, 22, 21, 130
 DEPENDENCY, NO_REPOSITORY, LOCKED, WRONG_PASSWORD = 4, 10, 11, 12
 
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """Something happens to the frames of one exec: see `hasteward_lab.damage`. `stream` names the exec."""
+    """Damage to the frames of the exec named `stream`: see `hasteward_lab.damage`."""
 
     stream: str
     channel: str
@@ -45,7 +45,7 @@ class Api:
 
 @dataclass(frozen=True, slots=True)
 class Store:
-    """A call of the repository meets with `trouble`."""
+    """A repository call fails with `trouble`."""
 
     call: str
     trouble: str
@@ -62,7 +62,7 @@ class Signal:
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """At `moment` the wall clock jumps by `seconds`; with `asleep` the machine was suspended for so long."""
+    """At `moment` the wall clock jumps by `seconds`; `asleep` simulates a suspend of that length."""
 
     seconds: int
     moment: str
@@ -82,7 +82,7 @@ Injection = Frame | Dies | Api | Store | Signal | Clock | Gone
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """One fault: in which verb, what, and the exit statuses that answer it truly."""
+    """One fault: the command, the injection, and the acceptable exit codes."""
 
     verb: str
     injection: Injection
@@ -109,10 +109,10 @@ def _frames(stream: str, channel: str, damages: Iterable[str], places: Iterable[
 
 
 def _answers(verb: str, stream: str) -> Iterator[Point]:
-    """Losses of stderr, status and close, which every exec has."""
+    """Faults in the stderr, status and close frames, which every exec has."""
     for channel in ("stderr", "status"):
         yield from _points(verb, _frames(stream, channel, LOSSES, ["middle"]), UNPROVEN)
-    # stderr is only words: a change to them is no loss of data
+    # Damage to stderr loses no data.
     yield from _points(
         verb, _frames(stream, "stderr", ("flip", "duplicate", "missing", "early", "late"), ["middle"]), 0
     )
@@ -120,7 +120,7 @@ def _answers(verb: str, stream: str) -> Iterator[Point]:
     yield from _points(verb, _frames(stream, "status", ("flip",), ALL), UNPROVEN)
     yield from _points(verb, _frames(stream, "status", ("missing", "late", "early"), ["middle"]), UNPROVEN)
     yield from _points(verb, _frames(stream, "status", ("duplicate", "false"), ["middle"]), 0)
-    # all is said before the close
+    # The close frame comes after all data and the status.
     how = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
     yield from _points(verb, _frames(stream, "close", how, ["middle"]), 0)
     yield from _points(verb, _frames(stream, "close", ("early",), ["middle"]), UNPROVEN)
@@ -142,7 +142,7 @@ def _load() -> Iterator[Point]:
     whole = (*LOSSES, "flip", "duplicate", "missing", "late", "false")
     yield from _points("restore", _frames("load", "stdout", whole, ["middle"]), UNPROVEN)
     yield from _answers("restore", "load")
-    # a lost answer to the swap leaves the new data live or the old; which, the engine may be able to find out
+    # If the swap's answer is lost, the new or the old data is live; the engine may find out which.
     for channel in ("stdout", "status"):
         injections = _frames("swap", channel, (*LOSSES, "flip", "missing"), ["middle"])
         yield from _points("restore", injections, 0, FAILED, UNPROVEN)
@@ -156,7 +156,7 @@ def _api() -> Iterator[Point]:
             # the real client sends a throttled write again; the fake one does not
             taken = {409: (REFUSED,), 429: (0, DEPENDENCY)}.get(code, (DEPENDENCY,))
             yield from _points(verb, [Api("lease.take", code)], *taken)
-            # the work is done when the Lease is given back; that this failed costs the next run some waiting
+            # Releasing the Lease comes after the work; a failure only makes the next run wait.
             yield from _points(verb, [Api("lease.release", code)], 0)
             for stream in streams:
                 yield from _points(verb, [Api(f"exec.{stream}", code)], FAILED, DEPENDENCY)
@@ -179,7 +179,7 @@ _ROTTEN = {
     "short": (FAILED, UNPROVEN),
     "lost": (FAILED, UNPROVEN),
 }
-#: the calls of the repository in each verb, and what they can meet with
+#: The repository calls of each command, and their possible faults.
 STORE_TROUBLES = {
     "backup": {
         "open": _OPEN,
@@ -199,7 +199,7 @@ def _store() -> Iterator[Point]:
                 yield from _points(verb, [Store(call, trouble)], *exits)
 
 
-#: for each moment of a verb the processes that are at work then
+#: The processes that are running at each moment of a command.
 AT_WORK = {
     ("backup", "open"): ("hasteward",),
     ("backup", "dump"): ("hasteward", "restic", "helper", "producer"),
@@ -228,7 +228,7 @@ def _clocks() -> Iterator[Point]:
     for verb, moment in (("backup", "dump"), ("restore", "load")):
         jumps: list[Injection] = [Clock(seconds, moment) for seconds in (day, -day, hour, -hour)]
         yield from _points(verb, jumps, 0)
-    # a backup gives up nothing to a run that took the Lease meanwhile; a restore must not swap any more
+    # If another run took the Lease meanwhile, a backup may still finish, but a restore must not swap.
     yield from _points("backup", [Clock(120, "dump", asleep=True)], 0)
     yield from _points("restore", [Clock(120, "load", asleep=True)], REFUSED)
 

@@ -1,8 +1,8 @@
-"""Runs the command line in forks of one process that has loaded it already: 40 runs for the imports of one.
+"""Runs the command line in forks of one preloaded process, to pay for the imports only once.
 
-Reads one JSON document per line: `argv`, `environment`, `folder`, `out`, `err` and perhaps `clock` start a
-run and are answered with its pid; `wait` is answered with the exit status (negative for a signal). Every run
-is a process of its own, with the real `main`.
+Reads one JSON document per line. `argv`, `environment`, `folder`, `out`, `err` and optionally `clock` start a
+run and are answered with its PID; `wait` is answered with the exit status (negative for a signal). Every run
+is its own process and calls the real `main`.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def preload() -> None:
 
 
 def jump(how: dict[str, Any]) -> None:
-    """Let this process's clocks jump when it starts the exec that `match` is part of."""
+    """Make this process's clocks jump when it starts an exec that contains `match`."""
     from datetime import timedelta
 
     from hasteward.adapters.kubernetes.rest import KubernetesApi

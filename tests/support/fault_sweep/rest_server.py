@@ -1,4 +1,4 @@
-"""restic's REST backend over a repository's directory, with accidents: another answer, or none at all."""
+"""A restic REST backend over a local repository that can fail or hold requests."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ Step = tuple[str, str, int]
 
 @dataclass
 class Accident:
-    """Strikes at the last of `steps` (method, kind of file, count), each counted from the one before.
+    """Fires at the last of `steps` (method, file type, count), each counted from the previous one.
 
-    `code` is the answer from then on, for requests of that kind; 0 is no answer until `release`.
+    From then on such requests get status `code`; 0 holds them until `release`.
     """
 
     steps: list[Step]
@@ -27,7 +27,7 @@ class Accident:
     count: int = 0
 
     def meets(self, method: str, kind: str) -> bool:
-        """Count a request; whether it is struck."""
+        """Count a request; returns whether the fault applies to it."""
         if self.released.is_set():
             return False
         wanted, which, number = self.steps[0]
@@ -49,11 +49,11 @@ class Backend:
     def __init__(self, root: Path) -> None:
         self.root = root
         self.accident: Accident | None = None
-        #: names of files that it has, and cannot read: it answers `unreadable_code` for each
+        #: files that exist but are answered with `unreadable_code`
         self.unreadable: frozenset[str] = frozenset()
         self.unreadable_code = 500
         self.log: list[tuple[str, str, int]] = []
-        #: what the requests said of who sends them
+        #: the credentials that requests presented
         self.shown: set[str] = set()
         self.lock = threading.Lock()
         backend = self
@@ -72,7 +72,7 @@ class Backend:
         return self.accident
 
     def calm(self) -> None:
-        """End the accident; a request that hangs is let go, unanswered."""
+        """Remove the fault; held requests are released without a response."""
         if self.accident is not None:
             self.accident.released.set()
         self.accident = None
@@ -98,7 +98,7 @@ class _Handler(BaseHTTPRequestHandler):
     home: Backend
 
     def log_message(self, *_words: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
     def _serve(self) -> None:
         parts = [part for part in urlsplit(self.path).path.split("/") if part]

@@ -1,4 +1,4 @@
-"""What is faked in the fault sweep: the toy and its server, a clock that can be set, a store that tells."""
+"""The fakes of the fault sweep: the toy engine and its server, a settable clock, and a repository."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class Server(ToyServers):
 
 
 class SweepClock(VirtualClock):
-    """A virtual clock whose wall can be set."""
+    """A virtual clock whose wall time can jump."""
 
     wall = timedelta()
     woke_after = 0.0
@@ -76,7 +76,7 @@ class SweepClock(VirtualClock):
 
 
 class SweepRepository(FakeRepository):
-    """Also tells when a snapshot was committed."""
+    """Also reports when a snapshot is committed."""
 
     @contextlib.contextmanager
     def save(

@@ -1,4 +1,4 @@
-"""The real frame pump on a wire in memory: every byte of the protocol, no socket, no waiting."""
+"""Runs the real exec protocol code over an in-memory connection, without sockets or waiting."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hasteward_lab.damage import NORMAL_CLOSE, SUCCESS, Frame, damaged
 
 _NUMBER = {"stdout": 1, "stderr": 2, "status": 3}
 _NAME: dict[Channel, Any] = {Channel.STDOUT: "stdout", Channel.STDERR: "stderr"}
-#: the pump reads before it looks at the clock, so this only shortens a real stall
+#: The pump reads before it checks the clock, so this short timeout only affects real stalls.
 _STALL_SECONDS = 0.001
 _LOST = {
     "cut": "the connection ended without a close frame",
@@ -26,7 +26,7 @@ _LOST = {
 
 @dataclass(frozen=True, slots=True)
 class Accident:
-    """Strikes the exec whose command contains `match`; of stdin at the `place` byte of `size`."""
+    """Damages the exec whose command contains `match`; for stdin, at position `place` of `size` bytes."""
 
     match: str
     channel: str
@@ -40,10 +40,10 @@ class Accident:
 
 
 class WireKubernetes(FakeKubernetes):
-    """`FakeKubernetes` whose exec speaks the real protocol. `accident` is struck once it is there."""
+    """A `FakeKubernetes` whose exec uses the real protocol, and applies `accident` if it is set."""
 
     accident: Accident | None = None
-    #: told every command before it runs
+    #: called with every command before it runs
     on_exec: Any = staticmethod(lambda _command: None)
 
     @contextlib.contextmanager
@@ -135,7 +135,7 @@ class Wire:
                 self._told, self._lost = [], lost
 
     def _conclude(self) -> None:
-        if self._concluded:  # who said everything is only waiting for the end of its input
+        if self._concluded:  # a process that has sent everything only waits for EOF
             return
         self._concluded = True
         self._process.send(bytes(self._input))
@@ -158,7 +158,7 @@ class Wire:
 
 
 def _frames(process: ExecStream) -> Iterator[Frame]:
-    """What a process says, as messages of the protocol."""
+    """A process's output as protocol frames."""
     while (item := process.receive()) is not None:
         match item:
             case Output(channel, data):
