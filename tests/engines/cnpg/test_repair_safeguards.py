@@ -10,11 +10,12 @@ from typing import Any
 import pytest
 from heal_kit import CLUSTER, SICK, make
 from hidden_model import Event, Sight, World, played, shown
+from plans import Planner
 
 from hasteward import testing
 from hasteward.domain.errors import Refused
 from hasteward.domain.reading import Absent, Known, Unread
-from hasteward.domain.repair import RepairRequest
+from hasteward.domain.repair import RELEASE, RepairRequest
 from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import Refusal, Rule
 from hasteward.pipelines.repair.gates import decide
@@ -31,6 +32,7 @@ from hasteward_cnpg.evidence import ClaimState, Evidence, Trouble
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.logs import troubles
 from hasteward_cnpg.facts.scratch import Captured, settings
+from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import FENCED_INSTANCES, RECONCILIATION
 from hasteward_cnpg.restore.gates import check_cluster
@@ -40,15 +42,6 @@ ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 
 def repair(world: testing.World, **request: Any) -> RepairResult:
     return world.repair(ENGINE, RepairRequest(escrow=False, **request))
-
-
-def planned(state: str, **request: Any) -> list[str]:
-    """What a repair would do, in words."""
-    _, world = make(state)
-    world.approval.answer = False
-    repair(world, **request)
-    (plan,) = world.approval.plans
-    return [step.text for step in plan.steps]
 
 
 #: the primary went on alone, and pg-2 was promoted beside it with all that there was: it is ahead
@@ -306,25 +299,16 @@ def test_a_scratch_server_neither_follows_nor_archives_nor_logs_elsewhere() -> N
 
 
 def test_the_operator_looks_away_before_the_pod_goes_and_looks_again_before_it_comes_back() -> None:
-    words = (
-        "fence pg-3",
-        "pause reconciliation",
-        "delete pod pg-3",
-        "start a helper",
-        "read the position",
-        "clone pg-1",
-    )
-    after = (
-        "delete the helper pod",
-        "resume reconciliation",
-        "remove our fence of pg-3",
-        "wait until",
-    )
+    _, world = make("stuck, no room")
+    planned, world.approval.answer = Planner(plugin), False
 
-    steps = planned("stuck, no room")
-    places = [next(n for n, step in enumerate(steps) if word in step) for word in (*words, *after)]
+    world.repair(planned.engine, RepairRequest(escrow=False))
 
-    assert places == sorted(places)
+    assert [(act.kind, act.args["of"]) if act.kind == RELEASE else act.kind for act in planned.acts] == [
+        *(Kind.FENCE, Kind.PAUSE, Kind.REMOVE, Kind.HELPER, Kind.VERIFY, Kind.EMPTY, Kind.CLONE, Kind.ADOPT),
+        *((RELEASE, kind) for kind in (Kind.HELPER, Kind.PAUSE, Kind.FENCE)),
+        Kind.REJOIN,
+    ]
 
 
 def test_while_a_member_is_cloned_the_operator_is_told_to_look_away_and_afterwards_no_more() -> None:

@@ -10,15 +10,19 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from plans import Planner
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Diagnosis, TriageReport
+from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, SECRETS, Json, PodRef
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts import shell
 from hasteward_galera.plugin import plugin
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, STORAGE_CLASSES, ZERO
@@ -347,6 +351,7 @@ class Stage:
     world: World = field(default_factory=World)
     reporter: RecordingReporter = field(default_factory=RecordingReporter)
     approval: Approval = field(default_factory=Approval)
+    planned: Planner = field(default_factory=lambda: Planner(plugin))
 
     def context(self, depth: Depth = Depth.PLAIN) -> EngineContext:
         clock = VirtualClock()
@@ -354,6 +359,13 @@ class Stage:
         self.api.clock = clock
         return EngineContext(
             self.api, clock, self.reporter, Run("a" * 16, clock.now()), self.approval, depth=depth
+        )
+
+    def plan(self, **request: Any) -> RepairResult:
+        """A dry run of a repair; its acts are then in `planned`."""
+        self.approval.answer = False
+        return repair(
+            self.planned.engine, self.context(), CLUSTER, FakeRepository(), RepairRequest(**request)
         )
 
     def triage(self, *, deep: bool = False) -> TriageReport:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from galera_kit import CLUSTER, ENGINE, Stage, ids
+from galera_kit import CLUSTER, Stage, ids
 
 from hasteward import Health, TriageReport
 from hasteward.domain.errors import Refused
-from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.run import repair
 from hasteward.ports.kubernetes import ApiForbidden
-from hasteward.testing.repository import FakeRepository
+from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.plugin import plugin
 
 #: the clock of a stage
@@ -91,16 +89,15 @@ def test_the_last_seconds_of_a_recovery_are_left_to_the_operator(
 def test_a_switch_of_the_primary_that_would_not_come_is_not_planned(
     stage: Stage, spec: dict[str, Any], conditions: dict[str, Any]
 ) -> None:
-    stage.world.spec, stage.world.conditions, stage.approval.answer = spec, conditions, False
-    request = RepairRequest(instance=0, force=True)
+    stage.world.spec, stage.world.conditions = spec, conditions
 
     with pytest.raises(Refused, match="db-0 is the primary"):
-        repair(ENGINE, stage.context(), CLUSTER, FakeRepository(), request)
+        stage.plan(instance=0, force=True)
     stage.world.stop("db-0", restarts=5)
     stage.world.among("db-1", "db-2")
-    repair(ENGINE, stage.context(), CLUSTER, FakeRepository(), request)
+    stage.plan(instance=0, force=True)
 
-    assert not [step for step in stage.approval.plans[-1].steps if "the primary" in step.text]
+    assert Kind.SWITCH_PRIMARY not in stage.planned.kinds()
 
 
 def test_without_the_right_to_query_servers_their_probes_count(stage: Stage) -> None:

@@ -6,14 +6,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from galera_kit import CLUSTER, ENGINE, OTHER, ZERO, Stage, U, found, grastate, ids, node
+from galera_kit import OTHER, ZERO, Stage, U, found, grastate, ids, node
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.plan import Reversal
-from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.testing.repository import FakeRepository
+from hasteward_galera.plan.kinds import Kind
 
 REPAIR = "hasteward repair -e galera -c db -n db"
 
@@ -24,42 +21,8 @@ def latch(stage: Stage, message: str = "Galera not ready", minutes: int = 1) -> 
     stage.world.latched = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC) - timedelta(minutes=minutes)
 
 
-def plan(stage: Stage, **request: Any) -> RepairResult:
-    stage.approval.answer = False
-    return repair(ENGINE, stage.context(), CLUSTER, FakeRepository(), RepairRequest(**request))
-
-
-def steps(stage: Stage) -> list[str]:
-    return [step.text for step in stage.approval.plans[-1].steps]
-
-
 def remedies(report: TriageReport) -> list[str]:
     return [one.remediation.value for one in report.assessments]
-
-
-def test_the_member_with_all_data_starts_and_everything_before_that_can_be_undone(stage: Stage) -> None:
-    stage.world.kill(100, 102, 101)
-
-    plan(stage)
-
-    assert steps(stage) == [
-        "suspend the MariaDB and wait until the operator is idle",
-        "scale the StatefulSet to 0 and wait until no server runs",
-        "read the position of every member again, now that they are stopped",
-        "remove bootstrap flags and the last view from db-0, so that it can only join",
-        "remove bootstrap flags and the last view from db-2, so that it can only join",
-        "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1",
-        "scale the StatefulSet to 3: db-1 starts the cluster, and the others join it",
-        "wait until db-1 is Synced in a Primary component",
-        "remove 1-bootstrap.cnf from db-1, so that it only joins after its next restart",
-        "wait until db-0 is Synced in the same component as db-1",
-        "wait until db-2 is Synced in the same component as db-1",
-        "remove the copies of the files that were changed",
-        "set GaleraReady to True once the pods are ready, or the resumed operator would stop all members",
-        "resume the MariaDB",
-    ]
-    reversals = [step.reversal for step in stage.approval.plans[-1].steps]
-    assert reversals.index(Reversal.FORWARD_ONLY) == 6
 
 
 def test_triage_names_the_repair_as_the_next_command(stage: Stage) -> None:
@@ -80,7 +43,7 @@ def test_a_recovery_by_the_operator_that_goes_well_is_left_alone(stage: Stage) -
     stage.world.kill(100, 102, 101)
     latch(stage)
 
-    result = plan(stage)
+    result = stage.plan()
 
     assert stage.approval.plans == []
     assert result.waiting[0] == "waiting for db-0: mariadb-operator is recovering the cluster"
@@ -104,7 +67,7 @@ def test_while_the_operator_stops_the_members_nobody_is_told_to_delete_a_claim(s
     latch(stage)
 
     with pytest.raises(Refused) as caught:
-        plan(stage)
+        stage.plan()
 
     said = caught.value.message
     assert said.startswith("waiting for db-0, db-1, db-2: mariadb-operator is recovering the cluster; until")
@@ -151,9 +114,9 @@ def test_a_recovery_that_is_stuck_is_taken_over(
     latch(stage, message, minutes)
     stage.world.galera = galera
 
-    plan(stage)
+    stage.plan()
 
-    assert "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1" in steps(stage)
+    assert stage.planned.members(Kind.FIRST) == ["db-1"]
     assert found(stage.triage(deep=True), "galera-operator-stuck").remedy == REPAIR
 
 
@@ -163,9 +126,9 @@ def test_op1082_the_operator_waits_for_a_pod_that_finds_no_node(stage: Stage) ->
     stage.world.servers["db-2"].scheduled = False
     latch(stage)
 
-    plan(stage)
+    stage.plan()
 
-    assert "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1" in steps(stage)
+    assert stage.planned.members(Kind.FIRST) == ["db-1"]
     stuck = found(stage.triage(deep=True), "galera-operator-stuck")
     assert stuck.summary.endswith("it waits for db-2, whose pod cannot be scheduled")
 
@@ -179,10 +142,10 @@ def test_op1701_the_operator_would_start_from_an_empty_volume_because_its_flag_s
     latch(stage)
 
     report = stage.triage(deep=True)
-    plan(stage)
+    stage.plan()
 
     assert "db-2, which has safe_to_bootstrap" in found(report, "galera-operator-unsafe").summary
-    assert "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1" in steps(stage)
+    assert stage.planned.members(Kind.FIRST) == ["db-1"]
 
 
 def test_a_forced_bootstrap_that_was_left_set_would_start_an_outdated_member(stage: Stage) -> None:
@@ -190,10 +153,10 @@ def test_a_forced_bootstrap_that_was_left_set_would_start_an_outdated_member(sta
     latch(stage)
     stage.world.galera = {"recovery": {"enabled": True, "forceClusterBootstrapInPod": "db-0"}}
 
-    plan(stage)
+    stage.plan()
 
-    assert "remove forceClusterBootstrapInPod (db-0) from the MariaDB" in steps(stage)
-    assert "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1" in steps(stage)
+    assert Kind.UNFORCE in stage.planned.kinds()
+    assert stage.planned.members(Kind.FIRST) == ["db-1"]
     assert "galera-operator-unsafe" in ids(stage.triage(deep=True))
 
 
@@ -201,9 +164,9 @@ def test_a_mariadb_that_a_person_suspended_stays_suspended(stage: Stage) -> None
     stage.world.kill(100, 102, 101)
     stage.world.spec = {"suspend": True}
 
-    plan(stage)
+    stage.plan()
 
-    assert "resume the MariaDB" not in steps(stage)
+    assert Kind.RELEASE not in stage.planned.kinds()
     assert "the MariaDB stays suspended, as it was before" in stage.approval.plans[-1].notes
 
 
@@ -216,13 +179,12 @@ def test_op1108_a_member_whose_transfer_was_aborted_is_never_started_from(stage:
     for name in ("db-1", "db-2"):
         stage.world.stop(name, transfer=True, grastate=grastate(ZERO), gvwstate="", recovered=(U, 999))
 
-    plan(stage)
+    stage.plan()
 
-    first = steps(stage).index("write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-0")
-    assert steps(stage).index("capture the files of db-1 and verify them") < first
-    assert "remove bootstrap flags and the last view from db-2, so that it receives all data (SST)" in steps(
-        stage
-    )
+    kinds = stage.planned.kinds()
+    assert stage.planned.members(Kind.FIRST) == ["db-0"]
+    assert stage.planned.members(Kind.CAPTURE) == stage.planned.members(Kind.JOIN) == ["db-1", "db-2"]
+    assert Kind.CAPTURE not in kinds[kinds.index(Kind.FIRST) :]
 
 
 def test_op1905_a_higher_seqno_of_another_history_does_not_win(stage: Stage) -> None:
@@ -231,12 +193,12 @@ def test_op1905_a_higher_seqno_of_another_history_does_not_win(stage: Stage) -> 
     stage.world.stop("db-2", recovered=(OTHER, 5000), uuid=OTHER, view=(node(2, 7),), view_names=("db-2",))
 
     with pytest.raises(Refused, match="db-2 has another history") as caught:
-        plan(stage)
+        stage.plan()
     assert f"{REPAIR} --promote 1 --force" in caught.value.hint
     with pytest.raises(Refused, match="promoting db-1 gives up the branch of db-2"):
-        plan(stage, promote=1)
+        stage.plan(promote=1)
     with pytest.raises(Refused, match="always captured"):
-        plan(stage, promote=1, force=True, escrow=False)
+        stage.plan(promote=1, force=True, escrow=False)
 
 
 @pytest.mark.parametrize(("chosen", "captured"), [(1, ["db-1", "db-2"]), (2, ["db-2", "db-1"])])
@@ -246,15 +208,12 @@ def test_a_person_chooses_between_two_histories_and_every_branch_is_captured_fir
     stage.world.kill(100, 102, 0)
     stage.world.stop("db-2", recovered=(OTHER, 5000), uuid=OTHER, view=(node(2, 7),), view_names=("db-2",))
 
-    plan(stage, promote=chosen, force=True)
+    stage.plan(promote=chosen, force=True)
 
-    names = [text.split()[4] for text in steps(stage) if text.startswith("capture the files")]
-    assert names == captured, "db-0 has nothing that db-1 lacks"
-    start = next(
-        n for n, step in enumerate(stage.approval.plans[-1].steps) if "scale the Stateful" in step.text
-    )
-    assert start < steps(stage).index(f"capture the files of {captured[-1]} and verify them")
-    assert f"write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-{chosen}" in steps(stage)
+    kinds = stage.planned.kinds()
+    assert stage.planned.members(Kind.CAPTURE) == captured, "db-0 has nothing that db-1 lacks"
+    assert kinds.index(Kind.STOP_ALL) < kinds.index(Kind.CAPTURE)
+    assert stage.planned.members(Kind.FIRST) == [f"db-{chosen}"]
 
 
 def test_data_without_a_position_is_started_only_by_a_person(stage: Stage) -> None:
@@ -266,8 +225,8 @@ def test_data_without_a_position_is_started_only_by_a_person(stage: Stage) -> No
 
     assert report.authority is Authority.DIVERGED
     assert found(report, "galera-all-down").remedy == REPAIR
-    plan(stage, promote=2, force=True)
-    assert sum(text.startswith("capture the files") for text in steps(stage)) == 3
+    stage.plan(promote=2, force=True)
+    assert len(stage.planned.members(Kind.CAPTURE)) == 3
 
 
 def test_a_member_that_is_only_likely_to_be_behind_is_given_up_by_a_person(stage: Stage) -> None:
@@ -280,25 +239,25 @@ def test_a_member_that_is_only_likely_to_be_behind_is_given_up_by_a_person(stage
         stage.world.stop(name)
     stage.world.stop("db-2", recovered=(U, 50))
 
-    result = plan(stage)
+    result = stage.plan()
 
     assert result.skipped[1].endswith(
         "but db-2 may have data that it lacks; to start the cluster from it nevertheless: --promote 1 --force"
     )
-    plan(stage, promote=1, force=True)
-    assert "capture the files of db-2 and verify them" in steps(stage)
+    stage.plan(promote=1, force=True)
+    assert "db-2" in stage.planned.members(Kind.CAPTURE)
 
 
 def test_of_two_members_with_the_same_data_the_one_with_space_on_its_volume_starts(stage: Stage) -> None:
     stage.world.kill(102, 102, 101)
     stage.world.servers["db-0"].free = 0
 
-    plan(stage)
-    assert "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1" in steps(stage)
+    stage.plan()
+    assert stage.planned.members(Kind.FIRST) == ["db-1"]
 
     stage.world.servers["db-1"].free = 0
     with pytest.raises(Refused, match="the volume of db-0 is full") as caught:
-        plan(stage)
+        stage.plan()
     assert caught.value.code == "plan.full"
 
 
@@ -311,7 +270,7 @@ def test_a_member_that_cannot_be_read_stops_the_repair_by_name(stage: Stage) -> 
     stage.world.servers["db-2"].recovered = None
 
     with pytest.raises(Refused) as caught:
-        plan(stage)
+        stage.plan()
 
     assert "db-2 was not shut down cleanly, and its position was not recovered" in caught.value.message
     assert "delete claim" not in caught.value.message, "that would destroy what can be captured"
@@ -321,9 +280,9 @@ def test_a_deleted_claim_is_proof_that_its_data_is_given_up(stage: Stage) -> Non
     stage.world.kill(100, 102, 0)
     stage.world.stop("db-2", pod=False, claim=False)
 
-    plan(stage)
+    stage.plan()
 
-    assert "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1" in steps(stage)
+    assert stage.planned.members(Kind.FIRST) == ["db-1"]
 
 
 def test_a_policy_that_deletes_volumes_on_a_scale_down_stops_the_repair(stage: Stage) -> None:
@@ -331,7 +290,7 @@ def test_a_policy_that_deletes_volumes_on_a_scale_down_stops_the_repair(stage: S
     stage.world.retention = "Delete"
 
     with pytest.raises(Refused, match="scaling down deletes volumes") as caught:
-        plan(stage)
+        stage.plan()
     assert caught.value.code == "plan.retention"
 
 
@@ -341,7 +300,7 @@ def test_the_latest_data_on_a_volume_past_the_end_of_the_set_is_not_left_behind(
     stage.world.replicas = 2
 
     with pytest.raises(Refused, match="db-2 is not part of the cluster any more") as caught:
-        plan(stage)
+        stage.plan()
     assert caught.value.hint.endswith("""-p '{"spec":{"replicas":3}}'""")
 
 

@@ -1,15 +1,13 @@
-"""What a repair would do, and when it would do nothing."""
+"""What a repair would do, and when it would do nothing. The text of plans is asserted here only."""
 
 from __future__ import annotations
 
 import pytest
-from galera_kit import CLUSTER, ENGINE, OTHER, Stage, gvwstate, node
+from galera_kit import OTHER, Stage, gvwstate, node
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
-from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.testing.repository import FakeRepository
+from hasteward_galera.plan.kinds import Kind
 
 
 def crashed(stage: Stage, restarts: int = 9) -> None:
@@ -18,24 +16,18 @@ def crashed(stage: Stage, restarts: int = 9) -> None:
     stage.world.stop("db-2", gvwstate=gvwstate(*three), view=three, view_names=(), restarts=restarts)
 
 
-def dry(stage: Stage, request: RepairRequest | None = None) -> RepairResult:
-    stage.approval.answer = False
-    repository = FakeRepository()
-    return repair(ENGINE, stage.context(), CLUSTER, repository, request or RepairRequest())
-
-
-def steps(stage: Stage) -> list[tuple[str, Reversal]]:
-    return [(step.text, step.reversal) for step in stage.approval.plans[-1].steps]
+def steps(stage: Stage) -> list[str]:
+    return [step.text for step in stage.approval.plans[-1].steps]
 
 
 def test_any_member_is_made_anew_without_an_outage(stage: Stage) -> None:
     """A StatefulSet shrinks from its end alone; so it is taken away, and the pods stay."""
     crashed(stage)
 
-    result = dry(stage)
+    result = stage.plan()
 
     assert result.dry_run
-    assert [text for text, _ in steps(stage)][1:] == [
+    assert steps(stage)[1:] == [
         "suspend the MariaDB and wait until the operator is idle",
         "delete the StatefulSet and keep all pods running (--cascade=orphan)",
         "delete pod db-2; the others go on serving",
@@ -57,12 +49,10 @@ def test_any_member_is_made_anew_without_an_outage(stage: Stage) -> None:
 
 def test_everything_before_the_volume_is_emptied_can_be_taken_back(stage: Stage) -> None:
     crashed(stage)
-    dry(stage)
+    stage.plan()
 
-    reversals = [reversal for _, reversal in steps(stage)]
-
-    first = reversals.index(Reversal.FORWARD_ONLY)
-    assert steps(stage)[first][0].startswith("delete the data of db-2")
+    lasting = next(act for act in stage.planned.acts if act.reversal is Reversal.FORWARD_ONLY)
+    assert (lasting.kind, lasting.member) == (Kind.CLEAR, "db-2")
 
 
 def test_an_untargeted_repair_treats_the_member_that_needs_it(stage: Stage) -> None:
@@ -71,12 +61,37 @@ def test_an_untargeted_repair_treats_the_member_that_needs_it(stage: Stage) -> N
     stage.world.servers["db-1"].view = tuple(node(n) for n in range(3))
     stage.world.servers["db-1"].view_names = ("db-0", "db-1", "db-2")
 
-    dry(stage)
+    stage.plan()
 
-    assert [text for text, _ in steps(stage)] == [
+    assert steps(stage) == [
         "delete pod db-1; its StatefulSet recreates it on the same volume",
         "wait until db-1 is Synced in the same component as the others",
     ]
+
+
+def test_the_member_with_all_data_starts_and_everything_before_that_can_be_undone(stage: Stage) -> None:
+    stage.world.kill(100, 102, 101)
+
+    stage.plan()
+
+    assert steps(stage) == [
+        "suspend the MariaDB and wait until the operator is idle",
+        "scale the StatefulSet to 0 and wait until no server runs",
+        "read the position of every member again, now that they are stopped",
+        "remove bootstrap flags and the last view from db-0, so that it can only join",
+        "remove bootstrap flags and the last view from db-2, so that it can only join",
+        "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1",
+        "scale the StatefulSet to 3: db-1 starts the cluster, and the others join it",
+        "wait until db-1 is Synced in a Primary component",
+        "remove 1-bootstrap.cnf from db-1, so that it only joins after its next restart",
+        "wait until db-0 is Synced in the same component as db-1",
+        "wait until db-2 is Synced in the same component as db-1",
+        "remove the copies of the files that were changed",
+        "set GaleraReady to True once the pods are ready, or the resumed operator would stop all members",
+        "resume the MariaDB",
+    ]
+    reversals = [step.reversal for step in stage.approval.plans[-1].steps]
+    assert reversals.index(Reversal.FORWARD_ONLY) == 6
 
 
 def test_a_branch_is_given_up_only_by_force_and_after_its_capture(stage: Stage) -> None:
@@ -85,14 +100,14 @@ def test_a_branch_is_given_up_only_by_force_and_after_its_capture(stage: Stage) 
     stage.world.servers["db-2"].uuid = OTHER
 
     with pytest.raises(Refused, match="the members have diverged"):
-        dry(stage)
+        stage.plan()
     with pytest.raises(Refused, match="discards the branch of db-2"):
-        dry(stage, RepairRequest(instance=2))
-    dry(stage, RepairRequest(instance=2, force=True))
+        stage.plan(instance=2)
+    stage.plan(instance=2, force=True)
 
-    texts = [text for text, _ in steps(stage)]
-    capture = texts.index("capture the files of db-2 and verify them")
-    assert texts[capture + 1].startswith("delete the data of db-2")
+    kinds = stage.planned.kinds()
+    assert stage.planned.members(Kind.CAPTURE) == ["db-2"]
+    assert kinds[kinds.index(Kind.CAPTURE) + 1] == Kind.CLEAR
     assert stage.approval.plans[-1].gives_up == (
         "the branch of db-2, its data at 99999999:100, last with db-2; captured first",
     )
@@ -108,7 +123,7 @@ def test_no_force_overwrites_the_side_that_is_kept_without_a_donor(
     stage.world.among("db-2")
 
     with pytest.raises(Refused, match=match):
-        dry(stage, RepairRequest(instance=number, force=number == 0))
+        stage.plan(instance=number, force=number == 0)
 
 
 def test_without_a_component_nobody_is_overwritten(stage: Stage) -> None:
@@ -116,7 +131,7 @@ def test_without_a_component_nobody_is_overwritten(stage: Stage) -> None:
         server.primary = False
 
     with pytest.raises(Refused, match="no healthy member"):
-        dry(stage, RepairRequest(instance=1, force=True))
+        stage.plan(instance=1, force=True)
 
 
 def test_a_policy_that_deletes_volumes_stops_the_repair(stage: Stage) -> None:
@@ -124,7 +139,7 @@ def test_a_policy_that_deletes_volumes_stops_the_repair(stage: Stage) -> None:
     stage.world.retention = "Delete"
 
     with pytest.raises(Refused, match="scaling down deletes volumes") as caught:
-        dry(stage)
+        stage.plan()
 
     assert caught.value.code == "plan.retention"
 
@@ -132,6 +147,6 @@ def test_a_policy_that_deletes_volumes_stops_the_repair(stage: Stage) -> None:
 def test_a_member_that_only_crashed_is_waited_for(stage: Stage) -> None:
     crashed(stage, restarts=1)
 
-    result = dry(stage)
+    result = stage.plan()
 
     assert result.waiting == ("waiting for db-2: the kubelet restarts its container (CrashLoopBackOff)",)

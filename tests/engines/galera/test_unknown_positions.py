@@ -5,33 +5,25 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from galera_kit import CLUSTER, ENGINE, OTHER, ZERO, Stage, U, found, grastate, ids
+from galera_kit import OTHER, ZERO, Stage, U, found, grastate, ids
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
-from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.run import repair
-from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts.logs import decisive_line
+from hasteward_galera.plan.kinds import Kind
 
 REPAIR = "hasteward repair -e galera -c db -n db"
-
-
-def steps(stage: Stage, **request: Any) -> list[str]:
-    stage.approval.answer = False
-    repair(ENGINE, stage.context(), CLUSTER, FakeRepository(), RepairRequest(**request))
-    return [step.text for step in stage.approval.plans[-1].steps]
 
 
 def choices(stage: Stage, **request: Any) -> list[str]:
     """The flags of the commands that a refusal names."""
     with pytest.raises(Refused) as caught:
-        steps(stage, **request)
+        stage.plan(**request)
     return [line.partition(f": {REPAIR} ")[2] for line in caught.value.hint.splitlines() if REPAIR in line]
 
 
-def captured(texts: list[str]) -> list[str]:
-    return sorted(text.split()[4] for text in texts if text.startswith("capture the files"))
+def captured(stage: Stage) -> list[str]:
+    return sorted(stage.planned.members(Kind.CAPTURE))
 
 
 def job_fails(stage: Stage, restarts: int) -> None:
@@ -67,12 +59,14 @@ def test_damaged_files_are_captured_before_they_are_deleted_and_before_any_serve
 ) -> None:
     job_fails(stage, 2)
 
-    texts = steps(stage, promote=1, force=True)
+    stage.plan(promote=1, force=True)
 
-    last = [step.reversal for step in stage.approval.plans[-1].steps].index(Reversal.FORWARD_ONLY)
-    assert captured(texts[:last]) == ["db-2"]
-    assert texts[last].startswith("delete the files of db-2")
-    assert "InnoDB: corrupted" in texts[last]
+    kinds = stage.planned.kinds()
+    lasting = next(act for act in stage.planned.acts if act.reversal is Reversal.FORWARD_ONLY)
+    assert captured(stage) == ["db-2"]
+    assert kinds.index(Kind.CAPTURE) < kinds.index(Kind.CLEAR)
+    assert (lasting.kind, lasting.member) == (Kind.CLEAR, "db-2")
+    assert "InnoDB: corrupted" in lasting.text
 
 
 @pytest.mark.parametrize(
@@ -87,7 +81,7 @@ def test_what_force_does_not_allow(stage: Stage, request_: dict[str, Any], why: 
     job_fails(stage, 2)
 
     with pytest.raises(Refused, match=why):
-        steps(stage, force=True, **request_)
+        stage.plan(force=True, **request_)
 
 
 def test_a_damaged_member_that_stopped_last_is_not_waited_for_and_what_it_has_more_is_told(
@@ -123,7 +117,7 @@ def test_a_recovery_that_could_not_run_or_was_killed_stays_a_hard_stop(stage: St
     stage.world.servers["db-2"].recover_status = status
 
     with pytest.raises(Refused, match="--force does not override this"):
-        steps(stage, promote=1, force=True)
+        stage.plan(promote=1, force=True)
 
 
 def test_if_no_files_can_be_opened_any_member_can_be_chosen_and_none_is_emptied(stage: Stage) -> None:
@@ -132,9 +126,9 @@ def test_if_no_files_can_be_opened_any_member_can_be_chosen_and_none_is_emptied(
         stage.world.stop(name, recovered=None)
 
     assert choices(stage) == [f"--promote {number} --force" for number in range(3)]
-    texts = steps(stage, promote=1, force=True)
-    assert captured(texts) == ["db-0", "db-1", "db-2"]
-    assert not [text for text in texts if text.startswith("delete the files")]
+    stage.plan(promote=1, force=True)
+    assert captured(stage) == ["db-0", "db-1", "db-2"]
+    assert Kind.CLEAR not in stage.planned.kinds()
 
 
 @pytest.mark.parametrize("saved", [grastate(U, 90), grastate(ZERO), "", "rubbish"])
@@ -147,7 +141,8 @@ def test_a_damaged_member_without_its_last_view_is_overwritten_by_a_person(
     stage.world.stop("db-2", recovered=None, grastate=saved, gvwstate=view, restarts=5, log=log)
 
     assert choices(stage) == ["-i 2 --force"]
-    assert captured(steps(stage, instance=2, force=True)) == ["db-2"]
+    stage.plan(instance=2, force=True)
+    assert captured(stage) == ["db-2"]
     assert "its log says: InnoDB: Header page consists of zero bytes" in stage.approval.plans[-1].notes[0]
 
 
@@ -156,7 +151,9 @@ def test_an_illegible_member_does_not_keep_another_from_being_repaired(stage: St
     stage.world.stop("db-2", recovered=None, grastate=grastate(U, 90), gvwstate="", restarts=5)
     stage.world.among("db-0")
 
-    assert "delete pod db-1" in " ".join(steps(stage, instance=1, force=True))
+    stage.plan(instance=1, force=True)
+
+    assert {act.member for act in stage.planned.acts} == {"db-1"}
 
 
 def test_under_the_zero_uuid_writes_end_before_the_stop_and_all_are_captured(stage: Stage) -> None:
@@ -165,10 +162,10 @@ def test_under_the_zero_uuid_writes_end_before_the_stop_and_all_are_captured(sta
 
     assert found(stage.triage(), "galera-zero-history").remedy == REPAIR
     assert choices(stage) == [f"--promote {number} --force" for number in range(3)]
-    texts = steps(stage, promote=0, force=True)
-    assert texts[1] == "let db-0, db-1, db-2 refuse all statements, and apply what they have received"
+    stage.plan(promote=0, force=True)
+    assert stage.planned.kinds()[1] == Kind.REJECT
     assert stage.approval.plans[-1].steps[2].reversal is Reversal.FORWARD_ONLY
-    assert captured(texts) == ["db-0", "db-1", "db-2"]
+    assert captured(stage) == ["db-0", "db-1", "db-2"]
 
 
 @pytest.mark.parametrize("uuid", [U, OTHER])
@@ -179,7 +176,8 @@ def test_in_a_split_either_side_can_be_kept_and_triage_prefers_none(stage: Stage
 
     assert {one.remedy for one in stage.triage().diagnoses} == {REPAIR}
     assert choices(stage) == ["-i 2 --force", "--promote 2 --force"]
-    assert captured(steps(stage, promote=2, force=True)) == ["db-0", "db-1", "db-2"]
+    stage.plan(promote=2, force=True)
+    assert captured(stage) == ["db-0", "db-1", "db-2"]
 
 
 @pytest.mark.parametrize(
