@@ -4,7 +4,7 @@ A verdict may say "undeterminable"; it may never say more than is true, and neve
 A plan together with what it reads again before each act loses no commit that is not captured or given up by
 name, whatever happens between the look and the act.
 
-The hundred thousand alone, on two cores: ``make test-long PYTEST_ARGS="-k hundred_thousand -n 2"``.
+All hundred thousand: ``make test-long SWEEP=all PYTEST_ARGS="-k hundred_thousand"``.
 """
 
 from __future__ import annotations
