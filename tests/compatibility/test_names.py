@@ -43,7 +43,8 @@ def broken(before: str, today: str) -> Iterator[str]:
     yield from sorted(set((old["members"] or "").split()) - set((new["members"] or "").split()))
     if old["taken"] is None:
         return
-    was, is_now = (one.split() for one in (old["taken"], new["taken"] or ""))
+    # no caller can tell what `**kwargs` is called
+    was, is_now = (re.sub(r"\*\*\w+", "**kwargs", one).split() for one in (old["taken"], new["taken"] or ""))
     names = {one.strip("!*="): one for one in is_now}
     for place, one in enumerate(was):
         name = one.strip("!*=")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import sys
 from pathlib import Path
 from typing import Any, cast
@@ -92,7 +93,28 @@ class NeedsAnArgument(EngineSpec):
         self.licence = licence
 
 
+class Wraps(OtherName):
+    @hookimpl(wrapper=True)
+    def restore(self) -> Any:
+        return (yield)
+
+
+class WrapsInTheOldStyle(OtherName):
+    @hookimpl(hookwrapper=True, specname="info")
+    def around_info(self) -> Any:
+        yield
+
+
+class Twice(Good):
+    @hookimpl(specname="dump")
+    def another_dump(self) -> None:
+        """pluggy would call both."""
+
+
 BROKEN = {
+    "wrapper": (Wraps, "restore() is marked as a wrapper, but nothing may wrap a hook of an engine"),
+    "old wrapper": (WrapsInTheOldStyle, "info() is marked as a wrapper"),
+    "one hook twice": (Twice, "the engine implements the hook dump() more than once"),
     "import fails": (ModuleNotFoundError("No module named 'libfoo'"), "No module named 'libfoo'"),
     "syntax error": (SyntaxError("invalid syntax"), "SyntaxError: invalid syntax"),
     "exits at import": (SystemExit("this engine needs a licence"), "SystemExit: this engine needs a licence"),
@@ -182,13 +204,57 @@ def test_a_supported_hook_is_called_on_the_one_engine_that_was_asked_for(good: F
     engine = plugins.load([good]).engine("good").require(Capability.DUMP)
 
     assert engine.dump(context=1, cluster=2, sink=3, options=4) == (1, 2, 3, 4)
+    assert engine.dump(1, 2, 3, options=4) == (1, 2, 3, 4)
+
+
+def by_name_only(function: Any) -> Any:
+    @functools.wraps(function)
+    def decorated(self: Any, **kwargs: Any) -> Any:
+        return function(self, **kwargs)
+
+    return decorated
+
+
+@pytest.mark.parametrize(
+    ("dump", "result"),
+    [
+        pytest.param(lambda _, sink, cluster: (sink, cluster), (3, 2), id="some, in any order"),
+        pytest.param(lambda _, sink=None, own=9: (sink, own), (3, 9), id="with defaults"),
+        pytest.param(lambda _, *, sink: sink, 3, id="keyword-only"),
+        pytest.param(lambda _, sink, **rest: (sink, *rest.values()), (3, 1, 2, 4), id="the rest"),
+        pytest.param(by_name_only(lambda _, sink: sink), 3, id="decorated"),
+        pytest.param(lambda _: None, None, id="none"),
+    ],
+)
+def test_a_hook_gets_the_arguments_that_it_names(dump: Any, result: Any) -> None:
+    plugin = type("Frugal", (Good,), {"dump": hookimpl(dump)})
+    engine = plugins.load([FakeEntryPoint("good", plugin)]).engine("good")
+
+    assert engine.hooks.dump(context=1, cluster=2, sink=3, options=4) == result
+
+
+def test_capabilities_follow_from_the_hooks_unless_one_is_declared_unsupported() -> None:
+    class Plain:
+        @hookimpl
+        def info(self) -> EngineInfo:
+            return info("plain", heal=Unsupported("not finished"))
+
+        triage = heal = put_back = hookimpl(lambda _: None)
+
+    engine = plugins.load([FakeEntryPoint("plain", Plain)]).engine("plain")
+
+    assert [hook for hook in Capability if engine.supports(hook)] == [Capability.TRIAGE]
+    assert engine.info.capability(Capability.TRIAGE) == Supported()
+    assert engine.info.capability(Capability.HEAL) == Unsupported("not finished")
+    assert (engine.supports("put_back"), engine.supports("identify")) == (True, False)
+    assert (engine.puts_back, engine.identifies) == (engine.hooks, None)
 
 
 @pytest.mark.parametrize(
     ("capability", "reason"),
     [
         (Capability.HEAL, "engine good does not support heal: it has one member"),
-        (Capability.TRIAGE, "engine good does not support triage: the engine does not declare it"),
+        (Capability.TRIAGE, "engine good does not support triage: the engine does not implement it"),
     ],
 )
 def test_what_an_engine_does_not_offer_is_refused_in_its_own_words(

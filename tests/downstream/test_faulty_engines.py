@@ -320,6 +320,22 @@ def test_what_an_engine_does_not_offer_is_skipped_in_its_own_words() -> None:
     assert skipped.value.msg == "modest does not triage: it has one member and no data"
 
 
+def test_a_hook_without_its_mark_is_found() -> None:
+    class Forgetful(EngineSpec):
+        @hookimpl
+        def info(self) -> EngineInfo:
+            return EngineInfo("forgetful", "has not marked its triage")
+
+        def triage(self, context: Any, cluster: Any) -> Any:
+            """Core would never call this."""
+
+    class OfForgetful(EngineConformance):
+        engine = Forgetful()
+
+    with pytest.raises(AssertionError, match="triage"):
+        OfForgetful().test_what_it_cannot_do_it_says_in_words()
+
+
 def test_what_an_engine_declares_and_has_not_is_found() -> None:
     class OfBoastful(EngineConformance):
         engine = Boastful()

@@ -3,7 +3,9 @@
 An engine is a subclass of `EngineSpec` whose hook methods are marked with `hookimpl`; subclassing lets a type
 checker compare the signatures. It is registered in the entry-point group ``hasteward.engines`` under the name
 that `EngineInfo.name` gives. Core calls a hook only on the engine that the cluster belongs to, never on all
-engines. Arguments are passed by name and are never renamed or removed.
+engines, and nothing may wrap it. Arguments are passed by name; they may be added, but are never renamed or
+removed. An implementation names only those that it needs (a type checker objects to that in a subclass, and
+subclassing is optional).
 
 Any other plugin (group ``hasteward.plugins``) subclasses `ObserverSpec`: it can add commands and observe
 runs. Core calls the hooks of each observer in a thread of its own, one at a time. If a hook raises or times
@@ -122,7 +124,7 @@ class EngineSpec(PluginSpec):
 
     @hookspec
     def info(self) -> EngineInfo:
-        """Describe the engine: its name, what it supports, and how it stores dumps. MUST be cheap and MUST
+        """Describe the engine: its name, the rights it needs, and how it stores dumps. MUST be cheap and MUST
         NOT connect to anything.
         """
         raise NotImplementedError

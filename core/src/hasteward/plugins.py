@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import inspect
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
-from typing import Any, Protocol, cast
+from dataclasses import dataclass, replace
+from typing import Any, Literal, Protocol, cast
 
 import pluggy
 
-from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Unsupported
+from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Supported, Unsupported
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import Kind, OptionSpec, Value
 from hasteward.hookspecs import (
@@ -29,6 +30,8 @@ from hasteward.hookspecs import (
 
 #: seconds that core waits for a hook of an observer
 OBSERVER_SECONDS = 10.0
+#: the hooks that an engine may lack
+OptionalHook = Capability | Literal["layout", "identify", "put_back", "plan_stop", "capture"]
 
 
 class EntryPoint(Protocol):
@@ -59,8 +62,30 @@ class Broken:
     reason: str
 
 
+class _Hooks:
+    """Calls the hooks of one engine, on its own manager. `Engine` gives it the type `EngineSpec`."""
+
+    def __init__(self, plugin: object, manager: pluggy.PluginManager) -> None:
+        self._plugin = plugin
+        self._manager = manager
+
+    def __getattr__(self, name: str) -> Any:
+        if not _implements(self._manager, name):
+            return getattr(self._plugin, name)
+        hook = getattr(self._manager.hook, name)
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            results = hook(**dict(zip(hook.spec.argnames, args, strict=False)), **kwargs)
+            return results[0] if results else None
+
+        return call
+
+
 class Engine:
-    """An installed engine. Its hooks are called on its plugin object."""
+    """An installed engine. Core calls it only through `hooks`, or through `require`, which returns them.
+
+    `info` is what the engine says of itself, with the capabilities that follow from the `implemented` hooks.
+    """
 
     def __init__(
         self,
@@ -68,17 +93,27 @@ class Engine:
         plugin: EngineSpec,
         implemented: frozenset[str],
         options: tuple[OptionSpec, ...] = (),
+        *,
+        manager: pluggy.PluginManager | None = None,
     ) -> None:
+        missing = Unsupported("the engine does not implement it")
+        implied = {hook: Supported() if hook in implemented else missing for hook in Capability}
         self.commands: tuple[CommandSpec, ...] = ()
-        self.info = info
+        self.info = replace(info, capabilities={**implied, **info.capabilities})
         self.options = options
+        self.hooks = cast("EngineSpec", _Hooks(plugin, manager or _managed(info.name, plugin, EngineSpec)))
         self._plugin = plugin
         self._implemented = implemented
 
+    def supports(self, hook: OptionalHook) -> bool:
+        """Whether the engine implements `hook` and does not declare it as unsupported."""
+        declared = self.info.capability(Capability(hook)) if hook in self.info.capabilities else None
+        return hook in self._implemented and not isinstance(declared, Unsupported)
+
     def layout(self, options: Mapping[str, Value]) -> DumpLayout:
         """File name and format of the engine's dumps with `options`."""
-        if "layout" in self._implemented:
-            return self._plugin.layout(options=options)
+        if self.supports("layout"):
+            return self.hooks.layout(options=options)
         return DumpLayout(self.info.dump_file, self.info.dump_format)
 
     @property
@@ -98,30 +133,8 @@ class Engine:
             with contextlib.suppress(ImportError):
                 importlib.import_module(f"{package}.{capability}")
 
-    @property
-    def puts_back(self) -> EngineSpec | None:
-        """The plugin, if it implements `put_back`."""
-        return self._plugin if "put_back" in self._implemented else None
-
-    @property
-    def identifies(self) -> EngineSpec | None:
-        """The plugin, if it implements `identify`."""
-        return self._plugin if "identify" in self._implemented else None
-
-    @property
-    def captures(self) -> EngineSpec | None:
-        """The plugin, if it implements `capture`."""
-        return self._plugin if "capture" in self._implemented else None
-
-    @property
-    def stops(self) -> EngineSpec | None:
-        """The plugin, if it implements `plan_stop`."""
-        return self._plugin if "plan_stop" in self._implemented else None
-
     def require(self, capability: Capability) -> EngineSpec:
-        """The plugin, if the engine supports `capability`; otherwise InvalidInput with the
-        engine's reason.
-        """
+        """The hooks, if the engine supports `capability`; otherwise InvalidInput with the engine's reason."""
         match self.info.capability(capability):
             case Unsupported(reason):
                 raise InvalidInput(
@@ -134,7 +147,13 @@ class Engine:
                     code="engine.unsupported",
                 )
             case _:
-                return self._plugin
+                return self.hooks
+
+    # released names for `supports` and `hooks`
+    puts_back = property(lambda self: self.hooks if self.supports("put_back") else None)
+    identifies = property(lambda self: self.hooks if self.supports("identify") else None)
+    captures = property(lambda self: self.hooks if self.supports("capture") else None)
+    stops = property(lambda self: self.hooks if self.supports("plan_stop") else None)
 
 
 class Observer:
@@ -145,13 +164,17 @@ class Observer:
         self.seconds = seconds
         self._manager = manager
 
-    def hears(self, hook: str) -> bool:
+    def implements(self, hook: str) -> bool:
         """Whether the plugin implements `hook`."""
         return _implements(self._manager, hook)
 
-    def tell(self, hook: str, **said: Any) -> None:
+    def call(self, hook: str, **kwargs: Any) -> None:
         """Call `hook`; exceptions propagate."""
-        getattr(self._manager.hook, hook)(**said)
+        getattr(self._manager.hook, hook)(**kwargs)
+
+    # released names
+    hears = implements
+    tell = call
 
 
 def observer(name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS) -> Observer:
@@ -261,7 +284,32 @@ def _managed(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.Pl
     manager.add_hookspecs(contract)
     manager.register(plugin, name=name)
     manager.check_pending()
+    if contract is EngineSpec:
+        for hook in manager.get_hookcallers(plugin) or ():
+            _check_engine_hook(hook)
+            _pass_by_name(hook)
     return manager
+
+
+def _check_engine_hook(hook: pluggy.HookCaller) -> None:
+    """Exactly one function answers: a wrapper could swallow an error, or return before the data is stored."""
+    implementations = hook.get_hookimpls()
+    if any(implementation.wrapper or implementation.hookwrapper for implementation in implementations):
+        raise InvalidInput(f"{hook.name}() is marked as a wrapper, but nothing may wrap a hook of an engine")
+    if len(implementations) > 1:
+        raise InvalidInput(f"the engine implements the hook {hook.name}() more than once")
+
+
+def _pass_by_name(hook: pluggy.HookCaller) -> None:
+    """Engines get their arguments by name. By itself, pluggy passes them by position, and so passes none to a
+    keyword-only parameter or to ``**kwargs``.
+    """
+    implementation: Any = hook.get_hookimpls()[0]
+    offered = hook.spec.argnames if hook.spec else ()
+    parameters = inspect.signature(implementation.function).parameters
+    takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
+    implementation.argnames = ()
+    implementation.kwargnames = tuple(name for name in offered if takes_all or name in parameters)
 
 
 def _implements(manager: pluggy.PluginManager, hook: str) -> bool:
@@ -276,16 +324,15 @@ def _commands(manager: pluggy.PluginManager, plugin: PluginSpec) -> tuple[Comman
 def _engine(entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager) -> Engine:
     if not _implements(manager, "info"):
         raise InvalidInput("an engine must implement the hook info()")
-    engine = cast("EngineSpec", plugin)
-    info = engine.info()
+    hooks = cast("EngineSpec", _Hooks(plugin, manager))
+    info = hooks.info()
     if not isinstance(info, EngineInfo):
         raise InvalidInput(f"info() returned {type(info).__name__}, not EngineInfo")
     if info.name != entry.name:
         raise InvalidInput(f"the engine calls itself {info.name!r} but its entry point is {entry.name!r}")
-    hooks = (*(c.value for c in Capability), "layout", "identify", "put_back", "plan_stop", "capture")
-    implemented = frozenset(hook for hook in hooks if _implements(manager, hook))
-    options = tuple(engine.options()) if _implements(manager, "options") else ()
-    return Engine(info, engine, implemented, options)
+    implemented = frozenset(hook.name for hook in manager.get_hookcallers(plugin) or ())
+    options = tuple(hooks.options()) if "options" in implemented else ()
+    return Engine(info, cast("EngineSpec", plugin), implemented, options, manager=manager)
 
 
 def _reserve_options(engine: Engine, shapes: dict[str, tuple[Kind, str]]) -> None:

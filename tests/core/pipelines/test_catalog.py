@@ -181,12 +181,10 @@ def test_an_export_reports_its_progress(saved: Any) -> None:
 
 
 def test_an_engine_that_acts_without_an_approved_plan_is_stopped(saved: Any, cluster: Any) -> None:
-    spec = saved.engine._plugin
-
     def hasty(*, context: Any, **_rest: Any) -> Any:
         context.check_lease()
 
-    spec.restore = hasty
+    saved.engine.hooks.restore = hasty
     with pytest.raises(Refused, match="not approved"):
         restore(saved.engine, saved.context(), cluster, saved.repository, RestoreRequest())
 

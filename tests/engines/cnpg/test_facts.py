@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
+from hasteward.testing import load_engine
 from hasteward_cnpg.evidence import ContainerState, Lsn
 from hasteward_cnpg.facts.capacity import MIB, human, parse_df, parse_memory, producer_limit
 from hasteward_cnpg.facts.names import claim_of_tablespace, next_member
@@ -21,7 +22,7 @@ def test_the_engine_says_what_it_can() -> None:
     info = plugin.info()
 
     assert (info.name, info.dump_file, info.dump_format) == ("cnpg", "pgdumpall.sql", "postgresql-sections-2")
-    assert {c for c in Capability if isinstance(info.capability(c), Supported)} == set(Capability)
+    assert all(map(load_engine(plugin).supports, Capability))
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""What an engine supports, as it declares it."""
+"""What an engine supports."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class Capability(StrEnum):
-    """What an engine declares as supported or not. Each is named after its hook."""
+    """What an engine can do. It has a capability if it implements the hook of that name."""
 
     TRIAGE = "triage"
     PLAN = "plan"
@@ -26,7 +26,7 @@ class Capability(StrEnum):
     DRILL = "drill"
 
 
-#: capabilities that an engine need not declare; it does not support those that it leaves out
+#: capabilities that many engines lack
 OCCASIONAL = frozenset(
     {Capability.NATIVE, Capability.EXTRACT, Capability.DISCOVER, Capability.CHECKS, Capability.DRILL}
 )
@@ -34,12 +34,12 @@ OCCASIONAL = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Supported:
-    """The engine implements the hook."""
+    """The engine implements the hook. It need not declare this."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unsupported:
-    """The engine does not implement the hook. `reason` is shown to the user."""
+    """The hook is not to be called, even if the engine has it. `reason` is shown to the user."""
 
     reason: str
 
@@ -81,6 +81,7 @@ class DumpLayout:
 class EngineInfo:
     """How an engine describes itself.
 
+    Capabilities follow from the hooks; `capabilities` is for giving the reason why one is `Unsupported`.
     `rights` are what the engine's hooks need for each capability; core checks them before the run begins.
     `dump_file` is the last part of the snapshot's path (``pgdumpall.sql``) and `dump_format` a stable name
     for the format; both are empty if the engine does not dump. `via` means that the engine can also dump and
@@ -103,5 +104,5 @@ class EngineInfo:
     selections: Mapping[str, Callable[[Manifest], tuple[str, ...]]] = field(default_factory=dict)
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
-        """Whether the engine supports `wanted`. One that it does not declare is unsupported."""
+        """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""
         return self.capabilities.get(wanted, Unsupported("the engine does not declare it"))

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from hasteward.domain.capability import Capability, DumpLayout, Supported
+from hasteward.domain.capability import Capability, DumpLayout
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Event, PhaseStarted, StepDone
@@ -53,7 +53,7 @@ def wanted_snapshots(
 ) -> tuple[SnapshotFilter, ...]:
     """The same, but for a member also its captures. They come before its last dump, which may be older."""
     dump = wanted_snapshot(layout, cluster, instance)
-    able = isinstance(engine.info.capability(Capability.EXTRACT), Supported)
+    able = engine.supports(Capability.EXTRACT)
     if instance is None or engine.info.capture is None or not able:
         return (dump,)
     return replace(dump, reason=REASON), wanted_snapshot(engine.info.capture, cluster, instance), dump

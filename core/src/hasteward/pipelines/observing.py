@@ -46,7 +46,7 @@ class _ObserverThread:
 
     def post(self, hook: str, **arguments: Any) -> _Call | None:
         """Queue a call of the hook; None if the observer does not implement it."""
-        if self.lost or not self._observer.hears(hook):
+        if self.lost or not self._observer.implements(hook):
             return None
         if self._thread is None:
             # a daemon thread, so that an observer that hangs does not keep the process alive
@@ -77,7 +77,7 @@ class _ObserverThread:
     def _work(self) -> None:
         while (call := self._calls.get()) is not None:
             try:
-                self._observer.tell(call.hook, **call.arguments)
+                self._observer.call(call.hook, **call.arguments)
             except Refused as error:
                 call.veto = error
                 if call.hook != "before_run":

@@ -24,10 +24,11 @@ def identify(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Ide
     """The cluster's identity; None if the engine cannot identify it. If it cannot be read, its `data` is
     Unread.
     """
-    spec = engine.identifies
-    if spec is None:
+    if not engine.supports("identify"):
         return None
-    answer = attempt(f"the identity of {cluster}", lambda: spec.identify(context=context, cluster=cluster))
+    answer = attempt(
+        f"the identity of {cluster}", lambda: engine.hooks.identify(context=context, cluster=cluster)
+    )
     if isinstance(answer, Unread):
         return Identity(data=answer)
     found = answer.value

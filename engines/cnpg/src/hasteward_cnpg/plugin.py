@@ -12,7 +12,6 @@ from hasteward import (
     Kind,
     OptionSpec,
     Right,
-    Supported,
     hookimpl,
 )
 
@@ -105,18 +104,6 @@ class CnpgEngine(EngineSpec):
             title="PostgreSQL under CloudNativePG",
             dump_file="pgdumpall.sql",
             dump_format="postgresql-sections-2",
-            capabilities={
-                Capability.TRIAGE: Supported(),
-                Capability.DUMP: Supported(),
-                Capability.RESTORE: Supported(),
-                Capability.NATIVE: Supported(),
-                Capability.EXTRACT: Supported(),
-                Capability.PLAN: Supported(),
-                Capability.HEAL: Supported(),
-                Capability.DISCOVER: Supported(),
-                Capability.DRILL: Supported(),
-                Capability.CHECKS: Supported(),
-            },
             rights={
                 Capability.TRIAGE: _RIGHTS,
                 Capability.DUMP: _RIGHTS,

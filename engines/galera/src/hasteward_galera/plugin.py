@@ -10,7 +10,6 @@ from hasteward import (
     EngineInfo,
     EngineSpec,
     Right,
-    Supported,
     hookimpl,
 )
 
@@ -78,16 +77,6 @@ class GaleraEngine(EngineSpec):
             dump_format="mysql-sections-1",
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
-            capabilities={
-                Capability.TRIAGE: Supported(),
-                Capability.PLAN: Supported(),
-                Capability.DUMP: Supported(),
-                Capability.RESTORE: Supported(),
-                Capability.HEAL: Supported(),
-                Capability.DISCOVER: Supported(),
-                Capability.CHECKS: Supported(),
-                Capability.DRILL: Supported(),
-            },
             rights={
                 **dict.fromkeys(
                     (Capability.TRIAGE, Capability.DUMP, Capability.RESTORE, Capability.CHECKS), _RIGHTS

@@ -9,7 +9,6 @@ from hasteward import (
     EngineInfo,
     EngineSpec,
     Right,
-    Supported,
     Unsupported,
     hookimpl,
 )
@@ -66,13 +65,8 @@ class StandaloneEngine(EngineSpec):
             ignores=frozenset({"heal_timeout", "delete_timeout"}),
             capabilities={
                 Capability.TRIAGE: Unsupported(_NO_OPERATOR),
-                Capability.DUMP: Supported(),
-                Capability.RESTORE: Supported(),
                 Capability.PLAN: Unsupported(_NO_OPERATOR),
                 Capability.HEAL: Unsupported(_NO_OPERATOR),
-                Capability.DISCOVER: Supported(),
-                Capability.CHECKS: Supported(),
-                Capability.DRILL: Supported(),
             },
             rights={
                 **dict.fromkeys((Capability.DUMP, Capability.RESTORE, Capability.CHECKS), _RIGHTS),

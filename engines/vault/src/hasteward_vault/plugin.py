@@ -11,7 +11,6 @@ from hasteward import (
     EngineSpec,
     OptionSpec,
     Right,
-    Supported,
     hookimpl,
 )
 
@@ -71,16 +70,6 @@ class VaultEngine(EngineSpec):
             dump_format="raft-snapshot-tar-1",
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("raft-data.tar", "raft-data-tar-1"),
-            capabilities={
-                Capability.TRIAGE: Supported(),
-                Capability.DUMP: Supported(),
-                Capability.RESTORE: Supported(),
-                Capability.PLAN: Supported(),
-                Capability.HEAL: Supported(),
-                Capability.DISCOVER: Supported(),
-                Capability.DRILL: Supported(),
-                Capability.CHECKS: Supported(),
-            },
             rights={
                 **dict.fromkeys(
                     (Capability.TRIAGE, Capability.DUMP, Capability.RESTORE, Capability.CHECKS), _RIGHTS

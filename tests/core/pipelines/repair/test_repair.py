@@ -180,7 +180,7 @@ def test_a_member_that_is_not_there_is_the_users_error(world: Any, cluster: Any)
 def test_a_plan_about_somebody_else_is_not_followed(world: Any, cluster: Any, monkeypatch: Any) -> None:
     world.harm("torn", "box-2")
     before = world.essence()
-    monkeypatch.setattr(world.toy, "plan", lambda **_: RepairPlan(()))
+    monkeypatch.setattr(world.engine.hooks, "plan", lambda **_: RepairPlan(()))
 
     with pytest.raises(RunFailed) as error:
         run(world, cluster)
@@ -214,7 +214,7 @@ def test_an_engine_that_stops_half_way_without_an_error_has_failed(
     world: Any, cluster: Any, monkeypatch: Any
 ) -> None:
     world.harm("torn", "box-2")
-    monkeypatch.setattr(world.toy, "heal", lambda **_: None)
+    monkeypatch.setattr(world.engine.hooks, "heal", lambda **_: None)
 
     with pytest.raises(RunFailed) as error:
         run(world, cluster)

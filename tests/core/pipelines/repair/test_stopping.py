@@ -126,7 +126,7 @@ def test_a_plan_that_cannot_be_taken_back_is_not_begun(
     act = replace(fence("box-3"), reversal=Reversal.FORWARD_ONLY)
     target = Target("box-3", 3, Remediation.NONE, "it hangs")
     plan = RepairPlan((Treatment(target, (act,)),))
-    monkeypatch.setattr(hanging.toy, "plan_stop", lambda **_: plan)
+    monkeypatch.setattr(hanging.engine.hooks, "plan_stop", lambda **_: plan)
     before = hanging.picture()
 
     with pytest.raises(RunFailed, match="cannot be undone"):

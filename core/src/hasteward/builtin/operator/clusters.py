@@ -14,7 +14,7 @@ from hasteward.builtin.policies.kinds import POLICIES
 from hasteward.builtin.policies.objects import not_installed, policy_spec
 from hasteward.builtin.policies.promises import policy_in_effect
 from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, Gap, PolicySpec
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.option import Value
@@ -56,7 +56,7 @@ class Clusters:
         self._engines = [
             engine
             for _, engine in sorted(run.plugins.engines.items())
-            if isinstance(engine.info.capability(Capability.DISCOVER), Supported)
+            if engine.supports(Capability.DISCOVER)
         ]
         self._found: dict[str, list[tuple[Engine, FoundCluster]]] = {}
         self._specs: dict[str, PolicySpec] = {}

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.clusters import Search
 from hasteward.app.document import Shape
 from hasteward.app.results import ClusterData
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
 from hasteward.ports.request import Access
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ class PoliciesRequest:
         able = [
             engine
             for _, engine in sorted(run.plugins.engines.items())
-            if isinstance(engine.info.capability(Capability.DISCOVER), Supported)
+            if engine.supports(Capability.DISCOVER)
         ]
         found, unread = Search(self.access, self.namespace, self.options).all(run, able)
         why = [f"the clusters of {engine.info.name} are not known: {one.reason}" for engine, one in unread]

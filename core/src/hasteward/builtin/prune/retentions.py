@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search
 from hasteward.builtin.prune.rules import Decision, decide
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry
@@ -59,9 +59,7 @@ def read_retentions(run: Execution, search: Search) -> Retentions:
     for text in policies.broken:
         run.warn("policy.invalid", text)
     engines = [
-        engine
-        for _, engine in sorted(run.plugins.engines.items())
-        if isinstance(engine.info.capability(Capability.DISCOVER), Supported)
+        engine for _, engine in sorted(run.plugins.engines.items()) if engine.supports(Capability.DISCOVER)
     ]
     found, unread = search.all(run, engines)
     if unread and len(unread) == len(engines):

@@ -71,7 +71,7 @@ class RestoreRequest:
             lineage=_lineage(),
         )
         result = operation.restore(engine, run.context(self.cluster), cluster, repository, request)
-        undoes = result.outcome.kept and engine.puts_back is not None
+        undoes = result.outcome.kept and engine.supports("put_back")
         return RestoreData(
             cluster=ClusterData.of(cluster),
             snapshot=result.snapshot,

@@ -104,7 +104,7 @@ class TriageRequest:
     def perform(self, run: Execution) -> TriageData:
         """Triage it. Changes nothing, except with `Depth.STOP`."""
         engine = run.engine(self.cluster, Capability.TRIAGE)
-        if self.depth is Depth.STOP and engine.stops is not None:
+        if self.depth is Depth.STOP and engine.supports("plan_stop"):
             rights.require(run, self.cluster, engine, Capability.TRIAGE, Capability.HEAL)
         elif self.warn:
             rights.warn(run, self.cluster, engine, Capability.TRIAGE)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Diagnosis, Severity, TriageReport
 from hasteward.pipelines.repair.decision import Refusal
@@ -26,7 +26,7 @@ def _with_choices(engine: Engine, context: EngineContext, report: TriageReport) 
     a side without saying so.
     """
     refusal = decide(report, RepairRequest())
-    if not isinstance(refusal, Refusal) or not isinstance(engine.info.capability(Capability.HEAL), Supported):
+    if not isinstance(refusal, Refusal) or not engine.supports(Capability.HEAL):
         return report
     refusal = feasible(engine, context, report, refusal)
     if not refusal.choices:

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import PhaseStarted, Warned
@@ -129,7 +129,7 @@ def steps(
     """
     if not wanted or not any(target.remediation.overwrites for target in targets):
         return ()
-    if not isinstance(engine.info.capability(Capability.DUMP), Supported):
+    if not engine.supports(Capability.DUMP):
         raise Refused(
             f"engine {engine.info.name} cannot dump, so nothing can be saved before the repair",
             hint="--no-escrow repairs without a backup",

@@ -29,12 +29,12 @@ def save_member(
     try:
         return backup(engine, context, cluster, repository, options)
     except RunFailed as error:
-        if options.instance is None or engine.captures is None or error.code != _UNREAD:
+        if options.instance is None or not engine.supports("capture") or error.code != _UNREAD:
             raise
         text = f"{error.message}; its files are captured instead"
         context.reporter.emit(Warned("backup.files_instead", text))
     with contextlib.ExitStack() as stack:
         leased = leased_on_approval(context, cluster, stack)
         captures = Escrow(engine, leased, cluster, repository)
-        engine.captures.capture(context=leased, cluster=cluster, captures=captures, instance=options.instance)
+        engine.hooks.capture(context=leased, cluster=cluster, captures=captures, instance=options.instance)
     return captures.saved or BackupResult("", "", "", "", 0, 0, 0, 0.0, dry_run=True)

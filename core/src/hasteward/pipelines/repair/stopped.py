@@ -65,7 +65,11 @@ def plan_harmless_stop(
     engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport, *, quiet: bool = False
 ) -> RepairPlan:
     """The engine's plan if it is needed and nobody would notice it; otherwise an empty one."""
-    if engine.stops is None or before.primaries or before.authority is not Authority.UNDETERMINABLE:
+    if (
+        not engine.supports("plan_stop")
+        or before.primaries
+        or before.authority is not Authority.UNDETERMINABLE
+    ):
         return RepairPlan(())
     plan = plan_stop(engine, context, cluster, before, quiet=quiet)
     return plan if plan.harmless else RepairPlan(())
@@ -77,8 +81,7 @@ def plan_stop(
     """The engine's plan, which must be reversible. If it has none, an empty plan and, unless `quiet`, a
     warning.
     """
-    spec = engine.stops
-    if spec is None:
+    if not engine.supports("plan_stop"):
         context.reporter.emit(
             Warned(
                 "triage.no_stop", f"engine {engine.info.name} cannot stop members; this is a --deep triage"
@@ -86,7 +89,7 @@ def plan_stop(
         )
         return RepairPlan(())
     try:
-        plan = spec.plan_stop(context=context, cluster=cluster, report=before)
+        plan = engine.hooks.plan_stop(context=context, cluster=cluster, report=before)
     except Refused as error:
         if not quiet:
             context.reporter.emit(Warned("triage.not_stopped", f"no member is stopped: {error.message}"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from dataclasses import replace
 
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
@@ -23,9 +23,9 @@ def capabilities(engine: Engine) -> tuple[Capability, ...]:
     """The capabilities that an undo can use; empty if the engine supports neither repair nor undoing a
     restore.
     """
-    heals = isinstance(engine.info.capability(Capability.HEAL), Supported)
+    heals = engine.supports(Capability.HEAL)
     found = [Capability.HEAL] if heals else []
-    return (*found, Capability.RESTORE) if engine.puts_back is not None else tuple(found)
+    return (*found, Capability.RESTORE) if engine.supports("put_back") else tuple(found)
 
 
 def needed(engine: Engine, context: EngineContext, cluster: ClusterRef) -> tuple[Capability, ...]:
@@ -55,12 +55,11 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
     wanted = capabilities(engine) or (Capability.HEAL,)
     for capability in wanted:
         engine.require(capability)
-    spec = engine.puts_back
-    if Capability.HEAL in wanted and (context.via is None or spec is None):
+    if Capability.HEAL in wanted and (context.via is None or not engine.supports("put_back")):
         result = _repair(engine, context, cluster, run)
         if result.run:
             return result
-    if spec is None:
+    if not engine.supports("put_back"):
         return UndoResult("", ())
     asked: list[Plan] = []
 
@@ -71,7 +70,7 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
     try:
         with contextlib.ExitStack() as stack:
             leased = leased_on_approval(replace(context, approve=approve), cluster, stack)
-            back = spec.put_back(context=leased, cluster=cluster, run=run)
+            back = engine.hooks.put_back(context=leased, cluster=cluster, run=run)
     except Refused as error:
         if run or asked or Capability.HEAL not in wanted or error.code.startswith("undo."):
             raise
@@ -86,7 +85,7 @@ def _repair(engine: Engine, context: EngineContext, cluster: ClusterRef, run: st
     """Undo an unfinished repair. If we may not look for one, but the engine can undo restores, assume there
     is none.
     """
-    may_miss = engine.puts_back is not None and not _repair_unfinished(context, cluster)
+    may_miss = engine.supports("put_back") and not _repair_unfinished(context, cluster)
     try:
         return undo_repair(engine, context, cluster, run)
     except ApiForbidden as error:

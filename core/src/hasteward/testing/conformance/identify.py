@@ -19,7 +19,7 @@ class IdentifyConformance(Conformance):
     def identifying(self) -> Engine:
         """The engine; skips the test if it does not implement `identify`."""
         engine = self.addressed()
-        if engine.identifies is None:
+        if not engine.supports("identify"):
             pytest.skip(f"{engine.info.name} does not tell one cluster from another")
         return engine
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from hasteward.domain.capability import OCCASIONAL, Capability, Supported, Unsupported
 from hasteward.domain.cluster import ClusterRef
+from hasteward.hookspecs import EngineSpec
 from hasteward.testing.conformance.base import Conformance
 
 _TOUCHES = ("open", "os.", "socket.", "subprocess.", "shutil.", "urllib.", "import")
@@ -61,26 +62,24 @@ class InfoConformance(Conformance):
         assert watch.seen == []
 
     def test_what_it_cannot_do_it_says_in_words(self) -> None:
-        """Every capability is declared as supported, or as unsupported with a reason. Optional ones may be
-        left out.
-        """
-        info = self.engine.info()
-        silent = [
-            capability
-            for capability in Capability
-            if capability not in OCCASIONAL
-            and not isinstance(info.capability(capability), Supported)
-            and not _reason(info.capabilities.get(capability))
+        """A capability that is declared as unsupported has a reason, and no hook lacks its `hookimpl`."""
+        engine, declared = self.addressed(), self.engine.info().capabilities
+        unmarked = [
+            hook
+            for hook in set(Capability) - OCCASIONAL - set(declared)
+            if getattr(type(self.engine), hook, None) not in {None, getattr(EngineSpec, hook)}
+            and not engine.supports(hook)
         ]
 
-        assert silent == []
+        assert Unsupported("") not in declared.values()
+        assert unmarked == []
 
     def test_what_it_says_it_can_do_is_there(self) -> None:
         """Every capability that is declared as supported is implemented."""
         engine = self.addressed()
-        for capability, said in engine.info.capabilities.items():
-            if isinstance(said, Supported):
-                assert engine.require(capability) is self.engine
+        for capability, declared in engine.info.capabilities.items():
+            if isinstance(declared, Supported):
+                engine.require(capability)
 
     def test_what_it_stores_has_a_file_name_and_a_format(self) -> None:
         """They become the path and a tag of every snapshot."""
@@ -90,7 +89,3 @@ class InfoConformance(Conformance):
         assert layout.format
         assert layout.file
         assert "/" not in layout.file
-
-
-def _reason(said: Supported | Unsupported | None) -> str:
-    return said.reason if isinstance(said, Unsupported) else ""

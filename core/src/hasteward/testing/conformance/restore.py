@@ -154,7 +154,7 @@ class RestoreConformance(Conformance):
     def putting_back(self) -> Engine:
         """The engine; skips the test if it does not implement `put_back`."""
         engine = self.addressed(Capability.DUMP, Capability.RESTORE)
-        if engine.puts_back is None:
+        if not engine.supports("put_back"):
             pytest.skip(f"{engine.info.name} does not take restores back")
         return engine
 

@@ -24,7 +24,7 @@ class StopConformance(Conformance):
 
     def _hangs(self) -> Iterator[tuple[str, Engine]]:
         engine = self.addressed(Capability.TRIAGE, Capability.HEAL)
-        assert engine.stops is not None, "the engine does not implement plan_stop"
+        assert engine.supports("plan_stop"), "the engine does not implement plan_stop"
         assert self.hangs, "name at least one state in `hangs`"
         for state in self.hangs:
             yield state, engine

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
 from dataclasses import replace
 
-from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Right, Supported, Unsupported
+from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Right, Unsupported
 from hasteward.domain.check import Check
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
@@ -101,13 +101,12 @@ class ToyEngine(EngineSpec):
     @hookimpl
     def info(self) -> EngineInfo:
         """Its name is ``toy``."""
-        able = dict.fromkeys((one for one in Capability if one in vars(ToyEngine)), Supported())
         return EngineInfo(
             name="toy",
             title="a toy",
             dump_file="toy.txt",
             dump_format="toy-1",
-            capabilities=able | dict.fromkeys(self.lacks, Unsupported("not written yet")),
+            capabilities=dict.fromkeys(self.lacks, Unsupported("not written yet")),
             rights=dict.fromkeys(Capability, _RIGHTS),
             via=True,
             capture=self.captures,

@@ -15,13 +15,10 @@ from hasteward import (
     InvalidInput,
     Json,
     Right,
-    Supported,
     TriageReport,
     Unsupported,
     hookimpl,
 )
-
-_NOT_YET = Unsupported("not written yet")
 
 
 class Engine(EngineSpec):
@@ -30,7 +27,7 @@ class Engine(EngineSpec):
         return EngineInfo(
             name="example",
             title="example, a database of yours",
-            capabilities=dict.fromkeys(Capability, _NOT_YET) | {Capability.TRIAGE: Supported()},
+            capabilities={Capability.DUMP: Unsupported("not written yet")},
             rights={Capability.TRIAGE: (Right("list", "", "pods"),)},
         )
 

@@ -18,7 +18,6 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     Right,
-    Supported,
     Target,
     TriageReport,
     Unsupported,
@@ -38,7 +37,7 @@ class KeyvalEngine(EngineSpec):
             title="keyval, a key-value store in one file",
             dump_file="store.txt",
             dump_format="keyval-1",
-            capabilities=dict.fromkeys(_DOES, Supported()) | {Capability.NATIVE: _NO_OPERATOR},
+            capabilities={Capability.NATIVE: _NO_OPERATOR},
             rights=dict.fromkeys(_DOES, _RIGHTS),
         )
 

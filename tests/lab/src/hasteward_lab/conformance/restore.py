@@ -127,7 +127,7 @@ class RestoreConformance(Conformance):
     def test_a_restore_is_taken_back(self, site: Site, hasteward: Hasteward) -> None:
         """Undoing a restore brings back the data that was live before it."""
         engine = self.offers(Capability.DUMP, Capability.RESTORE)
-        if engine.puts_back is None:
+        if not engine.supports("put_back"):
             pytest.skip(f"{engine.info.name} does not take restores back")
         saved = site.content()
         hasteward.json("backup", *site.where)

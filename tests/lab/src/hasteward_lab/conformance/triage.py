@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward_lab.conformance.base import Conformance, Tools, another_cluster
 from hasteward_lab.conformance.commandline import Hasteward
@@ -54,8 +54,7 @@ class TriageConformance(Conformance):
             Capability.RESTORE: ("restore", "--yes"),
             Capability.HEAL: ("repair", "--yes"),
         }
-        offered = engine.info.capabilities
-        asked = [words for wanted, words in commands.items() if offered.get(wanted) == Supported()]
+        asked = [words for wanted, words in commands.items() if engine.supports(wanted)]
         site.lab.clear_audit()
         for words in asked:
             verb, *rest = words
