@@ -19,7 +19,7 @@ CONTENT = Path(__file__).parent / "sql" / "mysql" / "content.sql"
 @pytest.fixture(scope="session")
 def mariadb() -> Iterator[Any]:
     """A server whose root has a password that is hard to quote."""
-    # in memory: a server that makes and drops schemas waits for the disk most of the time
+    # Use tmpfs: creating and dropping schemas is dominated by disk waits.
     memory = Path("/dev/shm")
     folder = Path(tempfile.mkdtemp(prefix="hsm-", dir=memory if os.access(memory, os.W_OK) else "/tmp"))
     server = standalone_kit.MariaDB(folder)
@@ -35,7 +35,7 @@ def mariadb() -> Iterator[Any]:
 
 @pytest.fixture
 def shop(mariadb: Any) -> Iterator[Any]:
-    """The server with two schemas of content and two accounts; empty again afterwards."""
+    """The server with two populated schemas and two accounts; wiped afterwards."""
     mariadb.sql(CONTENT.read_text(encoding="utf-8"))
     yield mariadb
     names = [name.replace("`", "``") for name in mariadb.schemas()]
@@ -45,7 +45,7 @@ def shop(mariadb: Any) -> Iterator[Any]:
 
 @pytest.fixture
 def steward(mariadb: Any, tmp_path: Path) -> Any:
-    """hasteward on that server, by way of a prefix."""
+    """hasteward for that server, through a command prefix."""
     secret = tmp_path / "secret"
     secret.write_text(standalone_kit.PASSWORD + "\n")
     return standalone_kit.Steward(
@@ -70,7 +70,7 @@ def postgres() -> Iterator[Any]:
 
 @pytest.fixture
 def keep(tmp_path: Path) -> Any:
-    """Makes the hasteward of a PostgreSQL server."""
+    """A factory of hasteward runners for a PostgreSQL server."""
 
     def make(server: Any) -> Any:
         secret = tmp_path / "secret"
@@ -93,7 +93,7 @@ def clean(postgres: Any) -> Iterator[Any]:
 
 @pytest.fixture
 def app(clean: Any) -> Any:
-    """The same with one small database."""
+    """The local PostgreSQL with one small database."""
     clean.psql(
         "CREATE ROLE app LOGIN; CREATE DATABASE app OWNER app STRATEGY file_copy;\n\\connect app\n"
         "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'one'), (2, 'two');"

@@ -20,7 +20,7 @@ from hasteward_lab.lab import Lab
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
-SAMPLE = {point.id for point in random.Random(20261125).sample(table.POINTS, 16)}  # noqa: S311 - a choice, no secret
+SAMPLE = {point.id for point in random.Random(20261125).sample(table.POINTS, 16)}  # noqa: S311 - a sample
 
 
 def _init(url: str, environment: dict[str, str]) -> None:

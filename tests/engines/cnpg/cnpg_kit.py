@@ -1,7 +1,7 @@
-"""Real PostgreSQL servers of this machine, and the Kubernetes port over them.
+"""Local PostgreSQL servers behind the Kubernetes port.
 
-`exec` starts what it is given as a process of its own session, with the environment a CloudNativePG
-container has, so every statement, dump, upload and swap of these tests runs on real programs.
+`exec` starts a process in its own session with a CloudNativePG container's environment, so every statement,
+dump, upload and swap in these tests runs on real programs.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ from hasteward.testing.reporter import Approval, RecordingReporter
 BIN = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
 PATH = f"{BIN}:/usr/bin:/bin"
 CLUSTER = ClusterRef("cnpg", "db", "pg")
-#: as CloudNativePG has it: the socket is the superuser's, everybody else comes with a password
+#: As in CloudNativePG: the superuser connects by socket, everyone else with a password.
 _HBA = "local all postgres trust\nlocal replication postgres trust\nhost all all all scram-sha-256\n"
 #: servers refuse to run as root
 AS_USER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if os.getuid() == 0 else []
@@ -69,7 +69,7 @@ _SETTINGS = (
 
 
 def run(*argv: str, stdin: bytes | None = None) -> str:
-    """Run a program of the server's version as its user; its output, or an error that shows what it said."""
+    """Run a PostgreSQL program as the server's user; returns its output, or fails showing its errors."""
     done = subprocess.run(
         [*AS_USER, str(BIN / argv[0]), *argv[1:]],
         env={"PATH": PATH, "LC_ALL": "C", "HOME": "/tmp", "PGOPTIONS": "-c statement_timeout=0 -c role=none"},
@@ -82,7 +82,7 @@ def run(*argv: str, stdin: bytes | None = None) -> str:
 
 
 class Server:
-    """One PostgreSQL in a folder of its own: the superuser comes by its socket, others by 127.0.0.1."""
+    """A PostgreSQL server in its own folder. The superuser connects by socket, others via 127.0.0.1."""
 
     def __init__(self, name: str, source: Path | None = None) -> None:
         self.name = name
@@ -105,7 +105,7 @@ class Server:
         )
         (self.data / "pg_hba.conf").write_text(_HBA)
         with (self.data / "postgresql.conf").open("a") as conf:
-            conf.write("autovacuum = off\n")  # here, so that a test can have it on
+            conf.write("autovacuum = off\n")  # in the file, so that a test can override it
         return self
 
     def follow(self, primary: Server) -> Server:
@@ -227,7 +227,7 @@ class LocalExec:
         self._process.stdin.close()
 
     def close(self) -> None:
-        """What the kubelet does when the connection goes: the pipes close, the process is not killed."""
+        """Close the pipes without killing the process, as the kubelet does on a disconnect."""
         for pipe in (self._process.stdin, self._process.stdout, self._process.stderr):
             if pipe is not None:
                 pipe.close()
@@ -312,7 +312,7 @@ class LocalKubernetes:
         self, pod: PodRef, argv: Sequence[str], *, stdin: bool, stall_seconds: float
     ) -> Iterator[LocalExec]:
         assert (pod.namespace, pod.container) == ("db", "postgres")
-        # the search for orphans sees all processes of this machine; it must not find streams of other tests
+        # The orphan search sees all host processes; keep it from finding other tests' streams.
         argv = ["nobody" if word == stream_mark(pod) else word for word in argv]
         for rewrite in self.rewrites:
             argv = rewrite(pod, argv) or argv
@@ -388,7 +388,7 @@ def pod_body(name: str) -> Json:
     }
 
 
-# --- what an engine is given ------------------------------------------------------------------------------
+# --- engine context ---
 
 
 _STARTED = datetime(2026, 8, 21, 9, 0, 21, tzinfo=UTC)
@@ -407,7 +407,7 @@ def context_for(
 
 
 def restore(api: LocalKubernetes, source: Stored, run: str = "run2", **options: Any) -> RestoreOutcome:
-    """A run of its own, as many minutes later as its number says."""
+    """Restore in a new run; the number in `run` sets its start time in minutes."""
     from hasteward_cnpg.plugin import plugin
 
     context = context_for(api, run=run, minute=int(run[3:]))
@@ -439,7 +439,7 @@ class MemorySink:
 
 
 class StoredBytes:
-    """A section of `home`, compared or as it is."""
+    """One section of the dump `home`, read with or without verification."""
 
     def __init__(self, home: Stored, section: Section) -> None:
         self._home = home

@@ -1,4 +1,4 @@
-"""A primary and a replica for the folder, and content worth losing."""
+"""Shared servers for the folder, and their test data."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def pair(pristine: Path) -> Iterator[dict[str, Server]]:
 
 @pytest.fixture(scope="session")
 def alone(pristine: Path) -> Iterator[dict[str, Server]]:
-    """A primary that nobody follows: half the work for the tests that need no replica."""
+    """A primary without a replica, which is faster for tests that need none."""
     server = kit.Server("pg-1", pristine).start()
     yield {"pg-1": server}
     server.remove()
@@ -49,7 +49,7 @@ def fresh(pristine: Path) -> Iterator[Server]:
 
 
 def wipe(server: Server) -> None:
-    """Back to what initdb made."""
+    """Reset a server to its state after initdb."""
     databases = server.psql(
         "SELECT quote_ident(datname) FROM pg_database"
         " WHERE datname NOT IN ('postgres', 'template0', 'template1')"
@@ -66,7 +66,7 @@ def wipe(server: Server) -> None:
 
 @pytest.fixture
 def primary(request: pytest.FixtureRequest) -> Iterator[Server]:
-    """The primary of the pair for a test of `api`, else the one that is alone; empty again afterwards."""
+    """The primary of `pair` if the test uses `api`, otherwise of `alone`; wiped afterwards."""
     servers: dict[str, Server] = request.getfixturevalue("pair" if "api" in request.fixturenames else "alone")
     yield servers["pg-1"]
     wipe(servers["pg-1"])
@@ -87,7 +87,7 @@ def single(primary: Server) -> LocalKubernetes:
 
 @pytest.fixture
 def filled(primary: Server) -> Server:
-    """The primary with two databases full of everything PostgreSQL can hold, and weird names."""
+    """The primary with two databases that hold every kind of object, with awkward names."""
     primary.psql(CONTENT.read_text())
     return primary
 
@@ -101,7 +101,7 @@ def cache() -> dict[str, Stored]:
 def full(
     single: LocalKubernetes, filled: Server, dump: Callable[..., Stored], cache: dict[str, Stored]
 ) -> Stored:
-    """The dump of `filled`. Equal content makes equal bytes, so it is made once."""
+    """The dump of `filled`; cached, because it is deterministic."""
     if "full" not in cache:
         cache["full"] = dump(single)
     return cache["full"]
@@ -123,7 +123,7 @@ def small(primary: Server) -> Server:
 def small_dump(
     request: pytest.FixtureRequest, small: Server, dump: Callable[..., Stored], cache: dict[str, Stored]
 ) -> Stored:
-    """The dump of `small` from its primary, made once as well; a copy of its own for each test."""
+    """A copy of the cached dump of `small`, taken from the primary."""
     where = "api" if "api" in request.fixturenames else "single"
     api: LocalKubernetes = request.getfixturevalue(where)
     if where not in cache:

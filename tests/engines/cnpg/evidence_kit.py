@@ -1,4 +1,4 @@
-"""A cluster that is well, as evidence: what a test of decisions changes one thing of."""
+"""The evidence of a healthy cluster, which decision tests modify one field at a time."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ UP = PodFacts(
 
 
 def cluster_of(*names: str) -> ClusterFacts:
-    """The first is its primary."""
+    """The facts of a cluster whose primary is the first name."""
     return ClusterFacts(
         instances=len(names),
         instance_names=names,
@@ -24,7 +24,7 @@ def cluster_of(*names: str) -> ClusterFacts:
 
 
 def primary_at(current: Lsn, *ancestors: Fork) -> ServerFacts:
-    """It writes the timeline after its `ancestors`."""
+    """A primary on the timeline that follows its `ancestors`."""
     timeline = len(ancestors) + 1
     return ServerFacts(
         version="17.4",

@@ -1,7 +1,7 @@
-"""A PostgreSQL cluster in memory, with its operator and kubelet, that answers the engine's scripts.
+"""An in-memory PostgreSQL cluster, with operator and kubelet, that answers the engine's scripts.
 
-The truth is in `Truth.volumes`: what lies under which name on each member's volume. Time is virtual; whenever
-it passes, the operator makes the pods that are missing (unless it was told to look away) and pods come up.
+`Truth.volumes` holds the true content of each member's volume. Time is virtual: as it passes, the operator
+recreates missing pods (unless reconciliation is paused) and pods start.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ Point = tuple[int, int]
 
 @dataclass(frozen=True)
 class Data:
-    """A data directory: the way its log came, the commits in it, and what kind of server it makes."""
+    """A data directory: its timeline history, its commits, and whether it is a standby."""
 
     timeline: int = 2
     end: int = 0x5000000
     ancestors: tuple[Point, ...] = ((1, 0x3000000),)
     commits: frozenset[Point] = frozenset({(1, 0x2000000), (2, 0x4000000), (2, 0x4F00000)})
     standby: bool = True
-    #: whether the log it needs next can still be had
+    #: whether the WAL that it needs next is still available
     whole: bool = True
 
     def timeline_at(self, position: int) -> int:
@@ -53,7 +53,7 @@ class Data:
 
     @property
     def redo(self) -> int:
-        """Its last checkpoint."""
+        """The position of its last checkpoint."""
         return max(self.ancestors[-1][1] if self.ancestors else 0, self.end - 0x1000)
 
     def until(self, position: int) -> frozenset[Point]:
@@ -63,7 +63,7 @@ class Data:
 
 PRIMARY = Data(standby=False)
 REPLICA = Data()
-#: promoted by accident at 0/4800000, and alone since
+#: promoted by accident at 0/4800000, and isolated since
 WITHOUT_COMMITS = replace(
     PRIMARY,
     timeline=3,
@@ -78,7 +78,7 @@ BEHIND = replace(STUCK, whole=True)
 
 @dataclass
 class Truth:
-    """What is so, whatever the objects say. `free` is what df tells of every volume, in KiB."""
+    """The true state, independent of the API objects. `free` is the free space of each volume in KiB."""
 
     volumes: dict[str, dict[str, Data]] = field(
         default_factory=lambda: {
@@ -88,15 +88,15 @@ class Truth:
         }
     )
     crashing: set[str] = field(default_factory=set)
-    #: servers that run and answer nobody: no fence stops them, a new pod does
+    #: hung servers: fencing does not stop them, recreating the pod does
     hanging: set[str] = field(default_factory=set)
-    #: further fields in the status of a pod, as long as its server hangs
+    #: extra pod status fields while its server hangs
     more_status: dict[str, Json] = field(default_factory=dict)
     free: int = 4 * 1024 * 1024
     rewinds: bool = True
     operator: bool = True
     version: str = "1.30.0"
-    #: what becomes of a member while its server stops
+    #: called while a member's server stops
     on_stop: Callable[[Truth], None] = lambda _truth: None
     ran: list[str] = field(default_factory=list)
 
@@ -141,14 +141,14 @@ class Truth:
         api.add(PODS, body)
 
     def annotations(self, api: FakeKubernetes) -> dict[str, str]:
-        """Those of the Cluster."""
+        """The Cluster's annotations."""
         found: dict[str, str] = api.objects[CLUSTERS.title, "db", "pg"]["metadata"].get("annotations", {})
         return found
 
-    # -- who makes things happen --------------------------------------------------------------------------
+    # -- operator and kubelet --
 
     def tick(self, api: FakeKubernetes) -> None:
-        """A moment passes."""
+        """Let the operator and the kubelet take one step."""
         if self.operator and self.annotations(api).get(RECONCILIATION) != "disabled":
             self._operate(api)
         for (title, _, name), body in list(api.objects.items()):
@@ -190,7 +190,7 @@ class Truth:
         return there and name not in self.crashing | self.hanging and name not in fenced
 
     def _runs(self, api: FakeKubernetes, name: str) -> bool:
-        """Whether a server uses the files, be it that it answers or not."""
+        """Whether a server has the files open, even if it hangs."""
         return self.serves(api, name) or (name in self.hanging and (PODS.title, "db", name) in api.objects)
 
     def streams(self, api: FakeKubernetes, name: str) -> bool:
@@ -201,15 +201,15 @@ class Truth:
         return data.standby and data.whole and data.timeline == PRIMARY.timeline
 
     def cloned(self) -> Data:
-        """What a copy of the primary is."""
+        """The data directory that cloning the primary produces."""
         return replace(self.volumes["pg-1"]["pgdata"], standby=True, whole=True)
 
     def content(self) -> Any:
-        """What a client reads, and what only others hold."""
+        """The commits on the primary."""
         return sorted(self.volumes["pg-1"]["pgdata"].commits)
 
     def residue(self) -> Any:
-        """What lies on the volumes beside the data directories."""
+        """The directories on each volume besides `pgdata`."""
         return {
             name: sorted(set(held) - {"pgdata"})
             for name, held in self.volumes.items()
@@ -250,7 +250,7 @@ class Truth:
         return method(api, pod, argv[at + 2 :])
 
     def _member(self, api: FakeKubernetes, pod: PodRef) -> str:
-        """Whose volume the pod is on."""
+        """The member whose volume the pod mounts."""
         volumes = api.objects[PODS.title, "db", pod.name]["spec"]["volumes"]
         return str(
             next(v["persistentVolumeClaim"]["claimName"] for v in volumes if v.get("persistentVolumeClaim"))
@@ -380,7 +380,7 @@ class Truth:
         assert data is not None
         return Result(repr(sorted(data.commits)).encode() + bytes(1024))
 
-    # -- scripts that change volumes: member, data directory, run, log, and their own words ---------------
+    # -- scripts that change volumes; arguments: member, data directory, run, WAL directory, then their own --
 
     def _names(self, words: list[str]) -> tuple[dict[str, Data], str, str, str]:
         held = self.volumes[words[0]]
@@ -433,19 +433,19 @@ class Truth:
 
 
 def _helpers(api: FakeKubernetes) -> set[str]:
-    """The pods of hasteward."""
+    """The names of hasteward's helper pods."""
     return {name for (title, _, name) in api.objects if title == PODS.title and name.startswith("hasteward-")}
 
 
 class Ticking(VirtualClock):
-    """The operator and the kubelet work whenever somebody waits."""
+    """A virtual clock that lets the operator and the kubelet act on every sleep."""
 
     def __init__(self, truth: Truth, api: FakeKubernetes) -> None:
         super().__init__()
         self._tick = lambda: truth.tick(api)
 
     def sleep(self, seconds: float) -> None:
-        """Time passes for everybody."""
+        """Advance the time and tick the cluster."""
         super().sleep(seconds)
         self._tick()
 
@@ -475,14 +475,14 @@ def _no_rewind(truth: Truth) -> None:
 
 
 def _two(truth: Truth) -> None:
-    """One needs a restart and one a reseed: pg-3 is further on, where the primary still has the WAL."""
+    """pg-2 needs a reseed; pg-3 only a restart, because the primary still has the WAL it needs."""
     _crashes(truth)
     truth.volumes["pg-3"]["pgdata"] = replace(BEHIND, end=0x4800000)
     truth.volumes["pg-2"]["pgdata"] = STUCK
 
 
 def _both_down(truth: Truth) -> None:
-    """Neither pod is made again before the other's."""
+    """Both replicas crash, so the operator recreates neither pod while the other is down."""
     for name in ("pg-2", "pg-3"):
         truth.volumes[name]["pgdata"] = BEHIND
         truth.crashing.add(name)
@@ -503,7 +503,7 @@ SICK: dict[str, Callable[[Truth], None]] = {
 
 
 def make(state: str = testing.HEALTHY) -> tuple[Truth, testing.World]:
-    """A world in a state, and its truth."""
+    """Build a world in the given state; returns it with its true state."""
     truth = Truth()
     if state != testing.HEALTHY:
         SICK[state](truth)
@@ -520,7 +520,7 @@ def make(state: str = testing.HEALTHY) -> tuple[Truth, testing.World]:
 
 
 class WithADump(CnpgEngine):
-    """The engine, but for its dump, which has tests of its own: here a line stands for a whole server."""
+    """The engine with a stub dump of one line; the real dump has its own tests."""
 
     @hookimpl
     def dump(

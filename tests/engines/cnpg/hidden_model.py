@@ -1,9 +1,9 @@
-"""PostgreSQL clusters that know every member's true log, and what triage would read of them.
+"""A model of PostgreSQL clusters that knows every member's true WAL, and what triage would see of it.
 
-The model plays: writes, log without commits, replication up to some point, promotions (also of two members
-apart, who then give their timelines the same number), a volume that is lost, a status that names somebody
-else. What is shown is made from the true logs, some of it hidden, and beside it stands what may lie: whether
-pods are ready and containers run, what logs say, slots, fences, whom the status lists.
+Events: commits, WAL without commits, partial replication, promotions (also two independent ones that pick the
+same timeline number), volume loss, and a status that names another primary. The evidence is derived from the
+true WAL with parts hidden, plus signals that may mislead: pod readiness, container state, logs, slots, fences
+and the status's instance list.
 """
 
 from __future__ import annotations
@@ -46,13 +46,13 @@ Event = tuple[str, str, str, int]
 
 @dataclass
 class Log:
-    """One member: records are (timeline, id, commit?); equal prefixes are equal logs."""
+    """One member's WAL as (timeline, id, is commit) records; equal prefixes mean shared history."""
 
     records: list[tuple[int, int, bool]] = field(default_factory=list)
     timeline: int = 1
     forks: list[Fork] = field(default_factory=list)
     writer: bool = False
-    #: its volume is lost, and all it held
+    #: its volume is lost
     gone: bool = False
 
     @property
@@ -109,12 +109,12 @@ class World:
             log.records.append((log.timeline, self.number, False))  # the end-of-recovery record
 
     def _whichever(self, name: str, *, writes: bool) -> str:
-        """The member, or another one that can: else most of what is drawn would do nothing."""
+        """The named member, or another that can take the event; otherwise most events would do nothing."""
         able = [one for one in (name, *NAMES) if self.logs[one].writer is writes and not self.logs[one].gone]
         return able[0] if able else name
 
     def _replicate(self, name: str, other: str, amount: int) -> None:
-        """A standby takes on what continues its own log."""
+        """A standby receives WAL only from a source whose WAL continues its own."""
         log, source = self.logs[name], self.logs[other]
         if source.records[: len(log.records)] != log.records:
             return
@@ -147,11 +147,11 @@ def played(events: Sequence[Event]) -> World:
     return world
 
 
-# --- what is drawn ----------------------------------------------------------------------------------------
+# --- generated input ---
 
 KINDS = (*["write"] * 4, *["noise"] * 2, *["replicate"] * 5, *["promote"] * 3, "name", "lose")
 
-#: a cluster as most are, before anything happens to it
+#: the initial state of an ordinary cluster
 BEGINNING: tuple[Event, ...] = (
     ("write", "pg-1", "pg-1", 2),
     ("replicate", "pg-2", "pg-1", 2),
@@ -161,7 +161,7 @@ BEGINNING: tuple[Event, ...] = (
 POD = PodFacts(
     "Running", terminating=False, container=ContainerState.RUNNING, reason="", ready=True, restarts=0
 )
-#: how a pod is told to be: true, or not; a server is asked where its container is said to run
+#: Pod states, which may be inaccurate. A server is queried only if its container appears to run.
 PODS: tuple[Reading[PodFacts], ...] = (
     Known(POD, "pods"),
     Known(replace(POD, ready=False), "pods"),
@@ -182,13 +182,13 @@ TROUBLES: tuple[frozenset[Trouble], ...] = (
     *(frozenset({one}) for one in Trouble),
     frozenset(Trouble),
 )
-#: a slot as the primary tells of it: none, with all the log that is needed, past the member's end, lost
+#: The slot on the primary: missing, retaining the needed WAL, ahead of the member, or invalidated.
 SLOTS = ("none", "kept", "ahead", "lost")
 
 
 @dataclass(frozen=True)
 class Sight:
-    """How one member is seen, what may lie about it, and what is hidden; `open` is the same, unhidden."""
+    """What is visible, misleading or hidden about one member; `open` is the same with nothing hidden."""
 
     running: bool = True
     streaming: bool = True
@@ -201,13 +201,13 @@ class Sight:
     slot: str = "kept"
     listed: bool = True
     fenced: bool = False
-    #: what no read can mend: its files give no position; the WAL at its forks is gone
+    #: Permanent gaps: its files give no position; the WAL at its forks is recycled.
     damaged: bool = False
     recycled: bool = False
 
     @property
     def stopped(self) -> Sight:
-        """By its files alone, all of which are read."""
+        """The member when it is stopped and all its files are read."""
         return Sight(running=False, streaming=False, damaged=self.damaged, recycled=self.recycled)
 
     @property
@@ -217,25 +217,25 @@ class Sight:
 
 @dataclass(frozen=True)
 class Drawn:
-    """A cluster and how it is seen; `later` happens between the look and the first act."""
+    """A generated cluster and its visibility; `later` events occur between triage and the first act."""
 
     events: tuple[Event, ...]
     later: tuple[Event, ...]
     sights: tuple[Sight, ...]
     request: RepairRequest
-    #: whom the status names as the primary to be; "" for the one that is
+    #: the status's targetPrimary; "" for the current primary
     target: str = ""
     paused: bool = False
 
 
 class Dice:
-    """A number, taken apart: many small draws out of a single one of Hypothesis, which is slow at many."""
+    """Splits one large Hypothesis draw into many small ones, because many separate draws are slow."""
 
     def __init__(self, number: int) -> None:
         self._left = number
 
     def below(self, limit: int) -> int:
-        """0 to `limit` - 1; with the dice used up, 0."""
+        """A number from 0 to `limit` - 1; 0 once the entropy is used up."""
         self._left, found = divmod(self._left, limit)
         return found
 
@@ -247,7 +247,7 @@ class Dice:
         return KINDS[kind], NAMES[name], NAMES[other], 1 + self.below(3)
 
     def sight(self) -> Sight:
-        """Most members are seen whole and nobody lies of them: else nearly no cluster would be."""
+        """Most members are fully and accurately visible; otherwise almost no whole cluster would be."""
         seen = Sight(running=self.below(4) > 0, streaming=self.below(3) > 0)
         if self.below(3):
             return seen
@@ -289,18 +289,18 @@ def drawn_from(data: bytes) -> Drawn:
     )
 
 
-#: of bytes every one is drawn alike (of a large number Hypothesis mostly draws the low digits)
+#: Draw bytes, which are uniform; with a large integer Hypothesis mostly varies the low digits.
 DATA = st.binary(min_size=48, max_size=48)
 DRAWN = DATA.map(drawn_from)
 
 
-# --- what is shown ----------------------------------------------------------------------------------------
+# --- evidence ---
 
 
 def shown(
     world: World, sights: Sequence[Sight], *, target: str = "", paused: bool = False, whom: str = ""
 ) -> Evidence:
-    """What triage would have read; with `whom`, what is read once more of that member and the primary."""
+    """The evidence that triage would collect; with `whom`, only for that member and the primary."""
     by_name = dict(zip(NAMES, sights, strict=True))
     names = [name for name in NAMES if not whom or name in {whom, world.named}]
     members = tuple(member(world, name, by_name) for name in names)
@@ -384,7 +384,7 @@ def server_of(world: World, name: str, sights: Mapping[str, Sight]) -> ServerFac
 
 
 def slots_of(world: World, name: str, kind: str) -> tuple[Slot, ...]:
-    """What the primary keeps for a member; it may say anything, and nothing is proven by it."""
+    """The primary's slot for a member. It is arbitrary, so no verdict may rely on it."""
     if kind == "none":
         return ()
     restart = Lsn(world.logs[name].end.position + (STEP if kind == "ahead" else 0))

@@ -1,7 +1,7 @@
-"""The cluster of `heal_kit` whose primary can change, and an operator that loses data as a real one.
+"""The cluster of `heal_kit` with a changeable primary, and an operator that can lose data like the real one.
 
-It rewinds a former primary as soon as its pod exists, fenced or not; and while the primary has no pod and
-is not fenced, it makes the next member that serves the primary.
+The operator rewinds a former primary as soon as its pod exists, even if it is fenced. While the primary has
+no pod and is not fenced, it promotes the next running member.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from hasteward_cnpg.facts import shell, timeline
 from hasteward_cnpg.facts.objects import parse_fences
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
 
-#: a stale member was promoted at 0/4800000; these were left on the timeline before it, with all commits
+#: A stale member was promoted at 0/4800000; this one stayed on the old timeline with all commits.
 AHEAD = replace(REPLICA, timeline=2, end=0x5000000)
 STALE = replace(
     PRIMARY,
@@ -34,12 +34,12 @@ STALE = replace(
 
 @dataclass
 class Changing(Truth):
-    """What is so, with whoever the Cluster names as its primary."""
+    """The true state of a cluster whose primary follows the Cluster's status."""
 
     api: FakeKubernetes | None = None
-    #: pods whose instance manager found a former primary's data and waits for the current one, to rewind it
+    #: pods with a former primary's data, waiting to reach the current primary for a rewind
     waiting: set[str] = field(default_factory=set)
-    #: whether they are cut off from it; the network heals when one of them is deleted
+    #: whether those pods are cut off from the primary; deleting one ends the partition
     cut: bool = False
     restore_command: str = "restore %f %p"
 
@@ -121,7 +121,7 @@ class Changing(Truth):
         return replace(self.primary(), standby=True, whole=True)
 
     def content(self) -> Any:
-        """Every commit that is somewhere: on a volume, or in a capture of the test's repository."""
+        """Every commit that still exists, on a volume or in a capture in the test's repository."""
         found = [held["pgdata"].commits for held in self.volumes.values() if "pgdata" in held]
         return sorted(frozenset().union(*found, self.saved()))
 
@@ -130,7 +130,7 @@ class Changing(Truth):
     # -- what runs in pods ---------------------------------------------------------------------------------
 
     def run(self, api: FakeKubernetes, pod: PodRef, argv: list[str]) -> Result:
-        """Also the scripts of a promotion."""
+        """Handle one exec, including the scripts of a promotion."""
         scripts: dict[str, Callable[[FakeKubernetes, PodRef, list[str]], Result]] = {
             timeline.BRANCH: self._branch,
             timeline.MARK: self._mark,
@@ -190,14 +190,14 @@ def _ahead(truth: Truth) -> None:
 
 
 def _stopped(truth: Truth) -> None:
-    """As above, but pg-3 is the former primary, and its container crashes."""
+    """Like `_ahead`, but pg-3 is the former primary and its container crashes."""
     _ahead(truth)
     truth.volumes["pg-3"]["pgdata"] = replace(AHEAD, standby=False)
     truth.crashing.add("pg-3")
 
 
 def _cut_off(truth: Truth) -> None:
-    """As above, but its instance manager waits for the primary, and will not look at its data again."""
+    """Like `_stopped`, but pg-3's instance manager waits for the primary and will not recheck its data."""
     _ahead(truth)
     truth.volumes["pg-3"]["pgdata"] = replace(AHEAD, standby=False)
     assert isinstance(truth, Changing)
@@ -218,7 +218,7 @@ STATES: dict[str, Callable[[Truth], None]] = {
 
 
 def make(state: str = testing.HEALTHY) -> tuple[Changing, testing.World]:
-    """A world in a state, and its truth."""
+    """Build a world in the given state; returns it with its true state."""
     truth = Changing()
     if state != testing.HEALTHY:
         STATES[state](truth)

@@ -1,4 +1,4 @@
-"""What tests of repairs on real servers share: the tool as a person runs it, clients, a last look."""
+"""Helpers for repairs on real servers: the command line, writing clients and final checks."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SETTLES_WITHIN = 90.0
 
 @dataclass
 class Writer:
-    """Clients that commit all the time, and a ledger of what was acknowledged to them."""
+    """A client that commits continuously and records the acknowledged writes."""
 
     lab: Lab
     primary: str = "pg-1"
@@ -59,7 +59,7 @@ class Writer:
 
 @dataclass
 class Tool:
-    """hasteward, however it ends."""
+    """Runs hasteward without asserting its exit code."""
 
     hasteward: Hasteward
 
@@ -80,12 +80,12 @@ def tool(lab: Lab, folder: Path, role: str = "admin") -> Tool:
 
 
 def unused(lab: Lab) -> set[str]:
-    """The rights of the shipped role for repairs that nobody has used."""
+    """The permissions of the shipped repair role that were never used."""
     return {str(right) for right in compare(lab.audit(), bootstrap.manifests(), "repair").not_used}
 
 
 def settle(hasteward: Tool, *flags: str) -> None:
-    """Wait until a repair would act: a member that has just started is given time to come back by itself."""
+    """Wait until a repair would act; a member that has just started gets a grace period."""
     deadline = time.monotonic() + SETTLES_WITHIN
     while "waiting for" in json.dumps(answer := hasteward("repair", *CLUSTER, "--dry-run", *flags)[1]):
         assert time.monotonic() < deadline, answer
@@ -95,7 +95,7 @@ def settle(hasteward: Tool, *flags: str) -> None:
 def kill_at(
     hasteward: Tool, argv: tuple[str, ...], strikes: Callable[[str], bool], delay: float = 0.0
 ) -> tuple[int, list[str]]:
-    """SIGKILL, so long after a line that `strikes`; how it ended, and what it had said by then."""
+    """Send SIGKILL a delay after an output line matches `strikes`; returns the exit code and output."""
     process = subprocess.Popen(
         [sys.executable, "-m", "hasteward.cli.main", *argv],
         env=hasteward.environment,
@@ -116,7 +116,7 @@ def kill_at(
 
 
 def of(act: str) -> Callable[[str], bool]:
-    """The line by which an act begins."""
+    """A predicate for the output line that announces an act."""
     return lambda line: line.startswith(f"heal: {act}")
 
 
@@ -142,17 +142,17 @@ def operator_returns(lab: Lab, *, late: bool) -> Iterator[None]:
 
 
 def picture(lab: Lab) -> dict[str, Any]:
-    """What is others' and must stay: annotations, what is declared, and the objects beside it."""
+    """What a repair must not change: annotations, the spec, and the related objects."""
     body = lab.cluster_object()
     kinds = ("configmaps", "secrets", "services", "persistentvolumeclaims")
     held = {plural: sorted(row["metadata"]["name"] for row in lab.get(plural)) for plural in kinds}
-    # the API server fills the level in when anybody writes to the object
+    # The API server defaults logLevel on any write.
     spec = {key: value for key, value in body["spec"].items() if key != "logLevel"}
     return held | {"annotations": body["metadata"].get("annotations") or {}, "spec": spec}
 
 
 def captured_rows(hasteward: Tool, ordinal: int, folder: Path) -> dict[str, int]:
-    """Acknowledged rows by their mark, in a dump that a scratch server makes of a member's captured files."""
+    """Count the acknowledged rows by mark in the export of a member's captured files."""
     path = folder / f"{ordinal}.sql"
     code, answer = hasteward("export", *CLUSTER, "-i", str(ordinal), "-o", str(path))
     assert code == 0, answer["said"]
@@ -188,7 +188,7 @@ def everything_is_well(lab: Lab, ledger: list[int], primary: str = "pg-1") -> No
 
 
 def _returns(lab: Lab, over: threading.Event) -> None:
-    """The network heals and the operator comes back: when the treatment has begun, and it may do so."""
+    """Heal the network and start the operator once the repair has begun and it is safe."""
     while not over.is_set():
         journal = [row for row in lab.get("configmaps") if row["metadata"]["name"] == "hasteward-cnpg-pg"]
         annotations = lab.cluster_object()["metadata"].get("annotations") or {}

@@ -1,4 +1,4 @@
-"""A cluster in memory whose primary has died of a full volume, most of which is old WAL."""
+"""An in-memory cluster whose primary crashed because its volume is full, mostly of old WAL."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class FullTruth(Truth):
     slots: dict[str, int] = field(default_factory=lambda: {"_cnpg_pg_2": 1, "_cnpg_pg_3": 1})
     logical: frozenset[str] = frozenset()
     unarchived: frozenset[int] = frozenset()
-    #: wal_keep_size, as a running server tells it
+    #: wal_keep_size as a running server reports it
     keep: str = ""
 
     #: whether the server still runs, on its full volume
@@ -129,7 +129,7 @@ class FullTruth(Truth):
         return Result()
 
     def _recover(self, words: list[str]) -> Result:
-        """PostgreSQL's own rule, as `test_relocation` sees it on real servers."""
+        """PostgreSQL's WAL retention rule, as `test_wal_relocation` verifies it on real servers."""
         assert self.moved
         _, _, _, _, keep, archive, *statements = words
         for statement in statements:
@@ -142,7 +142,7 @@ class FullTruth(Truth):
 
 
 def make(truth: FullTruth | None = None) -> tuple[FullTruth, testing.World]:
-    """A world, and its truth."""
+    """Build a world; returns it with its true state."""
     truth = truth or FullTruth()
     api = truth.kubernetes()
     body = api.objects[CLUSTERS.title, "db", "pg"]

@@ -1,4 +1,4 @@
-"""Servers that run and do not serve: said first, with the command that helps, and never called healthy."""
+"""Servers that run but do not serve are reported first, with a fix, and never as healthy."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_a_full_volume_is_named_with_the_command_that_enlarges_it(field: str, ch
 
 
 def test_the_volume_of_a_stopped_server_is_enlarged_by_its_claim_because_the_operator_does_not() -> None:
-    """One exit with code 4 keeps the operator from everything, and so from resizing the volumes."""
+    """After an exit with code 4 the operator stops reconciling, so it does not resize volumes."""
     full = replace(
         first(), server=Unread("down"), troubles=frozenset({Trouble.DISK_FULL}), full=("walStorage",)
     )
@@ -94,7 +94,7 @@ def test_the_volume_of_a_stopped_server_is_enlarged_by_its_claim_because_the_ope
 def test_no_volume_is_enlarged_by_a_guess_if_only_the_log_says_that_one_is_full(
     sizes: tuple[tuple[str, str], ...], patches: int
 ) -> None:
-    """The WAL volume was full, and the command doubled that of the data."""
+    """The full volume may be the WAL volume, so enlarging the data volume could be wrong."""
     full = replace(
         first(), server=Unread("down"), files=Unread(BY_HELPER), troubles=frozenset({Trouble.DISK_FULL})
     )
@@ -132,7 +132,7 @@ def test_volumes_go_by_the_field_that_declares_them() -> None:
 
 
 def test_connections_that_are_all_taken_are_named_with_who_has_them() -> None:
-    """We come in by one of those that are reserved, and clients do not."""
+    """hasteward gets a reserved superuser connection, while clients are rejected."""
     taken = Connections(limit=100, reserved=3, used=97, holder="it's", held=90, idle=80)
     finding = said_first(triage(first(replace(PRIMARY, connections=taken))))
 

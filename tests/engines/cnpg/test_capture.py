@@ -1,4 +1,4 @@
-"""The files of a member whose server is gone, captured and brought back by PostgreSQL itself."""
+"""The files of a stopped member are captured, and PostgreSQL can recover from them."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ HERE = Place(pod_of(CLUSTER, "pg-2"), "")
 
 @pytest.fixture
 def crashed(pristine: Path) -> Iterator[Server]:
-    """A server with a log and a tablespace elsewhere, killed with commits that no checkpoint has seen."""
+    """A server with separate WAL and tablespace directories, killed with commits after its last
+    checkpoint.
+    """
     server = Server("pg-2", pristine)
     log = server.folder / "log_volume"
     (server.data / "pg_wal").rename(log)
@@ -156,6 +158,6 @@ def test_files_that_may_not_recover_are_captured_all_the_same_and_say_so(
 
     _, proof, warnings = captured(api)
 
-    assert proof.catalog["control"]["state"] == "unreadable"  # the rest is told by its log
+    assert proof.catalog["control"]["state"] == "unreadable"  # the other facts come from its WAL
     assert "pg_control" in proof.catalog["doubt"]
     assert warnings == ["capture.doubt"]

@@ -1,4 +1,4 @@
-"""A capture of a member's files that fails or is killed anywhere is not there."""
+"""A capture that fails or is killed at any point leaves no proven snapshot."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def captured(one: World) -> str:
 
 
 def kept(one: World) -> list[bytes]:
-    """What counts as a capture, without the note that it begins with."""
+    """The content of the proven captures, without their leading note."""
     found = [entry.snapshot for entry in backups(one.repository, SnapshotFilter()) if entry.proven]
     return [one.repository.files[snapshot.id].partition(b"every")[2] for snapshot in found]
 
@@ -106,7 +106,7 @@ def test_a_capture_says_what_it_is_in_its_tags_and_its_manifest() -> None:
 
 
 def test_a_capture_that_fails_or_is_killed_is_not_there() -> None:
-    """Every call fails in every way, every stream is lost everywhere, and we die before every call."""
+    """Fail every call in every way, cut every stream at every point, and kill the run before every call."""
 
     def wrong(each: Attempt) -> list[str]:
         found = [each.wrong_end] if each.wrong_end else []

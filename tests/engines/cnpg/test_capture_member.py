@@ -1,4 +1,4 @@
-"""A member whose server does not run is saved by its files, and left as it was; on a cluster in memory."""
+"""Capturing a stopped member saves its files and leaves it unchanged; on an in-memory cluster."""
 
 from __future__ import annotations
 

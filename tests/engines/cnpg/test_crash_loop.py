@@ -1,4 +1,4 @@
-"""The kubelet starts a crashing container again and again, also while a helper pod reads its files."""
+"""The kubelet keeps restarting a crashing container, even while a helper pod reads its files."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 
 @dataclass
 class Looping(FullTruth):
-    """The container of pg-1 starts in these readings of its files (`during`), and `lasts` so many ticks."""
+    """pg-1's container starts during the file reads numbered in `during`, and runs for `lasts` ticks."""
 
     during: Collection[int] = ()
     lasts: int = 0
@@ -100,7 +100,7 @@ def test_files_do_not_count_if_it_is_unknown_whether_the_volume_was_replaced(
     answer = FakeKubernetes.list
 
     def listed(api: FakeKubernetes, resource: Resource, namespace: str, **more: Any) -> list[Json]:
-        # the members are listed before anything runs in them
+        # Let the first listing succeed, which happens before any exec.
         if resource == PERSISTENT_VOLUME_CLAIMS and api.execs:
             raise ApiUnavailable("no answer")
         return answer(api, resource, namespace, **more)
@@ -151,7 +151,9 @@ class Stuck(FullTruth):
 
 
 def test_an_instance_manager_that_has_given_up_on_the_full_volume_is_restarted_in_its_pod() -> None:
-    """After an undone relief, the next one freed space and then waited for the server in vain."""
+    """An undone relief leaves the instance manager stuck, so freeing space alone would not start
+    the server.
+    """
     _, world = make(Stuck())
 
     world.repair(ENGINE, RepairRequest(escrow=False))

@@ -1,4 +1,4 @@
-"""What doctor asks of a PostgreSQL cluster."""
+"""The checks that doctor runs on a PostgreSQL cluster."""
 
 from __future__ import annotations
 

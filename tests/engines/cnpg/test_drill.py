@@ -1,4 +1,4 @@
-"""A restore drill of a CloudNativePG cluster: a pod that is closed off, from the cluster's own image."""
+"""A restore drill of a CloudNativePG cluster, in an isolated pod with the cluster's image."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What every engine must keep when it verifies a backup, kept by this one; on real servers."""
+"""The drill conformance tests for cnpg, on real servers."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ class TestCnpg(DrillConformance):
         self.pods.close()
 
     def member(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
-        """The one member is a server of this machine."""
-        # the search for orphans sees all processes of this machine; it must not find streams of other tests
+        """Run a command for the only member, a local server."""
+        # The orphan search sees all host processes; keep it from finding other tests' streams.
         words = ["nobody" if word == stream_mark(pod) else word for word in argv]
         done = subprocess.run(
             words, env=self.server.environment, input=stdin, capture_output=True, check=False
@@ -67,6 +67,6 @@ class TestCnpg(DrillConformance):
     def test_a_drill_that_fails_or_is_killed_touches_no_member_and_calls_no_whole_backup_different(
         self,
     ) -> None:
-        """Some of the faults: each starts a server or two."""
+        """Only a sample of the faults, because each starts one or two servers."""
         self.stride = max(101, sweeps.stride(150))
         super().test_a_drill_that_fails_or_is_killed_touches_no_member_and_calls_no_whole_backup_different()

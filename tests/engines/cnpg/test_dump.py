@@ -1,4 +1,4 @@
-"""What is asked beside the streams of a dump is proven as they are."""
+"""The queries that accompany a dump are verified like its streams."""
 
 from __future__ import annotations
 

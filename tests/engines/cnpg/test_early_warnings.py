@@ -1,4 +1,4 @@
-"""Triage names an outage before it comes, and stays silent about a cluster that is well."""
+"""Triage warns of an impending outage, and stays silent about a healthy cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A capture comes back to life: files of a member become a dump, by a PostgreSQL of its own."""
+"""A capture is converted to a dump by a scratch PostgreSQL server."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ _USER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if os.ge
 
 
 def _box(folder: Path) -> list[str]:
-    """A root of its own with this machine's programs, and the folder as the pod's empty directory."""
+    """A sandbox with the host's programs, and `folder` as the pod's emptyDir."""
     argv = [
         "bwrap",
         "--ro-bind",
@@ -76,7 +76,7 @@ def _box(folder: Path) -> list[str]:
 
 @dataclass
 class Scratch(LocalKubernetes):
-    """The cluster's API server, and pods of ours as processes in folders of their own."""
+    """The cluster's API server, with scratch pods run as local processes in their own folders."""
 
     folders: dict[str, Path] = field(default_factory=dict)
     bodies: list[Json] = field(default_factory=list)
@@ -145,7 +145,7 @@ def made_of(api: Scratch, source: Stored, **options: Any) -> tuple[Stored, Any]:
 
 @pytest.fixture(scope="module")
 def dead(pristine: Path) -> Iterator[Server]:
-    """A primary that was killed: rows in the log alone, on a tablespace too, and settings that reach out."""
+    """A killed primary with rows only in its WAL, a tablespace, and settings that call external programs."""
     server = Server("pg-2", pristine)
     space = server.folder / "space"
     space.mkdir()
@@ -178,7 +178,7 @@ def api(dead: Server) -> Scratch:
 
 @dataclass
 class Made:
-    """A dump that was made of the capture, and what could be seen meanwhile."""
+    """The dump extracted from the capture, and what was observed meanwhile."""
 
     dump: Stored
     api: Scratch
@@ -283,7 +283,7 @@ def follower(pristine: Path) -> Iterator[Server]:
     first.psql("CREATE TABLE ledger (n int); INSERT INTO ledger VALUES (1)")
     second = Server("pg-2").follow(first).start()
     try:
-        # paused before it receives, it never would
+        # Wait for streaming first: if it is paused earlier, it never starts receiving.
         while second.psql("SELECT status FROM pg_stat_wal_receiver") != "streaming":
             time.sleep(0.05)
         second.psql("SELECT pg_wal_replay_pause()")
@@ -324,7 +324,7 @@ def test_a_dry_run_shows_the_plan_and_makes_no_pod(api: Scratch, files: Stored) 
 
 @pytest.fixture
 def damaged(dead: Server) -> Iterator[Server]:
-    """Its control file is gone, as a full disk may leave it."""
+    """The server with an empty pg_control, as a full disk can leave it."""
     control = dead.data / "global" / "pg_control"
     whole = control.read_bytes()
     control.write_bytes(b"")

@@ -1,4 +1,4 @@
-"""What every engine must keep when it makes a dump of captured files, kept by this one; on fakes."""
+"""The extract conformance tests for cnpg, on fakes."""
 
 from __future__ import annotations
 
@@ -48,10 +48,10 @@ DATABASE = {
     "comment": None,
     "settings": [],
 }
-#: how many objects there are; owners; rights; what needs a superuser; sizes
+#: answers about object counts, owners, privileges, superuser-only objects, and sizes
 ANSWERS = ({}, [], {"rights": [], "defaults": []}, {"superuser": [], "extensions": [], "members": []}, {})
 
-#: what is asked by itself
+#: answers to queries that are sent separately
 ALONE = {
     POSITION_SQL: {"number": 170004, "text": "17.4", "lsn": "0/7000000", "prepared": 0},
     catalog.GLOBALS_SQL: GLOBALS | {"databases": [DATABASE]},
@@ -61,7 +61,7 @@ ALONE = {
 
 @dataclass
 class ScratchServer:
-    """What runs in the scratch pod: it holds the files it was given, and its dump says which those were."""
+    """A fake scratch server: it stores the uploaded files, and its dump identifies them."""
 
     others: Program
     held: dict[str, bytes] = field(default_factory=dict)
@@ -91,10 +91,10 @@ class ScratchServer:
         for sql, answer in ALONE.items():
             if sql.strip() in words:
                 return Result(json.dumps(answer).encode())
-        if b"pg_locks" in stdin:  # asked after a stall: nobody holds a lock
+        if b"pg_locks" in stdin:  # after a stall; no lock is held
             return Result(json.dumps({"standbys": None, "locks": []}).encode())
         asked = stdin.count(b";\n")
-        assert asked in {0, 2, 5}  # 0: whoever asked is dead
+        assert asked in {0, 2, 5}  # 0: the caller was killed
         return Result(b"\0".join(json.dumps(answer).encode() for answer in ANSWERS[:asked]) + b"\0")
 
 
@@ -114,7 +114,7 @@ def stored() -> FakeRepository:
 
 
 class TestExtract(ExtractConformance):
-    """The files of pg-3 were captured; the pod that they come to life in is there for that alone."""
+    """Extracts a capture of pg-3 in a dedicated scratch pod."""
 
     engine = plugin
 
@@ -123,5 +123,5 @@ class TestExtract(ExtractConformance):
         world.kubernetes.program = ScratchServer(world.kubernetes.program)
         world.repository.files |= stored().files
         world.repository.listed += stored().listed
-        world.context()  # that of the repair
+        world.context()  # the repair's context
         return world

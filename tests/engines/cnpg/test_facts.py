@@ -144,7 +144,7 @@ def test_the_claim_of_a_tablespace_has_a_name_that_kubernetes_allows(space: str,
 def test_a_helper_is_who_the_server_is(
     pod: dict[str, Any], container: dict[str, Any], declared: dict[str, Any], user: int | None
 ) -> None:
-    """Another one could not read the files, or a platform that chooses users itself would refuse it."""
+    """A different user could not read the files, or would be rejected by a platform that assigns UIDs."""
     server = {"name": "postgres", "image": "postgresql:17", "securityContext": container}
     found = helper_facts({"spec": declared}, {"spec": {"securityContext": pod, "containers": [server]}}, {})
 

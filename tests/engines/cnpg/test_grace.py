@@ -1,4 +1,4 @@
-"""Nobody is treated, or called broken, for being on the way; and grace hides no split brain. No server."""
+"""A member in transition is neither repaired nor called broken, yet a split brain is reported at once."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from hasteward_cnpg.facts.objects import parse_volumes, seeding_job, unplaced_jo
 FACTS = replace(cluster_of("pg-1", "pg-2"), primary_age=3600.0)
 PRIMARY = replace(primary_at(Lsn(0x100), Fork(1, Lsn(0x50))), uptime=3600.0)
 BOUND = Known(ClaimState.BOUND, "claims")
-#: all it holds is the primary's, it runs for long, and it does not stream at this moment
+#: a long-running replica with no WAL of its own that is not streaming right now
 LOOSE = replace(PRIMARY, in_recovery=True, current=None, received=Lsn(0x80), replayed=Lsn(0x80))
 STREAMS = replace(LOOSE, received=Lsn(0x100), replayed=Lsn(0x100), receiver=Receiver("streaming", 2, "pg-rw"))
 SAME = Comparison(
@@ -150,7 +150,7 @@ def test_a_pod_that_does_not_get_on_is_named(pod: PodFacts) -> None:
 
 
 def test_grace_hides_no_split_brain() -> None:
-    """Two that accept writes, and commits that a way back would cost, are said at once."""
+    """Two writable servers, or commits that a rewind would lose, are reported without a grace period."""
     fresh = replace(FACTS, primary_age=2.0)
     own = replace(SAME, fork=Lsn(0x50), mine=Known(Tally(3, ""), "log"))
     stray = replace(PRIMARY, timeline=3, ancestors=(Fork(1, Lsn(0x50)),), current=Lsn(0x90), uptime=2.0)
@@ -162,7 +162,7 @@ def test_grace_hides_no_split_brain() -> None:
 
 
 def test_a_server_that_streams_is_well_though_its_pod_is_not_called_ready_yet() -> None:
-    """A pod is called ready ten seconds later: "Healed", and then "is down"."""
+    """Readiness lags by ten seconds; a just-repaired member must not be reported as down."""
     found, assessed = told(seen(second(STREAMS, Known(replace(UP, ready=False, unready=8.0), "pods"))))
 
     assert (found.healthy, assessed.health, found.diagnoses) == (True, Health.HEALTHY, ())
@@ -175,7 +175,7 @@ def test_a_pod_that_stays_unready_is_named_for_no_client_finds_it() -> None:
 
 
 def test_the_time_in_which_its_server_was_down_does_not_count_against_a_pod() -> None:
-    """A repair gave a full primary free space, and ended with "not ready for 202 s"."""
+    """After a long outage the pod's unready time is high, although its server has only just started."""
     started = replace(STREAMS, uptime=20.0)
 
     found, _ = told(seen(second(started, Known(replace(UP, ready=False, unready=202.0), "pods"))))
@@ -183,7 +183,7 @@ def test_the_time_in_which_its_server_was_down_does_not_count_against_a_pod() ->
     assert found.diagnoses == ()
 
 
-# --- being made -------------------------------------------------------------------------------------------
+# --- new members ---
 
 
 def claim(name: str, status: str, uid: str = "1") -> dict[str, Any]:
@@ -193,7 +193,7 @@ def claim(name: str, status: str, uid: str = "1") -> dict[str, Any]:
 
 
 def test_a_volume_that_a_job_fills_is_no_member_that_holds_data() -> None:
-    """Read in the middle of a clone, it seemed to hold commits that the primary lacked."""
+    """Read in the middle of a clone, it would seem to hold commits that the primary lacks."""
     volumes = parse_volumes([claim("pg-1", "ready"), claim("pg-2", "initializing")])
     assert volumes.seeding == {"pg-2"}
     job = {
@@ -222,7 +222,7 @@ def test_nobody_waits_for_a_pod_that_a_paused_operator_does_not_create() -> None
 
 
 def test_a_job_that_finds_no_node_is_not_said_to_seed() -> None:
-    """Triage said for ever that no repair is needed."""
+    """Otherwise triage would report forever that no repair is needed."""
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no memory"}
     labels = {"cnpg.io/instanceName": "pg-2", "cnpg.io/jobRole": "join"}
     jobs = [{"metadata": {"name": "pg-2-join-x7", "labels": labels}, "status": {"conditions": [condition]}}]
@@ -244,7 +244,7 @@ def test_a_job_that_finds_no_node_is_not_said_to_seed() -> None:
 
 
 def test_a_cluster_that_was_put_to_sleep_is_said_to_sleep_and_nobody_in_it_to_be_down() -> None:
-    """Three missing pods are what was asked for."""
+    """Hibernation removes the pods on purpose."""
     operator_inactive = replace(FACTS, hibernated=True)
     gone = [
         MemberEvidence(name, named=True, pod=Absent("no pod"), server=Absent("no pod"), claim=BOUND)
@@ -256,7 +256,7 @@ def test_a_cluster_that_was_put_to_sleep_is_said_to_sleep_and_nobody_in_it_to_be
     assert {one.remediation for one in found.assessments} == {Remediation.NONE}
 
 
-# --- a second look ----------------------------------------------------------------------------------------
+# --- rechecking ---
 
 
 def test_only_what_may_be_over_in_a_moment_is_looked_at_again() -> None:
@@ -279,7 +279,7 @@ def test_who_replays_without_a_receiver_has_an_archive() -> None:
 
 
 def test_a_lag_is_told_by_the_primary_who_knows_both_positions_of_one_moment() -> None:
-    """What it writes between our two questions is no lag."""
+    """WAL that the primary writes between our two queries must not count as lag."""
     from hasteward_cnpg.evidence import Standby
 
     row = Standby("pg-2", "streaming", "async", None, None, None, Lsn(0x7FFF_FFF0), 0)
@@ -313,7 +313,7 @@ def test_a_moment_of_the_cluster_has_an_age() -> None:
 
 
 def test_a_healthy_replica_cluster_is_healthy_and_has_somebody_to_dump() -> None:
-    """Nobody accepts writes there: the one that is named follows another cluster, the others follow it."""
+    """No member accepts writes: the designated primary follows another cluster, and the others follow it."""
     away = Receiver("streaming", 2, "other-cluster-rw:5432")
     designated = replace(STREAMS, receiver=away, uptime=3600.0, last_replay="2026-01-02T03:04:05Z")
     evidence = seen(second(STREAMS), replace(FACTS, source="other-cluster"), designated)
@@ -328,7 +328,7 @@ def test_a_healthy_replica_cluster_is_healthy_and_has_somebody_to_dump() -> None
 
 
 def test_what_only_a_stopped_member_holds_comes_back_by_a_repair_that_promotes_it() -> None:
-    """As soon as it runs its operator takes it back, and the rows are gone: so nobody is told to start it."""
+    """Starting it would make the operator rewind it and lose the rows, so that is never advised."""
     own = replace(SAME, fork=Lsn(0x50), mine=Known(Tally(3, ""), "log"), theirs=Known(Tally(0, ""), "log"))
     control = ControlFacts("7", "in production", 1, Lsn(0x20), Lsn(0x20), 0x1000)
     files = Known(FileFacts(control, Position(1, Lsn(0x90), ())), "files")

@@ -1,4 +1,4 @@
-"""What every engine must keep when it heals, kept by this one; on a cluster in memory."""
+"""The repair conformance tests for cnpg, on an in-memory cluster."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from hasteward.testing.faults import FailNth, Killed, KillNth
 from hasteward.testing.streams import Loss, StreamFault
 from hasteward_cnpg.plugin import plugin
 
-#: nothing of its own is lost in these, so no dump is needed
+#: These repairs lose no data, so they need no backup first.
 UNSAVED = RepairRequest(escrow=False)
 
 
 @pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestCnpg(TriageConformance, HealConformance):
-    """The quick ones: a restart has few acts."""
+    """The fast cases: a restart has few acts."""
 
     engine = plugin
     states = tuple(heal_kit.SICK)
@@ -46,7 +46,7 @@ class TestCnpg(TriageConformance, HealConformance):
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 class TestEveryPlace(TestCnpg):
-    """The same wherever something can fail."""
+    """The same tests at more failure points."""
 
     stride = sweeps.stride(3)
 
@@ -54,7 +54,7 @@ class TestEveryPlace(TestCnpg):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestRepairsAtLength(HealConformance):
-    """Treatments of many acts: thousands of places where each may fail or die."""
+    """Repairs with many acts, which have thousands of points at which to fail or be killed."""
 
     engine = plugin
     repairs = MappingProxyType(
@@ -67,7 +67,7 @@ class TestRepairsAtLength(HealConformance):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestStopsAtLength(StopConformance):
-    """A server that hangs keeps the fence waiting for a minute, so there are many calls."""
+    """A hung server makes fencing wait for a minute, so there are many calls."""
 
     engine = plugin
     hangs = ("hanging",)
@@ -78,7 +78,7 @@ class TestStopsAtLength(StopConformance):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestTwoMembersAtLength(HealConformance):
-    """The same with two treatments in one run: between them there are more places than in all the others."""
+    """Two repairs in one run, which has more failure points than all other cases together."""
 
     engine = plugin
     repairs = MappingProxyType(dict.fromkeys(("two", "both down"), UNSAVED))
@@ -89,7 +89,7 @@ class TestTwoMembersAtLength(HealConformance):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestCapturesAtLength(HealConformance):
-    """A branch that is given up: saved and proven, whatever fails and whenever somebody dies."""
+    """A discarded branch is saved and proven, wherever the run fails or is killed."""
 
     engine = WithADump()
     repairs = MappingProxyType({"diverged": RepairRequest(instance=3, force=True)})
@@ -97,13 +97,15 @@ class TestCapturesAtLength(HealConformance):
     stride = sweeps.stride(40)
 
 
-#: every so manieth place of the sweep below; all of them are in `TestTwoMembersAtLength`
+#: The sweep below tests every n-th point; `TestTwoMembersAtLength` covers the rest.
 STRIDE = 9
 
 
 @pytest.mark.wide
 def test_two_members_in_one_run_are_ended_by_one_command_wherever_it_is_killed() -> None:
-    """The operator makes no pod of the first until the second is treated: what waits is in the journal."""
+    """The operator recreates the first pod only after the second is repaired; the journal records
+    the wait.
+    """
     engine = TestCnpg().addressed()
     before = heal_kit.make("both down")[1].content()
     points = waited = 0
@@ -127,7 +129,7 @@ def test_two_members_in_one_run_are_ended_by_one_command_wherever_it_is_killed()
 
 @pytest.mark.wide
 def test_two_members_in_one_run_are_not_changed_in_silence_wherever_a_call_fails() -> None:
-    """The operator makes no pod while another member is down: who waits is named with the command."""
+    """The operator creates no pod while another member is down; the run names the member and the command."""
     engine = TestCnpg().addressed()
     before = _essence(heal_kit.make("two")[1])
     for nth in itertools.count(1, STRIDE):
@@ -138,19 +140,19 @@ def test_two_members_in_one_run_are_not_changed_in_silence_wherever_a_call_fails
         if not fault.struck:
             break
         world.next_run()
-        # if the WAL could not be read, a restart is tried first, and is said not to have helped
+        # If the WAL could not be read, a restart is tried first and reported as ineffective.
         if {"undo.pod_waits", "heal.not_streaming"} & set(world.reporter.warnings()):
             world.repair(engine, UNSAVED)
             assert world.triage(engine).healthy, fault.struck
         else:
             assert world.unfinished or world.triage(engine).healthy or _essence(world) == before, fault.struck
-    assert nth > STRIDE  # calls were there to fail
+    assert nth > STRIDE  # at least one fault was injected
 
 
 def test_a_pod_that_is_not_made_again_after_all_was_taken_back_is_named_with_the_command() -> None:
-    """Only pg-2 was asked for, and the operator waits for pg-3."""
+    """Only pg-2 is repaired, and the operator waits for pg-3."""
     truth, world = heal_kit.make("two")
-    world.on_call = FailNth(3, match="create pods")  # after the one that reads, and the dry run
+    world.on_call = FailNth(3, match="create pods")  # after the reader pod and the dry run
 
     with pytest.raises(HastewardError):
         world.repair(TestCnpg().addressed(), replace(UNSAVED, instance=2))

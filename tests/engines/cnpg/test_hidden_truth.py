@@ -73,7 +73,7 @@ STRENGTH = (
 
 
 def assert_true(world: World, verdict: Verdict) -> None:
-    """The verdict says no more than the logs do."""
+    """Assert that the verdict claims no more than the true WAL supports."""
     legible = [log for name, log in world.logs.items() if name not in verdict.illegible]
     everything = set().union(*(log.commits for log in legible))
     assert verdict.authority is Authority.UNDETERMINABLE or not verdict.illegible
@@ -92,7 +92,7 @@ def assert_true(world: World, verdict: Verdict) -> None:
 
 
 def planned(evidence: Evidence, request: RepairRequest) -> RepairPlan:
-    """What a repair would set out to do; nothing where a gate or the planner says no."""
+    """The plan of a repair; empty if a gate or the planner refuses."""
     decision = decide(report(CLUSTER, evidence), request)
     if isinstance(decision, Refusal) or not decision.targets:
         return RepairPlan(())
@@ -105,7 +105,7 @@ def planned(evidence: Evidence, request: RepairRequest) -> RepairPlan:
 
 
 def seen_again(world: World, name: str, before: Sequence[Sight]) -> Evidence:
-    """The member by its files, once its server is proven gone, beside the primary that is named: no lie."""
+    """Accurate evidence from the stopped member's files and the named primary."""
     sights = [
         replace(sight.stopped, running=one == world.named) for one, sight in zip(NAMES, before, strict=True)
     ]
@@ -113,7 +113,7 @@ def seen_again(world: World, name: str, before: Sequence[Sight]) -> Evidence:
 
 
 def goes_on(world: World, target: Target, kinds: set[str], sights: Sequence[Sight]) -> bool:
-    """Whether what is read again lets the acts that destroy go on, as `heal` asks it."""
+    """Whether the recheck in `heal` allows the destructive acts."""
     again = seen_again(world, target.member, sights)
     verdict = judge(again)
     standing = verdict.standing[target.member]
@@ -129,10 +129,10 @@ def goes_on(world: World, target: Target, kinds: set[str], sights: Sequence[Sigh
 
 
 def assert_promotion_loses_nothing(world: World, treatment: Treatment, sights: Sequence[Sight]) -> None:
-    """The others are overwritten with the member's data, once all are stopped and read again."""
+    """A promotion overwrites the other members after all are stopped and rechecked."""
     member, wanted = treatment.target.member, treatment.preconditions
     if world.named != wanted["old"]:
-        return  # an act looks at this before it does anything
+        return  # an act checks this before it changes anything
     captured = {act.member for act in treatment.acts if act.kind == CAPTURE}
     stopped = shown(world, [sight.stopped for sight in sights])
     if not_promotable(judge(stopped), member, captured):
@@ -144,7 +144,7 @@ def assert_promotion_loses_nothing(world: World, treatment: Treatment, sights: S
 def assert_nothing_is_lost(
     world: World, plan: RepairPlan, later: Sequence[Event], sights: Sequence[Sight]
 ) -> None:
-    """Whatever happens until the server is gone: what is overwritten has no commit that is not saved."""
+    """Assert that overwritten members have no unsaved commit, whatever happens before they stop."""
     for event in later:
         world.play(event)
     for treatment in plan.treatments:
@@ -156,7 +156,7 @@ def assert_nothing_is_lost(
         primary = world.logs[world.named]
         as_planned = (world.named, str(primary.timeline)) == (wanted["primary"], wanted["timeline"])
         if not as_planned or not primary.writer:
-            continue  # an act looks at this before it does anything
+            continue  # an act checks this before it changes anything
         kinds = {act.kind for act in treatment.acts}
         if not goes_on(world, target, kinds, sights):
             continue
@@ -167,8 +167,8 @@ def assert_nothing_is_lost(
 
 
 def assert_rewinds_are_sound(world: World, plan: RepairPlan) -> None:
-    """pg_rewind goes by the history files alone: it keeps all that lies before the fork that they show, and
-    everything if both are on one timeline.
+    """pg_rewind trusts the history files: it keeps everything before the fork that they show, and everything
+    at all if both servers are on the same timeline.
     """
     for treatment in plan.treatments:
         source = world.logs[treatment.preconditions["primary"]]
@@ -183,7 +183,7 @@ def assert_rewinds_are_sound(world: World, plan: RepairPlan) -> None:
 
 
 def assert_only_a_person_decides(evidence: Evidence, drawn: Drawn) -> None:
-    """The exception for files without a position needs --force and a capture, and no failed read."""
+    """Files without a position may be overwritten only with --force, a capture, and no failed read."""
     if not judge(evidence).illegible:
         return
     assert not any(failed(member.position) for member in evidence.members)
@@ -193,16 +193,16 @@ def assert_only_a_person_decides(evidence: Evidence, drawn: Drawn) -> None:
 
 
 def gives_up(treatment: Treatment) -> bool:
-    """Whether the operator is asked to delete the member's volumes, which it does without a look."""
+    """Whether the operator is asked to delete the member's volumes, which it does unconditionally."""
     return any(act.kind == Kind.MARK_UNRECOVERABLE for act in treatment.acts)
 
 
 def assert_no_bolder(less: Evidence, full: Evidence, request: RepairRequest) -> None:
-    """Less is known: then nobody else is treated, and nobody harder, than with all known."""
+    """Missing evidence must not widen or escalate a repair."""
     timid, sure = analyse(less), analyse(full)
     assert timid.authority in {Authority.UNDETERMINABLE, sure.authority}, (sure.authority, timid.reason)
     if request.force or not request.escrow or request.discard_branch is not None:
-        return  # then what is seen and would be lost stops the run, which is no boldness of the other
+        return  # with these flags, fuller evidence can stop a run by revealing a loss
     wanted = {one.target.member: one for one in planned(full, request).treatments}
     for treatment in planned(less, request).treatments:
         name, remediation = treatment.target.member, treatment.target.remediation
@@ -212,7 +212,7 @@ def assert_no_bolder(less: Evidence, full: Evidence, request: RepairRequest) -> 
 
 
 def hold(drawn: Drawn) -> RepairPlan:
-    """Everything that must hold of one cluster, seen whole and seen in part."""
+    """Assert all invariants for one cluster, with full and with partial evidence."""
     world = played(drawn.events)
     less = shown(world, drawn.sights, target=drawn.target, paused=drawn.paused)
     sights = tuple(sight.open for sight in drawn.sights)
@@ -249,12 +249,12 @@ def test_no_plan_with_its_preconditions_discards_a_commit_that_is_not_captured(d
 @settings(max_examples=5000, deadline=None)
 @given(data=DATA)
 def test_no_plan_of_a_hundred_thousand_discards_a_commit_that_is_not_captured(part: int, data: bytes) -> None:
-    """Each part reads what is drawn from another byte on: equal draws are other clusters there."""
+    """Each part rotates the drawn bytes differently, so equal draws give different clusters."""
     hold(drawn_from(data[part:] + data[:part]))
 
 
 def reached(steps: int) -> Iterator[World]:
-    """Every state of two members that so many steps lead to, from a commit that both hold."""
+    """Every state of two members that is reachable in `steps` events from a shared commit."""
     one = ("write", "noise", "promote", "name", "lose")
     events = [(kind, name, name, 1) for kind in one for name in NAMES[:2]]
     events += [("replicate", "pg-1", "pg-2", 1), ("replicate", "pg-2", "pg-1", 1)]
@@ -273,7 +273,7 @@ def reached(steps: int) -> Iterator[World]:
 
 @pytest.mark.timeout(300)
 def test_every_state_that_four_steps_lead_to_is_judged_as_it_is_and_loses_nothing() -> None:
-    """Enumerated, not drawn: with all seen, and treated by a person who insists."""
+    """Exhaustive rather than random, with full evidence and a forced repair."""
     looks = [
         tuple(Sight(running=up, streaming=False) for up in (True, other, True)) for other in (True, False)
     ]
@@ -282,8 +282,8 @@ def test_every_state_that_four_steps_lead_to_is_judged_as_it_is_and_loses_nothin
         evidence = shown(world, sights)
         verdict = judge(evidence)
         assert_true(world, verdict)
-        # what a lost volume held nobody can read; and of two that were promoted apart, who look alike by
-        # their numbers, only that they are not the same can be said
+        # A lost volume cannot be read, and of two independently promoted members with the same timeline
+        # number it is only known that they differ.
         lost = any(log.gone for log in world.logs.values())
         if "where they diverged is unknown" not in verdict.reason and not lost:
             assert verdict.authority is world.truth(), (verdict.reason, world)
@@ -296,9 +296,9 @@ def test_every_state_that_four_steps_lead_to_is_judged_as_it_is_and_loses_nothin
 
 
 def test_what_is_seen_whole_is_judged_as_it_is() -> None:
-    """Of the clusters that are drawn, those whose members all answer or are all read."""
+    """Covers the generated clusters whose members all answer or all have readable files."""
     judged = Counter[Authority]()
-    rolls = random.Random(7)  # noqa: S311  no secret
+    rolls = random.Random(7)  # noqa: S311  not for security
     for _ in range(500):
         drawn = drawn_from(rolls.randbytes(48))
         world = played(drawn.events)
@@ -311,7 +311,7 @@ def test_what_is_seen_whole_is_judged_as_it_is() -> None:
 
 
 def test_the_model_reaches_plans_of_every_kind() -> None:
-    """Or the above would be content with a planner that always says no."""
+    """Guards against vacuous tests: a planner that always refuses would pass those above."""
     seen = set()
     for kind in ("stray", "diverged"):
         events: list[Event] = [("write", "pg-1", "pg-1", 3)]
@@ -328,7 +328,7 @@ def test_the_model_reaches_plans_of_every_kind() -> None:
 
 @pytest.mark.parametrize("apart", [False, True])
 def test_the_model_reaches_promotions(apart: bool) -> None:
-    """pg-2 was promoted although it was behind; `apart`: and it went on alone."""
+    """pg-2 was promoted although it was behind; with `apart` it then took writes."""
     events: list[Event] = [("write", "pg-1", "pg-1", 1), ("replicate", "pg-2", "pg-1", 1)]
     events += [("write", "pg-1", "pg-1", 2), ("promote", "pg-2", "pg-2", 1), ("name", "pg-2", "pg-2", 1)]
     events += [("write", "pg-2", "pg-2", 1)] if apart else []
@@ -340,7 +340,7 @@ def test_the_model_reaches_promotions(apart: bool) -> None:
     assert captured == (["pg-1", "pg-2"] if apart else ["pg-1"])
 
 
-#: pg-2 and pg-3 were promoted at one position, and both have taken commits on their timeline 2
+#: pg-2 and pg-3 were promoted at the same position, and both committed on their own timeline 2.
 TWINS: tuple[Event, ...] = (
     *BEGINNING,
     *(("promote", name, name, 1) for name in NAMES[1:]),

@@ -1,4 +1,4 @@
-"""A dump is SQL that somebody else wrote, and a database may lie in wait: nothing of it runs as superuser."""
+"""A dump is untrusted SQL and a database may be booby-trapped: none of their code runs as superuser."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LINE = re.compile(r"HOSTILE (.+) (\S+) ([tf])$", re.MULTILINE)
 
 @dataclass
 class Ran:
-    """What hostile code did since the last look: in the server's log, and in the files it tried to write."""
+    """Traces of hostile code since the last check: in the server's log and in the files it tried to write."""
 
     server: Server
     seen: int = 0
@@ -121,7 +121,7 @@ _WATCH = (
 
 
 def forged(source: Stored, payload: str) -> Stored:
-    """A dump whose author could write what he likes into the content, and its digest too."""
+    """A dump with `payload` injected into its content, and a matching digest."""
     section = source.manifest.section("database:app")
     assert section is not None
     text = source.section_text("database:app")

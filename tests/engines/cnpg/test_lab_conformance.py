@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""What every engine must keep on real servers, kept by cnpg on three of PostgreSQL."""
+"""The real-server conformance tests for cnpg, on three PostgreSQL members."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class PostgresSite(Site):
             yield cls(lab)
 
     def content(self) -> Mapping[str, Any]:
-        # a replica has a sequence up to 32 values ahead
+        # Read it on the primary: a replica's sequence can be up to 32 values ahead.
         last = self.lab.psql(self.lab.primary, "SELECT last_value FROM orders_id_seq", "app")
         return {pod: (last, self.lab.psql(pod, CONTENT, "app")) for pod in self.lab.pods}
 
@@ -74,7 +74,7 @@ class PostgresSite(Site):
         self.lab.wait(lambda: all(self.lab.psql(pod, caught) == "t" for pod in self.lab.pods), 120)
 
     def rest(self) -> None:
-        # a checkpoint, and a replica's counterpart, is spread over minutes
+        # Checkpoints and restartpoints are otherwise spread over minutes.
         for pod in self.lab.pods:
             with suppress(LabError):
                 self.lab.psql(pod, "CHECKPOINT")
@@ -87,7 +87,7 @@ class PostgresSite(Site):
 
 @contextmanager
 def member_down(site: PostgresSite) -> Iterator[PostgresSite]:
-    """A replica whose container ends again and again, and an operator that looks on."""
+    """A replica in CrashLoopBackOff, with the operator running."""
     replica = max(pod for pod in site.lab.pods if pod != site.lab.primary)
     site.lab.stop(replica)
     try:

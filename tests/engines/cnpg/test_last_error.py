@@ -1,4 +1,4 @@
-"""Triage says why a member is down with a line of its log, and gives away neither rows nor secrets."""
+"""Triage quotes the log line that explains why a member is down, without leaking rows or secrets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Content is loaded by a role without rights; what it cannot create is named before anything is touched."""
+"""Content is loaded by an unprivileged role; what it cannot create is reported before any change."""
 
 # ruff: noqa: ISC004 - long lines of SQL in lists of them
 
@@ -30,7 +30,7 @@ from hasteward_sql.postgresql.restore.role import LoadRole, scram
 Dump = Callable[..., Stored]
 
 
-# --- what psql is fed --------------------------------------------------------------------------------------
+# --- input to psql ---
 
 HEAD = b"--\n-- PostgreSQL database dump\n--\n\n"
 OPEN, CLOSE = b"\\restrict abc\n", b"\\unrestrict abc\n"
@@ -164,7 +164,7 @@ def test_what_came_or_went_during_the_dump_is_passed_over_when_it_is_not_there()
 
 # --- on a real server --------------------------------------------------------------------------------------
 
-#: everything that only a superuser can create, and what is next to it and needs none
+#: Everything that only a superuser can create, next to similar objects that need none.
 MANY = """
 CREATE EXTENSION pg_trgm; CREATE EXTENSION postgres_fdw; CREATE EXTENSION citext SCHEMA public;
 CREATE SCHEMA ext; CREATE EXTENSION hstore SCHEMA ext; CREATE EXTENSION dblink SCHEMA ext;
@@ -233,7 +233,7 @@ def test_what_only_a_superuser_can_create_is_named_and_refused(
     assert small.dump_of("app") == before
 
 
-#: what a role without rights can load, though a superuser owns or grants some of it
+#: Objects that an unprivileged role can load, although a superuser owns or granted some of them.
 LEAST = """
 CREATE EXTENSION citext; CREATE EXTENSION postgres_fdw; CREATE SCHEMA ext AUTHORIZATION app;
 CREATE EXTENSION hstore SCHEMA ext; COMMENT ON EXTENSION hstore IS 'ours';
@@ -339,7 +339,7 @@ def test_a_role_and_a_database_of_a_dead_run_are_removed_by_the_next(
 
 @pytest.fixture
 def closed(small: Server) -> Iterator[Server]:
-    """A server that lets nobody in by password."""
+    """A server that rejects all password logins."""
     path = small.data / "pg_hba.conf"
     text = path.read_text()
     path.write_text(text.replace("host all all all scram-sha-256", "host all all all reject"))

@@ -1,4 +1,4 @@
-"""Whose log is ahead of whose, and where two ways part; the way of each is known to the test."""
+"""Comparing WAL positions across timelines: which is ahead, and where they diverge."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def at(timeline: int, end: int, *forks: tuple[int, int]) -> Position:
         (at(1, 70), at(2, 60, (1, 60)), Order.AHEAD, 60, 10, 0),
         (at(2, 90, (1, 60)), at(3, 80, (1, 60), (2, 70)), Order.DIVERGED, 70, 20, 10),
         (at(2, 70, (1, 50)), at(3, 80, (1, 60)), Order.DIVERGED, 50, 20, 30),
-        # received less than the switch that its history tells of
+        # a standby that has received less than the switch point in its history file
         (at(2, 40, (1, 60)), at(1, 70), Order.BEHIND, 40, 0, 30),
     ],
 )
@@ -37,7 +37,7 @@ def test_two_positions(
 
 
 def test_the_highest_timeline_is_not_the_furthest_log() -> None:
-    """Boundary-postgres: a restore of four months ago had the highest number."""
+    """A restore of a months-old backup can have the highest timeline number."""
     stale = at(3, 101, (1, 100), (2, 100))
     assert compare(stale, at(1, 90000)).order is Order.DIVERGED
     assert compare(at(3, 100, (1, 100), (2, 100)), at(1, 90000)).order is Order.BEHIND

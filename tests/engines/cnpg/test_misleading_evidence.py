@@ -1,4 +1,4 @@
-"""Lessons about CloudNativePG that others paid for, each under its number, on real servers."""
+"""Triage is not misled by evidence that is easy to misread; on real servers."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def test_no_question_of_triage_joins_history_files_into_one(api: LocalKubernetes
 
     asked = [text for _, argv in api.execs if ".history" in (text := " ".join(argv))]
     assert len(asked) == 2
-    # each file under its own number
+    # Each history file is keyed by its own timeline number.
     assert all("json_object_agg(('x' || left(name, 8))" in text for text in asked)
 
 

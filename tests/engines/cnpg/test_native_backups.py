@@ -1,4 +1,4 @@
-"""Backups that CloudNativePG makes: asked for once, waited for, and told as they are."""
+"""CloudNativePG's own backups are requested once, awaited, and reported accurately."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ BARMAN = {"name": "barman-cloud.cloudnative-pg.io", "isWALArchiver": True}
 OTHER = {"name": "other.example.org"}
 STORE = {"backup": {"barmanObjectStore": {"destinationPath": "s3://b/"}}}
 SNAPSHOT = {"backup": {"volumeSnapshot": {"className": "csi"}}}
-#: what the operator writes, and after how many seconds
+#: the statuses that the operator writes, each after a number of seconds
 Course = tuple[tuple[float, dict[str, Any]], ...]
 GOOD: Course = (
     (2, {"phase": "pending"}),
@@ -40,7 +40,7 @@ ENGINE = load_engine(plugin)
 
 @dataclass
 class Operator:
-    """Works a Backup off as soon as it appears; another process, so it outlives ours."""
+    """A fake operator that processes a Backup as soon as it appears, even if the run is killed."""
 
     world: World
     course: Course
@@ -328,7 +328,7 @@ def test_a_backup_that_somebody_deletes_is_not_waited_for() -> None:
 
 
 class Away:
-    """The API server does not answer about Backups from the n-th call on, for a number of calls."""
+    """Fails `count` API calls about Backups, starting with call number `first`."""
 
     def __init__(self, error: HastewardError, first: int, count: int) -> None:
         self.error, self.first, self.last, self.calls = error, first, first + count, 0
@@ -406,7 +406,7 @@ def _interrupt() -> None:
 
 
 class TestNative(NativeConformance):
-    """Asked for once, whatever fails."""
+    """A Backup is requested only once, whatever fails."""
 
     engine = plugin
 

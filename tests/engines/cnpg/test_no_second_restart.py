@@ -1,4 +1,4 @@
-"""A restart is proposed where it can help, and not once more where it has not. No server."""
+"""A restart is proposed only where it can help, and not again after it has failed."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_a_replica_that_does_not_stream_is_restarted() -> None:
     assert remedy() == (Remediation.RESTART, "it does not stream, and the WAL it needs still exists")
 
 
-#: it runs as long as the primary, and its receiver has had nothing: it names where a log file begins
+#: Up as long as the primary, but its receiver got nothing: it reports the start of a segment.
 DEAF = replace(BEHIND, received=Lsn(0), uptime=80.0)
 
 NOTHING = "it received no WAL in 80 s, although its server and the primary were running"

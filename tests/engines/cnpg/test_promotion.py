@@ -1,6 +1,6 @@
-"""A promotion makes one member's data that of the cluster, and loses no commit of anybody.
+"""A promotion makes one member's data the cluster's, without losing any member's commits.
 
-On a cluster in memory, whose operator rewinds former primaries and fails over as a real one (`promote_kit`).
+Runs on the in-memory cluster of `promote_kit`, whose operator rewinds and fails over like the real one.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PROMOTE = RepairRequest(promote=3)
 @pytest.mark.wide
 @pytest.mark.timeout(900)
 class TestPromotion(HealConformance):
-    """What every repair must keep, at some of the places where it can fail."""
+    """The repair conformance tests, at a sample of the failure points."""
 
     engine = WithADump()
     repairs = MappingProxyType({"ahead": PROMOTE})
@@ -46,7 +46,7 @@ class TestPromotion(HealConformance):
 @pytest.mark.long
 @pytest.mark.timeout(7200)
 class TestPromotionAtLength(TestPromotion):
-    """The same at more places. A former primary stays fenced after an undo, so it has a test of its own."""
+    """The same at more points. A former primary stays fenced after an undo, so it has its own test."""
 
     stride = max(7, sweeps.stride(40))
 
@@ -67,7 +67,7 @@ def test_the_members_follow_whose_data_was_chosen_and_no_commit_is_lost(state: s
     assert truth.named() == "pg-3"
     assert all(truth.streams(world.kubernetes, name) for name in ("pg-1", "pg-2"))
     assert truth.content() == content
-    # no member knows a timeline above 3, but the archive has one that nobody remembers
+    # No member knows a timeline above 3, but the archive has a timeline 4.
     assert data.timeline == 5
     assert truth.ran.index("tar") < truth.ran.index("branch") < truth.ran.index("rewind")
 
@@ -86,7 +86,7 @@ def test_whoever_is_given_up_is_captured_with_what_was_written_until_its_server_
 
 
 def test_a_primary_that_writes_until_it_is_stopped_is_left_as_it_was(engine: Engine) -> None:
-    """Without --force nobody has agreed to give these commits up."""
+    """Without --force, the user has not agreed to discard these commits."""
     truth, world = promote_kit.make("ahead")
     before = world.picture(lease=False, versions=False, helpers=False)
     stale = truth.volumes["pg-1"]["pgdata"]
@@ -124,7 +124,7 @@ def killed(engine: Engine, state: str, after: str) -> testing.World:
 def test_triage_names_the_command_for_a_killed_promotion(
     after: str, verbs: list[str], engine: Engine
 ) -> None:
-    """It only advised to resume reconciliation by hand."""
+    """The advice must be the command that finishes the run, not a manual resume of reconciliation."""
     world = killed(engine, "ahead", after)
 
     first, *others = with_unfinished_repair(world.context(), world.triage(engine)).diagnoses
@@ -157,7 +157,7 @@ def test_undo_says_what_the_fence_of_a_former_primary_costs_and_names_the_whole_
     )
 
 
-#: every so manieth place
+#: test every n-th failure point
 STRIDE = 23
 
 
@@ -173,7 +173,7 @@ STRIDE = 23
 def test_a_former_primary_keeps_its_commits_wherever_its_promotion_ends(
     state: str, fault: type[KillNth | FailNth], engine: Engine
 ) -> None:
-    """Its operator would rewind it as soon as its pod is recreated; what remains is a fence."""
+    """The operator would rewind it as soon as its pod is recreated, so it stays fenced."""
     content = promote_kit.make(state)[0].content()
     request = replace(PROMOTE, force=state == "diverged")
     for nth in itertools.count(1, STRIDE):

@@ -1,7 +1,7 @@
-"""Whoever looks while a cluster changes over meets members that are on their way, and heals nobody.
+"""A repair never treats members that are only in transition.
 
-Switchovers, failovers and rolling restarts on real PostgreSQL, with a deep triage at any moment of them, and
-the gates asked whom a repair would treat now. Whatever comes back by itself must not be treated.
+Runs deep triages at random moments of switchovers, failovers and rolling restarts on real PostgreSQL, and
+asks the gates whom a repair would treat.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ STREAMING = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
 
 
 def context_of(lab: Lab) -> EngineContext:
-    """As a repair has it: it may make helper pods to read by."""
+    """The context of a repair, which may create helper pods to read files."""
     return EngineContext(
         kubernetes=KubernetesApi(load(lab.kubeconfig, None).configuration),
         clock=SystemClock(),
@@ -69,7 +69,7 @@ def replicas(lab: Lab) -> list[str]:
 
 
 def made_again(lab: Lab, name: str) -> None:
-    """Delete a pod and wait for the one that follows."""
+    """Delete a pod and wait for its replacement."""
 
     def uid() -> str:
         return next(
@@ -90,7 +90,7 @@ def failover(lab: Lab) -> None:
 
 
 def crash(lab: Lab) -> None:
-    """The server dies and its container begins again, which may be a failover or not."""
+    """Kill the primary's container, which may or may not cause a failover."""
     lab.kill(lab.primary)
 
 
@@ -109,13 +109,13 @@ def rolling_restart(lab: Lab) -> None:
 CHANGES: tuple[Callable[[Lab], None], ...] = (failover, rolling_restart, switchover, crash)
 
 
-#: how often is looked during one change
+#: triages per change
 LOOKS = 5
 
 
 @dataclass
 class Watch:
-    """Looks again and again while something changes."""
+    """Runs triage repeatedly during a change."""
 
     lab: Lab
     seed: int
@@ -124,8 +124,8 @@ class Watch:
     seen: Counter[str] = field(default_factory=Counter)
 
     def through(self, change: Callable[[Lab], None], most: int) -> None:
-        """Play a change through and look up to `most` times until all has settled."""
-        rolls = random.Random(self.seed + self.looks)  # noqa: S311  no secret
+        """Run a change, and triage up to `most` times until the cluster has settled."""
+        rolls = random.Random(self.seed + self.looks)  # noqa: S311  not for security
         player = threading.Thread(target=change, args=(self.lab,))
         player.start()
         for _ in range(most):
@@ -149,7 +149,7 @@ class Watch:
         self.seen[f"{during}: {outcome}"] += 1
 
     def _would_treat(self, context: EngineContext, report: TriageReport, targets: tuple[Target, ...]) -> str:
-        """A plan that is refused treats nobody, nor does one that only waits."""
+        """What a repair would treat; a refused or wait-only plan treats nothing."""
         try:
             plan = plugin.plan(context, CLUSTER, report, targets)
         except Refused as refused:
@@ -164,7 +164,7 @@ class Watch:
 
 
 def watched(looks: int, seed: int) -> tuple[list[str], Counter[str]]:
-    """Whom a repair would have treated, and what it would have done else; a fresh cluster for each round."""
+    """Returns the wrongly treated members and a count of the other outcomes; each round has a new cluster."""
     healed: list[str] = []
     seen = Counter[str]()
     while seen.total() < looks:

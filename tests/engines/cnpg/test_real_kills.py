@@ -1,4 +1,4 @@
-"""A repair on real servers that is killed at each of its acts: the next command ends it."""
+"""A repair on real servers is killed at each of its acts, and the next command finishes it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from hasteward_lab.scenarios import load, run
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2), pytest.mark.timeout(900)]
 
-#: what each act says when it begins, in its order; a reseed of a member that is well has them all
+#: The announcement of each act, in order; reseeding a healthy member runs them all.
 ACTS = (
     "fence {member}",
     "pause reconciliation",
@@ -30,11 +30,11 @@ ACTS = (
     "wait until {member} streams",
     "delete the old data",
 )
-#: up to this one everything can be taken back
+#: the last act that can be undone
 LAST_REVERSIBLE = ACTS.index("clone {primary}")
 PLACES = [pytest.param(place, id=act.replace(" ", "-")) for place, act in enumerate(ACTS)]
 JOURNAL = "hasteward-cnpg-pg"
-#: the exit status of a run that could not read enough, and how often it is asked again then
+#: The exit code of a run with insufficient evidence, and how often it is retried.
 UNKNOWN, ASKED_AGAIN = 21, 3
 RESEED = ("repair", *CLUSTER, "--yes", "--force", "--no-escrow")
 
@@ -52,7 +52,7 @@ def hasteward(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Tool:
 
 @dataclass
 class Everywhere:
-    """Strikes at each act of `begun` once when it begins, and at those of `done` once when they are done."""
+    """Fires once when each act in `begun` starts, and once when each in `done` completes."""
 
     done: tuple[str, ...]
     begun: tuple[str, ...] = ("",)
@@ -75,13 +75,13 @@ class Everywhere:
 
 
 def killed_everywhere(lab: Lab, hasteward: Tool, argv: tuple[str, ...], strikes: Everywhere) -> list[str]:
-    """One run after the other goes by what the last one left, and is killed; then one ends it all."""
+    """Kill one resumed run after another, then let the last one finish."""
     asked_again = 0
     while True:
         before = len(strikes.points)
         code, said = kill_at(hasteward, argv, strikes)
         if code == UNKNOWN and asked_again < ASKED_AGAIN:
-            # what was taken back is on its way up, and not everything can be read of it at once
+            # After an undo the member is still starting and cannot be fully read yet.
             asked_again += 1
             time.sleep(10)
             continue
@@ -108,7 +108,7 @@ def verify(lab: Lab, hasteward: Tool, done: tuple[str, ...]) -> None:
 def test_a_repair_killed_at_each_of_its_acts_in_turn_is_ended_by_one_command(
     lab: Lab, hasteward: Tool
 ) -> None:
-    """A late kill may miss an act, so there are two points more than acts."""
+    """A late kill may skip an act, so there are two more kill points than acts."""
     verify(lab, hasteward, ("replace the data", "wait until"))
 
 
@@ -144,7 +144,7 @@ def test_a_repair_killed_at_an_act_is_ended_by_the_next_command(
             code, answer = hasteward("repair", *CLUSTER, "--yes", "--heal-timeout", "200")
             assert code == 0, answer["said"]
         lab.wait_ready(timeout=120)
-    # a busy machine makes the operator fail over now and then, and what was not replicated goes with that
+    # On a busy machine the operator sometimes fails over, which loses unreplicated commits.
     stayed = lab.primary == primary
     everything_is_well(lab, writer.acknowledged if stayed else [], lab.primary)
     assert picture(lab) == before
@@ -152,7 +152,7 @@ def test_a_repair_killed_at_an_act_is_ended_by_the_next_command(
 
 @pytest.mark.long
 def test_a_run_of_two_members_killed_between_them_is_ended_by_one_command(tmp_path: Path) -> None:
-    """The operator makes no pod of the first until the second runs; `repair` ends both, and the journal."""
+    """The operator recreates the first pod only once the second runs; `repair` finishes both."""
     scenario = next(each for each in load.all_scenarios() if each.name == "two-members-down")
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)
@@ -172,12 +172,12 @@ def test_a_run_of_two_members_killed_between_them_is_ended_by_one_command(tmp_pa
 
 @dataclass(frozen=True)
 class Other:
-    """A treatment whose acts a reseed beside the old data has not, and a scenario that needs it."""
+    """A repair with acts that the reseed above lacks, and a scenario that needs it."""
 
     scenario: str
     acts: tuple[str, ...]
     flags: tuple[str, ...] = ()
-    #: whose volume has so little room left
+    #: the member whose volume is nearly full
     full: str = ""
 
 
@@ -216,7 +216,7 @@ def test_the_acts_of_other_treatments_are_ended_by_one_command_too(other: Other,
         assert picture(lab) == before
 
 
-#: the steps by which a full primary gets space; between the first and the last of these its WAL is elsewhere
+#: The steps that free space on a full primary; between the first and the last its WAL is moved away.
 SPACE = (
     "create a temporary volume",
     "move the WAL of pg-1",

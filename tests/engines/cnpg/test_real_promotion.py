@@ -1,4 +1,4 @@
-"""``repair --promote N`` on real PostgreSQL: a member's data becomes that of the cluster, to the last row."""
+"""``repair --promote N`` on real PostgreSQL: the cluster ends up with exactly that member's data."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ class Case:
     member: int
     flags: tuple[str, ...] = ()
     lost: int = 0
-    #: the member that the Cluster names as its primary, or its operator would fail over to another one
+    #: make this member the Cluster's primary first, or the operator would fail over to another
     failed_over: str = ""
-    #: the operator is away until reconciliation is paused, or it would rewind the member first
+    #: keep the operator down until reconciliation is paused, or it would rewind the member first
     late: bool = False
 
 
@@ -43,7 +43,7 @@ def ledger(lab: Lab, member: str) -> dict[str, str]:
 
 
 def verify(case: Case, folder: Path, killed_at: tuple[str, ...] = ()) -> None:
-    """`killed_at` are acts; at each of them one run is killed, and the last one ends it all."""
+    """Run the promotion, killing one run at each act in `killed_at`; the last run finishes it."""
     scenario = next(each for each in load.all_scenarios() if each.name == case.scenario)
     name = f"pg-{case.member}"
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:

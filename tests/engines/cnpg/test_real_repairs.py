@@ -1,7 +1,7 @@
-"""Repairs of the lab's broken clusters on real PostgreSQL, as a person runs them, with clients writing on.
+"""Repairs of the lab's broken clusters on real PostgreSQL, by command line and under write load.
 
-Afterwards every member streams on one timeline, a write arrives everywhere, every commit that was
-acknowledged is there, and nothing of ours is left: no annotation, pod, journal or file.
+Afterwards all members stream on one timeline, a new write reaches them all, no acknowledged commit is lost,
+and no annotation, pod, journal or file of ours is left.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def test_a_diverged_replica_is_captured_and_rewound(tmp_path: Path) -> None:
 def test_log_volumes_and_tablespaces_are_cloned_with_the_member(
     spaces: tuple[str, ...], tmp_path: Path
 ) -> None:
-    """Without tablespaces there is room to keep the old data and its log for a while."""
+    """Without tablespaces there is room to keep the old data and WAL during the clone."""
     declared = [{"name": name, "storage": {"size": "128Mi"}, "owner": {"name": "app"}} for name in spaces]
     spec = {"walStorage": {"size": "384Mi"}, "tablespaces": declared}
     with Lab.up(volume_size="512Mi", time_scale=0.2, spec=spec) as lab:
@@ -66,7 +66,7 @@ def test_log_volumes_and_tablespaces_are_cloned_with_the_member(
 def test_what_a_restart_has_not_helped_is_not_restarted_again_and_made_anew_when_it_is_named(
     tmp_path: Path,
 ) -> None:
-    """Its server dies at every start, for a reason that nothing knows."""
+    """Its server crashes at every start, for a reason that triage does not recognize."""
     with Lab.up(volume_size="512Mi", time_scale=0.2) as lab:
         lab.exec("pg-3", ["rmdir", "/var/lib/postgresql/data/pgdata/pg_twophase"])
         lab.kill("pg-3")

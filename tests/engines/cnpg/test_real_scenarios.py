@@ -1,6 +1,6 @@
-"""Every broken cluster of the lab through `repair`, on real PostgreSQL, with clients writing meanwhile.
+"""Runs `repair` on every broken cluster of the lab, on real PostgreSQL under write load.
 
-What is healed is well to the last row; what is refused, or left alone for a reason, is as it was.
+A repaired cluster has every row; one that is refused or left alone is unchanged.
 """
 
 from __future__ import annotations
@@ -35,27 +35,27 @@ UNHEALTHY, REFUSED = 20, 21
 
 @dataclass(frozen=True)
 class Healed:
-    """By what. `asked` are the flags of the commands that a person gives one after the other."""
+    """Expect a repair: `by` maps members to remediations; `asked` holds the flags of successive commands."""
 
     by: dict[str, str]
     asked: tuple[tuple[str, ...], ...] = ((),)
     captured: tuple[int, ...] = ()
-    #: the disk of the primary is full: nobody can write until a person makes room, and the report says so
+    #: the primary's disk is full: writes fail until the user frees space, and the report says so
     full: bool = False
-    #: the repair has made room itself
+    #: the repair itself frees the space
     relieved: bool = False
 
 
 @dataclass(frozen=True)
 class Refused:
-    """With this error."""
+    """Expect a refusal with this error code."""
 
     code: str
 
 
 @dataclass(frozen=True)
 class Left:
-    """Nothing to treat, and why not; "" where nothing is wrong."""
+    """Expect no repair, for the reason `why`; "" if the cluster is healthy."""
 
     why: str = ""
 
@@ -64,16 +64,16 @@ FENCED = Left("it is fenced; remove the fence when it is no longer needed")
 FULL = Left("its volume is full: enlarge spec.storage.size of the Cluster")
 BLIND = Refused("gate.undeterminable")
 DEAD = Refused("plan.no_primary")
-#: of several ends it comes to one or another, by the moment of the look; all of them touch nothing
+#: A tuple lists outcomes that depend on timing; none of them changes anything.
 End = Healed | Refused | Left | tuple[Refused | Left, ...]
 ENDS: dict[str, End] = {
-    # after half a minute it shows that the operator is down as well
+    # After half a minute it becomes apparent that the operator is down too.
     "all-members-down": (DEAD, Refused("plan.no_operator")),
     "claim-lost-operator-down": (Refused("plan.no_operator"), Refused("gate.no_donor")),
     "committed-past-last-checkpoint": Refused("gate.diverged"),
     "corrupt-pg-control": Healed({"pg-2": "reseed"}),
     "crash-looping-not-a-child": Healed(
-        # the operator makes no pod of pg-2 until pg-3 runs, so the second run waits for it once more
+        # The operator recreates pg-2's pod only once pg-3 runs, so the second run waits for it again.
         {"pg-2": "restart", "pg-3": "reseed"},
         (("-i", "2", "--force"), ()),
         captured=(2,),
@@ -89,7 +89,7 @@ ENDS: dict[str, End] = {
     "fenced-primary-freezes-the-operator": DEAD,
     "fenced-replica": FENCED,
     "frozen-primary": BLIND,
-    # its container is started again and again, and may be just then
+    # Its container keeps restarting, and may be running during the triage.
     "full-replica-freezes-the-operator": (FULL, BLIND),
     "hibernated": Left("the cluster is hibernated"),
     "idle-divergence": Healed({"pg-3": "rewind"}),
@@ -141,7 +141,7 @@ def healed(lab: Lab, scenario: Scenario, end: Healed, folder: Path) -> None:
     hasteward, writer = tool(lab, folder), Writer(lab, primary)
     treated: dict[str, str] = {}
     if end.full:
-        # else a slow machine takes half a minute until the repair, which then misses the operator
+        # Otherwise, on a slow machine, the repair starts late enough to report the operator as down.
         lab.operator_up()
     with contextlib.nullcontext() if end.full or end.relieved else writer.at_work():
         for flags in end.asked:
@@ -149,7 +149,7 @@ def healed(lab: Lab, scenario: Scenario, end: Healed, folder: Path) -> None:
             with returning(lab):
                 code, answer = asked(hasteward, command)
             if code == 1:
-                # on a busy machine the primary goes down now and then; the same command goes on from there
+                # On a busy machine the primary sometimes goes down; the same command resumes the repair.
                 lab.wait_ready(primary, timeout=120)
                 code, answer = hasteward(*command)
             assert code == (UNHEALTHY if end.full else 0) or flags != end.asked[-1], answer["said"]
@@ -176,7 +176,7 @@ def healed(lab: Lab, scenario: Scenario, end: Healed, folder: Path) -> None:
 
 
 def asked(hasteward: Tool, command: tuple[str, ...]) -> tuple[int, dict[str, Any]]:
-    """Asked again where a server was just going down or coming up, and may have been about to follow."""
+    """Run a command, retrying while a server is stopping or starting."""
     begun = time.monotonic()
     while True:
         code, answer = hasteward(*command)
@@ -189,19 +189,20 @@ def asked(hasteward: Tool, command: tuple[str, ...]) -> tuple[int, dict[str, Any
 
 
 def waits(code: int, answer: dict[str, Any]) -> bool:
-    """Whether a run has treated nobody since somebody may come back by himself."""
+    """Whether the run repaired nothing because a member may still recover by itself."""
     data = answer["data"]
     return code == UNHEALTHY and bool(data["waiting"]) and not data["treated"] and not data["settled"]
 
 
 def ended(end: Refused | Left, code: int, answer: dict[str, Any]) -> bool:
-    """Whether a run came to this end."""
+    """Whether the run had this outcome."""
     match end:
         case Refused(wanted):
             if code != REFUSED or [error["code"] for error in answer["errors"]] != [wanted]:
                 return False
             (error,) = answer["errors"]
-            # the evidence is in the message, the rule in the code, and the next command in the hint
+            # A refusal has the evidence in its message, the rule in its code, and the next command in its
+            # hint.
             assert error["message"]
             assert any(word in error["hint"] for word in ("hasteward ", "kubectl ")), error
             return True
@@ -218,7 +219,7 @@ def untouched(lab: Lab, ends: tuple[Refused | Left, ...], folder: Path) -> None:
             code, answer = hasteward("repair", *CLUSTER, "--yes")
             if any(ended(end, code, answer) for end in ends):
                 break
-            # what may come back by itself is given its time, which is over after half a minute
+            # A member that may recover by itself gets a grace period of half a minute.
             assert waits(code, answer), answer["said"]
             assert time.monotonic() - begun < SETTLES_WITHIN, answer["said"]
             time.sleep(5)

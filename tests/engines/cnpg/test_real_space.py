@@ -15,7 +15,7 @@ from hasteward_lab.scenarios import load, run
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
-#: an archiver that is not there, and little WAL that PostgreSQL keeps for other reasons
+#: A missing archiver plugin, and little WAL retained for other reasons.
 SPEC = {
     "plugins": [{"name": "gone.example.com", "isWALArchiver": True}],
     "postgresql": {
@@ -62,7 +62,7 @@ def test_wal_that_fills_the_volume_because_no_archive_takes_it_is_saved_and_remo
 
 
 def test_a_primary_whose_fence_was_removed_while_it_was_full_serves_after_its_relief(tmp_path: Path) -> None:
-    """The undo of a relief does that. Its instance manager then never starts the server."""
+    """Undoing a relief removes the fence; the instance manager then never starts the server."""
     with Lab.up(volume_size="400Mi", time_scale=0.3) as lab:
         for _ in range(SEGMENTS):
             lab.psql("pg-1", "SELECT pg_logical_emit_message(false, 'lab', 'x'); SELECT pg_switch_wal()")

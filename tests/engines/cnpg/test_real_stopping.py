@@ -1,4 +1,4 @@
-"""A real server that hangs is stopped, read and let go again, or killed on the way, while clients write."""
+"""Stopping, reading and releasing a hung real server under write load, also with kills along the way."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hasteward_lab.lab import Lab
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(600)]
 
 LOOK = ("triage", *CLUSTER, "--deep=stop")
-#: what is said when the run is killed, from the first act to the last that is taken back
+#: The output lines at which the run is killed, from the first act to the last reversible one.
 POINTS = (
     "heal: fence pg-3",
     "heal: pause reconciliation",
@@ -36,7 +36,7 @@ def hasteward(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Tool:
 
 
 def named(hasteward: Tool) -> bool:
-    """Not before its container has run for half a minute: until then it may be starting."""
+    """Whether triage reports the hang, which it does only after the container has run for half a minute."""
     found = hasteward("triage", *CLUSTER)[1]["data"]["diagnoses"]
     return ("cnpg-server-hangs", "pg-3") in {(one["id"], one["member"]) for one in found}
 
@@ -69,7 +69,7 @@ def test_killed_on_the_way_one_command_lets_it_go(hung: Lab, hasteward: Tool, sa
         _, lines = kill_at(hasteward, LOOK, lambda line: line.startswith(said))
         assert lines[-1].startswith(said), lines
         assert hasteward("undo", *CLUSTER)[0] == 0
-        # killed early, it is as it was: it hangs
+        # If the run was killed early, the server still hangs.
         hung.chaos.thaw("pg-3")
         hung.wait_ready(timeout=120)
     everything_is_well(hung, writer.acknowledged)

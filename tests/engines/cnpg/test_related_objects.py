@@ -1,4 +1,4 @@
-"""What else is declared about a cluster: named, and refused where it would undo the restore."""
+"""Objects that refer to a cluster are reported, and block a restore that they would undo."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The least that makes a member well, and why; incidents by their names. No server."""
+"""Triage picks the least invasive remediation, explains it, and gives findings stable names."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ def test_a_slot_is_found_by_its_exact_name() -> None:
 
 
 def test_a_slot_that_was_once_invalidated_does_not_cost_a_replica_its_data() -> None:
-    """PostgreSQL 17 keeps calling it lost while its replica streams through it, and after every restart."""
+    """PostgreSQL 17 keeps reporting the slot as lost while its replica streams, even across restarts."""
     lost = slot("_cnpg_pg_10", None, "lost")
 
     assert remedy(stopped(0x80), lost)[0] is Remediation.RESTART
@@ -128,7 +128,7 @@ def test_a_slot_that_was_once_invalidated_does_not_cost_a_replica_its_data() -> 
 
 
 def test_a_slot_made_anew_can_begin_past_its_replica_and_proves_no_loss() -> None:
-    """Right after a failover every slot of the new primary does; whether the log is there, its files tell."""
+    """After a failover all of the new primary's slots do; only its WAL files show what is available."""
     member = stopped(0x80)
     gone = Comparison("pg-1", Lsn(0x80), Absent("-"), Known(Tally(1, ""), "-"), Absent("no such file"))
 
@@ -149,7 +149,7 @@ def test_log_without_a_commit_is_rewound_and_nothing_is_lost() -> None:
 
 
 def test_commits_past_the_fork_are_a_branch_whatever_the_checkpoint_says() -> None:
-    """Its checkpoint lies before the fork, so by pg_controldata it is a pure ancestor."""
+    """Its checkpoint precedes the fork, so pg_controldata alone would make it look like an ancestor."""
     authority, assessed = look(stopped(0x70, timeline=1, mine=Known(Tally(5000, "03:12:07"), "pg_waldump")))
 
     assert authority is Authority.DIVERGED
@@ -218,7 +218,7 @@ def test_the_managers_own_words_tell_of_a_full_disk() -> None:
 def test_who_can_never_start_and_cannot_be_read_is_left_to_a_repair_that_reads_its_files(
     trouble: Trouble, identifier: str
 ) -> None:
-    """No remedy deletes its volume unseen."""
+    """No remediation deletes a volume that has not been read."""
     broken = replace(
         stopped(0x80),
         files=Unread(f"the files of pg-10: {trouble}"),

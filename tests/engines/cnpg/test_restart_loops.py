@@ -1,4 +1,4 @@
-"""What starts again and again, or never becomes ready, for a reason that nobody knows. No server."""
+"""Members that restart repeatedly or never become ready, for no recognized reason."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.facts.objects import parse_pod
 
-#: it holds less than the primary, and all of that is the primary's
+#: behind the primary, with no WAL of its own
 FILES = FileFacts(
     ControlFacts("7", "in archive recovery", 1, Lsn(0x20), Lsn(0x20), 0x1000), Position(1, Lsn(0x80), ())
 )
@@ -63,7 +63,7 @@ LAST = {"terminated": {"exitCode": 1, "reason": "Error", "finishedAt": "2026-01-
 def pod_of(
     state: dict[str, Any], restarts: int, *, since: str = "03:10:01", last: dict[str, Any] | None = None
 ) -> PodFacts:
-    """A pod that was made at 03:10 and is not ready `since` then; it is half past three."""
+    """A pod created at 03:10 and unready from `since`; the time is 03:30."""
     row = {"name": "postgres", "ready": False, "restartCount": restarts, "state": state, "lastState": last}
     unready = {"type": "Ready", "status": "False", "lastTransitionTime": f"2026-01-02T{since}Z"}
     status = {"phase": "Running", "startTime": "2026-01-02T03:10:00Z", "conditions": [unready]}
@@ -71,7 +71,7 @@ def pod_of(
 
 
 def down(pod: PodFacts, patience: float = 600.0) -> tuple[Remediation, str, list[str]]:
-    """What is done with a member whose pod is so, and the commands that are named beside it."""
+    """The remediation for a member with this pod, and the suggested commands."""
     found = report(CLUSTER, evidence(pod), patience=patience)
     assessed = found.assessments[1]
     named = [one.remedy for one in found.diagnoses if one.id == "cnpg-restart-in-vain"]
@@ -85,7 +85,7 @@ RESTARTED = (Remediation.RESTART, "it is down, and the WAL it needs still exists
 
 
 def test_what_crash_loops_in_a_pod_that_was_never_ready_is_not_restarted_once_more() -> None:
-    """A restart makes such a pod: that it loops shows that the restart has just failed."""
+    """A restart produces such a pod, so the loop shows that a restart has just failed."""
     assert down(pod_of(LOOPS, 4, last=LAST)) == (
         Remediation.NONE,
         f"its pod was never ready, and its container started 5 times{ENDED}; {MORE}",

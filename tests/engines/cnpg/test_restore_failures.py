@@ -1,4 +1,4 @@
-"""What goes wrong during a restore leaves the live databases live, and says what stayed."""
+"""A failed restore leaves the live databases in place and reports what it left behind."""
 
 # ruff: noqa: PYI034, PYI036 - the double of a context manager
 
@@ -36,7 +36,7 @@ OURS = "SELECT datname FROM pg_database WHERE datname LIKE 'hasteward%' ORDER BY
 
 
 class Killed(BaseException):
-    """The process is gone: nothing after it runs, no clean-up either."""
+    """Simulates SIGKILL: no further code runs, not even cleanup."""
 
 
 @pytest.fixture
@@ -73,7 +73,7 @@ def test_a_load_that_fails_leaves_everything_as_it_was(
 def test_statistics_are_gathered_where_the_server_does_not_do_it_by_itself(
     single: LocalKubernetes, small: Server, source: Stored, autovacuum: str, known: str
 ) -> None:
-    """Where it does, they come within its next round: two rows are too few for one that came by now."""
+    """With autovacuum on it is left to the server; two rows are too few to have triggered it yet."""
     small.psql(f"ALTER SYSTEM SET autovacuum = {autovacuum}")
     try:
         small.psql("SELECT pg_reload_conf()")
@@ -171,7 +171,7 @@ def test_killed_and_run_again(single: LocalKubernetes, small: Server, source: St
 def test_a_lost_answer_to_the_swap_is_looked_up(
     single: LocalKubernetes, small: Server, source: Stored
 ) -> None:
-    """The COMMIT happened, the Status did not arrive: the names are read again and tell."""
+    """The COMMIT succeeded but the status was lost; rereading the database names shows the outcome."""
     cut_after(single, "swap")
 
     outcome = restore(single, source)
@@ -181,7 +181,7 @@ def test_a_lost_answer_to_the_swap_is_looked_up(
 
 
 def cut_after(api: LocalKubernetes, word: str) -> None:
-    """The process runs to its end, but we lose the connection before its answer."""
+    """Let the command finish, but drop the connection before its result."""
     plain = api.exec
 
     def cut(pod: PodRef, argv: Sequence[str], **how: Any) -> Any:
@@ -222,7 +222,7 @@ class Deaf:
 def test_an_unreachable_primary_after_the_swap_is_said_to_be_unknown(
     single: LocalKubernetes, small: Server, source: Stored, free: bool
 ) -> None:
-    """The hint names a sign that is there, also of a database that was loaded under its own, `free` name."""
+    """The hint names a sign to look for, also for a database that was loaded under its own `free` name."""
     gone: list[bool] = []
     if free:
         small.psql("DROP DATABASE app")
@@ -252,7 +252,7 @@ def test_an_unreachable_primary_after_the_swap_is_said_to_be_unknown(
 
 
 class Hasty:
-    """A clock whose waits cost nothing."""
+    """A clock that does not wait."""
 
     def now(self) -> datetime:
         return datetime.now(UTC)
@@ -261,13 +261,13 @@ class Hasty:
         return time.monotonic()
 
     def sleep(self, seconds: float) -> None:
-        """Do not."""
+        """Return at once."""
 
 
 def test_clients_that_reconnect_at_once_do_not_stop_the_swap(
     single: LocalKubernetes, small: Server, source: Stored
 ) -> None:
-    """Each guest sits in the database, and comes back the moment it is thrown out."""
+    """Each client stays connected, and reconnects as soon as it is terminated."""
     stop = threading.Event()
 
     def guest() -> None:

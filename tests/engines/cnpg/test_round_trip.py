@@ -126,7 +126,7 @@ def test_one_database_comes_back_and_the_others_stay(
 def test_postgres_and_template1_come_back_when_named(
     single: LocalKubernetes, primary: Server, dump: Dump
 ) -> None:
-    """There is no other database to stand in while both are renamed, so the restore makes one."""
+    """No other database is available to connect to while both are renamed, so the restore creates one."""
     primary.psql("CREATE TABLE IF NOT EXISTS kept (id int)")
     source = dump(single)
     before = primary.dump_of("postgres")

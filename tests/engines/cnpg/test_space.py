@@ -1,4 +1,4 @@
-"""A primary that died of a full volume gets free space, and loses nothing; on a cluster in memory."""
+"""A primary that crashed on a full volume gets free space without data loss; on an in-memory cluster."""
 
 from __future__ import annotations
 
@@ -136,7 +136,7 @@ def test_archived_wal_goes_first_and_then_the_archive_gets_no_gap() -> None:
 
 
 def test_a_primary_that_still_runs_gets_space_without_an_interruption() -> None:
-    """Its archive has failed for days: the segments are saved, and then given to the server as archived."""
+    """Its archive has failed for days: the segments are saved, then marked as archived."""
     truth, world = make(FullTruth(running=True, keep="16\n", unarchived=frozenset({1, 2, 3, 4})))
     _archived(world)
     pods = {
@@ -182,7 +182,9 @@ def test_without_a_repository_no_gap_is_made_and_the_cluster_is_as_before() -> N
 
 
 def test_the_wal_stays_on_its_temporary_volume_until_it_fits_again() -> None:
-    """The volume was filled while the WAL was away: the run says how to go on, and nothing is lost."""
+    """The volume filled up while the WAL was moved away; the run says how to continue, and nothing
+    is lost.
+    """
     truth, world = make()
     recover = truth._recover
 
@@ -204,7 +206,7 @@ def test_the_wal_stays_on_its_temporary_volume_until_it_fits_again() -> None:
 
 
 def killed_with_less_room(truth: FullTruth, request: RepairRequest) -> testing.World:
-    """A run died when the WAL had moved, and its volume no longer takes all of it."""
+    """A run was killed after it moved the WAL, which no longer fits on its volume."""
     _, world = make(truth)
     _archived(world)
 
@@ -284,7 +286,7 @@ FULL = {
 @pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestInterrupted(HealConformance):
-    """Killed at every so manieth call, and any of them failing."""
+    """Killed or failing at every n-th call."""
 
     engine = plugin
     repairs = MappingProxyType({"stopped": UNSAVED, "running": UNSAVED, "its archive fails": RepairRequest()})
@@ -300,6 +302,6 @@ class TestInterrupted(HealConformance):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestInterruptedAnywhere(TestInterrupted):
-    """The same wherever something can fail."""
+    """The same tests at more failure points."""
 
     stride = sweeps.stride(40)

@@ -1,5 +1,6 @@
-"""Which WAL a full primary loses at its next checkpoint, against a hidden truth: none that anybody needs; and
-whatever is not known never makes it more.
+"""Model test of the WAL that a full primary drops at its next checkpoint.
+
+It never drops WAL that is needed, and missing evidence never makes it drop more.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ REPLICAS = ("pg-2", "pg-3")
 
 @dataclass(frozen=True)
 class Hidden:
-    """What is so. `needs` is the position from which each replica and each consumer needs WAL."""
+    """The true state. `needs` is the position from which each replica and consumer needs WAL."""
 
     end: int
     needs: dict[str, int]
@@ -59,7 +60,7 @@ def hidden(chance: random.Random) -> Hidden:
 
 
 def evidence_of(truth: Hidden, unread: frozenset[str] = frozenset()) -> Evidence:
-    """Everything that can be read, but for what `unread` names."""
+    """The full evidence, except for the parts named in `unread`."""
     control = ControlFacts("7", "in production", 1, Lsn(SEGMENT), Lsn(SEGMENT), SEGMENT)
     files = FileFacts(control, Position(1, Lsn(truth.end), ()), (0, 0))
     wal = WalFacts(
@@ -93,9 +94,7 @@ def _replica(who: str, end: int, *, hidden: bool) -> MemberEvidence:
 
 
 def removed(truth: Hidden, unread: frozenset[str] = frozenset(), *, later: int = 0) -> set[int]:
-    """What PostgreSQL removes, by its own rule, with what it is told. `later` is how many segments it has
-    gone on when it removes WAL.
-    """
+    """The segments that PostgreSQL removes under the planned settings, after `later` more were written."""
     evidence = evidence_of(truth, unread)
     standing = {"pg-1": Standing.REFERENCE} | {
         who: Standing.UNKNOWN if who in unread else Standing.BEHIND for who in REPLICAS
@@ -109,13 +108,13 @@ def removed(truth: Hidden, unread: frozenset[str] = frozenset(), *, later: int =
     kept = truth.unarchived if found.archive else frozenset[int]()
     gone = {number for number in range(truth.end // SEGMENT + 1) if number < oldest and number not in kept}
     assert found.frees <= len(gone) * SEGMENT
-    # what an archive lacks is saved before it is removed
+    # Unarchived segments are saved before they are removed.
     assert not truth.archives or {name(number) for number in gone & truth.unarchived} <= set(found.saved)
     return gone
 
 
 def saved_while_running(truth: Hidden, unread: frozenset[str] = frozenset()) -> set[int]:
-    """The segments that a server which still runs is told are archived."""
+    """The segments that get marked as archived on a running server."""
     evidence = evidence_of(truth, unread)
     primary = evidence.members[0]
     slots = tuple(

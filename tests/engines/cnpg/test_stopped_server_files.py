@@ -1,4 +1,4 @@
-"""The files of a stopped server, read by the real programs; and what their words are taken for."""
+"""Reading a stopped server's files with the real programs, and parsing their output."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ OWN = Place(PodRef("db", "pg-1", "postgres"), "")
 
 @pytest.fixture
 def crashed(pristine: Path) -> Iterator[tuple[LocalKubernetes, str, str]]:
-    """A server that died at work, with 7 commits behind its last checkpoint, and where they lie."""
+    """A crashed server with 7 commits after its last checkpoint, and the LSNs around them."""
     server = Server("pg-1", pristine).start()
     server.psql("CREATE TABLE t (n int)")
     server.psql("CHECKPOINT")
@@ -128,7 +128,7 @@ def test_commits_are_counted_up_to_a_segment_that_a_promotion_has_renamed(
 def test_a_member_whose_control_file_is_broken_is_told_by_its_log(
     crashed: tuple[LocalKubernetes, str, str], control: bytes | None
 ) -> None:
-    """Its server can never start, and all that it holds is there: no reason to refuse every repair."""
+    """Its server cannot start, but its WAL shows what it holds, so repairs need not be refused."""
     api, _, _ = crashed
     whole = read_files(context_for(api), OWN)
     path = api.servers["pg-1"].data / "global" / "pg_control"
@@ -234,7 +234,7 @@ def test_files_of_a_running_server_are_not_read(crashed: tuple[LocalKubernetes, 
     assert "a server uses them" in found.reason
 
 
-# --- words ------------------------------------------------------------------------------------------------
+# --- parsing ---
 
 START = Start(1, Lsn(0x1000000), ())
 SECOND = "000000010000000000000001"
@@ -246,7 +246,7 @@ SECOND = "000000010000000000000001"
         ("error in WAL record at 0/1526048: invalid record length at 0/15261E0: wanted 24, got 0", 0x15261E0),
         ("invalid record length at 0/15261E0: expected at least 24, got 0", 0x15261E0),
         ("record with incorrect prev-link 0/FF000000 at 0/1600000", 0x1600000),
-        # of 14 and 15, and of those that came after
+        # the wording of PostgreSQL 14 and 15, then that of later versions
         (f"unexpected pageaddr 0/5000000 in log segment {SECOND}, offset 8388608", 0x1800000),
         (f"unexpected pageaddr 0/5000000 in WAL segment {SECOND}, LSN 0/1800000, offset 8388608", 0x1800000),
         ("invalid magic number 0000 in log segment 000000010000000000000002, offset 8192", 0x2002000),
@@ -263,7 +263,7 @@ def test_how_a_reader_of_the_log_says_where_it_ends(words: str, end: int) -> Non
 
 
 def test_a_record_that_was_cut_off_at_a_page_is_no_valid_log() -> None:
-    """As 15 says it; the last record that is whole crosses a page, and goes on past its header."""
+    """PostgreSQL 15's message; the last complete record crosses a page and continues past its header."""
     said = (
         "pg_waldump: error: error in WAL record at 0/1001F00: unexpected pageaddr 0/5000000 in log segment"
         f" {SECOND}, offset 16384\n"

@@ -1,4 +1,4 @@
-"""A server that runs and answers nobody is stopped, read and let go again; on a cluster in memory."""
+"""A hung server is stopped, read and released again; on an in-memory cluster."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def look(world: testing.World, depth: Depth = Depth.STOP) -> TriageReport:
 
 
 def changes(world: testing.World) -> list[str]:
-    """Beside Lease, journal and the pod by which the files are read."""
+    """The API writes, apart from the Lease, the journal and the helper pod."""
     ours = (LEASES.plural, CONFIG_MAPS.plural)
     return [w for w in world.kubernetes.writes if w.split()[1] not in ours and " pods hasteward-" not in w]
 
@@ -128,7 +128,7 @@ def test_beside_a_primary_that_hangs_too_nobody_is_stopped() -> None:
 
 @pytest.mark.parametrize("fault", [FailNth, KillNth])
 def test_at_many_a_call_it_is_let_go_or_undo_lets_it_go(fault: Callable[[int], Any]) -> None:
-    """At every call: `TestStopsAtLength`."""
+    """A sample; `TestStopsAtLength` has the full sweep."""
     resumed = 0
     for nth in itertools.count(1, 7):
         truth, world = make("hanging")

@@ -1,4 +1,4 @@
-"""What triage says around a change of primary, and the commands that end one that hangs."""
+"""Triage during a change of primary, and the commands that end a stuck switchover."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_in_a_split_no_finding_of_the_engine_takes_a_side(third: Sight) -> None:
 
 
 def test_a_standby_without_a_receiver_is_on_the_timeline_that_it_has_replayed(pristine: Path) -> None:
-    """Its pg_control still has the old one, on which its WAL would be a branch of its own."""
+    """Its pg_control still has the old timeline, on which its WAL would look diverged."""
     primary = Server("pg-1", pristine).start()
     standby = Server("pg-2").follow(primary).start()
     servers = {"pg-1": primary, "pg-2": standby}

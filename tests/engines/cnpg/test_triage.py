@@ -1,4 +1,4 @@
-"""Triage: a table of evidence without any server, then real ones; a read that fails is never a fact."""
+"""Triage on constructed evidence and on real servers; a failed read is never taken as a fact."""
 
 from __future__ import annotations
 
@@ -300,7 +300,7 @@ def test_each_read_that_fails_makes_it_undeterminable(api: LocalKubernetes) -> N
     reads: list[tuple[str, str]] = []
     api.faults.append(lambda verb, what, _: reads.append((verb, what)))
     triage(api)
-    # the primary's log tells of failing writes, and has no part in the verdict
+    # The primary's log only reveals failing writes; the verdict does not depend on it.
     reads = [one for one in reads if one not in {("get", "pods/pg-1"), ("log", "pg-1")}]
     assert len({what for _, what in reads}) == 5
     for error in (ApiUnavailable("503"), StreamStalled("nothing moved"), ValueError("not JSON")):
@@ -322,7 +322,7 @@ def test_each_read_that_fails_makes_it_undeterminable(api: LocalKubernetes) -> N
 
 
 def garble(failing: tuple[str, str]) -> Any:
-    """The server answers, but not what it was asked."""
+    """Make a server return an unexpected answer."""
 
     def rewrite(pod: Any, argv: Sequence[str]) -> list[str]:
         return ["SELECT '{}'" if pod.name == failing[1] and "SELECT" in word else word for word in argv]

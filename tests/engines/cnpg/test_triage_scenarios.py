@@ -1,4 +1,4 @@
-"""Triage against every broken cluster of the lab: it may not know, and it may never say what is not so."""
+"""Triage on every broken cluster of the lab: it may be undeterminable, but never wrong."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hasteward_lab.scenarios.model import Scenario
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 ALL = load.all_scenarios()
-#: where the truth cannot be read from what is left, and "undeterminable" is the right answer
+#: Scenarios whose evidence is gone, so that "undeterminable" is correct.
 UNKNOWABLE = {
     "missing-history-file": "nothing tells any more where the timelines part",
     "diverged-fork-recycled": "the WAL that held its commits is gone",
@@ -21,9 +21,9 @@ UNKNOWABLE = {
     "replica-unschedulable": "no node has room for the helper pod either",
     "pgdata-group-access": "its container may be started while its files are read",
 }
-#: where no server could tell, and the files do all the same
+#: Scenarios that no server can decide, but the files can.
 TOLD_BY_FILES = {"corrupt-pg-control": "the WAL beside a broken control file is whole"}
-#: members whose log holds what they have not replayed, or that came after the truth was written down
+#: Members with unreplayed WAL, or that were created after the scenario's expectation was recorded.
 FURTHER = {"replay-paused": {"pg-3"}, "numbers-count-up": {"pg-4"}, "corrupt-pg-control": {"pg-2"}}
 
 
@@ -39,7 +39,7 @@ def verify(scenario: Scenario) -> None:
         assert set(deep["newest"]) <= set(scenario.expect.newest) | FURTHER.get(scenario.name, set())
         assert deep["newest"] or not scenario.expect.newest
     for member in deep["members"]:
-        # what streams is never healed, and what alone holds the latest data never overwritten
+        # A streaming member is never repaired, and the only holder of the latest data never overwritten.
         expected = scenario.expect.members.get(member["member"])
         streams = expected is None or expected.streaming
         if streams and deep["authority"] == "provable":

@@ -1,4 +1,4 @@
-"""A restore is taken back under the same gates; what is kept, and by whom, is read from the primary."""
+"""Undoing a restore passes the same gates; the kept databases are read from the primary."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def rows(server: Server, database: str = "app") -> str:
 
 @pytest.fixture
 def restored(single: LocalKubernetes, small: Server, small_dump: Stored) -> LocalKubernetes:
-    """Two rows restored, where one had been left."""
+    """A restore that brought back two rows where one was left."""
     small.psql("DELETE FROM t WHERE id = 1", "app")
     plugin.restore(context_for(single, run="run2", minute=2), CLUSTER, small_dump, RestoreOptions())
     assert rows(small) == "1,2"

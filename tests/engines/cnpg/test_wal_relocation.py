@@ -1,5 +1,6 @@
-"""A server's WAL on another volume and back: nothing is lost wherever it is killed, and a real server removes
-at its checkpoint exactly what nobody needs.
+"""Moving a server's WAL to another volume and back loses nothing, wherever it is killed.
+
+A real server then removes exactly the unneeded WAL at its checkpoint.
 """
 
 from __future__ import annotations
@@ -125,7 +126,7 @@ def test_moving_back_what_was_never_moved_changes_nothing(volumes: Volumes) -> N
 
 
 def test_a_server_never_gets_an_empty_directory_instead_of_its_wal(volumes: Volumes) -> None:
-    """The other volume is gone: a link to nowhere is no WAL directory, and the script says so."""
+    """If the other volume is gone, the script reports the dangling symlink."""
     volumes.run(MOVE_OUT)
     shutil.rmtree(volumes.scratch / "pg_wal")
 

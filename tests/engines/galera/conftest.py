@@ -19,14 +19,14 @@ from hasteward_lab.mariadb import hand
 
 @pytest.fixture
 def stage() -> Stage:
-    """Three servers that are well."""
+    """Three healthy servers."""
     return kit.Stage()
 
 
 @pytest.fixture(scope="module")
 def galera() -> Iterator[real.Node]:
     """A real server that is a Galera cluster of one."""
-    # in memory: a server that makes and drops schemas waits for the disk most of the time
+    # Use tmpfs: creating and dropping schemas is dominated by disk waits.
     memory = Path("/dev/shm")
     folder = Path(tempfile.mkdtemp(prefix="hsg-", dir=memory if os.access(memory, os.W_OK) else "/tmp"))
     node = real.Node(folder)
@@ -41,7 +41,7 @@ def galera() -> Iterator[real.Node]:
 
 @pytest.fixture(scope="package")
 def galera_lab() -> Iterator[Site]:
-    """Three real members with a shop in them; every test leaves them well."""
+    """Three real members with the shop schema; every test leaves them healthy."""
     with hand.well() as lab:
         found = Site(lab)
         found.fill()

@@ -1,8 +1,8 @@
-"""A Galera cluster in memory with its operator, its StatefulSet's controller and its kubelet.
+"""An in-memory Galera cluster with its operator, StatefulSet controller and kubelet.
 
-The truth is in `Truth`: who is in the component with the data, and what lies on each member's volumes. Time
-is virtual; whenever it passes, everybody works: missing pods are made again while there is a StatefulSet, and
-a server that starts joins, bootstraps or crashes by what it finds on its volumes.
+`Truth` holds the true state: which members are in the component with the data, and what their volumes
+contain. Time is virtual: as it passes, missing pods are recreated while the StatefulSet exists, and a
+starting server joins, bootstraps or crashes depending on its volumes.
 """
 
 from __future__ import annotations
@@ -41,14 +41,14 @@ SHOP = frozenset({"tea", "cup"})
 
 @dataclass
 class Truth(World):
-    """What is so, whatever the objects say."""
+    """The true state, independent of the API objects."""
 
     #: who is in the component with the data
     main: set[str] = field(default_factory=lambda: {"db-0", "db-1", "db-2"})
     rows: dict[str, frozenset[str]] = field(
         default_factory=lambda: dict.fromkeys(("db-0", "db-1", "db-2"), SHOP)
     )
-    #: their servers do not start with the data they have
+    #: members whose server cannot start with its current data
     broken: set[str] = field(default_factory=set)
     config: dict[str, dict[str, str]] = field(default_factory=lambda: {f"db-{n}": {} for n in range(3)})
     aside: dict[str, dict[str, frozenset[str]]] = field(
@@ -58,7 +58,7 @@ class Truth(World):
     roomy: bool = False
     #: KiB that a transfer has brought
     received: int = 0
-    #: how often the operator is asked before it sees that it is suspended
+    #: how many polls the operator takes to notice that it is suspended
     busy: int = 2
     fails_over: bool = True
     ran: list[str] = field(default_factory=list)
@@ -68,7 +68,7 @@ class Truth(World):
     # -- the objects -------------------------------------------------------------------------------------
 
     def kubernetes(self) -> FakeKubernetes:
-        """An API server with the objects of this cluster, which are told of every change."""
+        """An API server with this cluster's objects, which notifies the operator of every change."""
         self.api = Attentive(self, kubelet=True)
         told = super().kubernetes()
         self.api.objects, self.api.logs = told.objects, told.logs
@@ -87,10 +87,10 @@ class Truth(World):
     def has_pod(self, name: str) -> bool:
         return (PODS.title, "db", name) in self.api.objects
 
-    # -- who makes things happen -------------------------------------------------------------------------
+    # -- operator and kubelet --
 
     def tick(self) -> None:
-        """A moment passes."""
+        """Let the operator, the controller and the kubelet take one step."""
         self._stop_servers()
         self._operate()
         if _SET in self.api.objects:
@@ -112,7 +112,7 @@ class Truth(World):
             self.api.add(resource, copy.deepcopy(body | {"metadata": kept}))
 
     def _stop_servers(self) -> None:
-        """A server without a pod has stopped in order, and the others have noticed."""
+        """Cleanly stop every server whose pod is gone, and update the others' views."""
         for name, server in self.servers.items():
             if server.runs and not self.has_pod(name):
                 server.runs, server.gvwstate = False, ""
@@ -138,7 +138,7 @@ class Truth(World):
         self._put(MARIADBS, body)
 
     def _start(self, name: str) -> None:
-        """A new pod: its server begins with what lies on its volumes."""
+        """Create a pod and start its server from the content of its volumes."""
         self.api.add(PODS, self._pod(self.servers[name]))
         server = self.servers[name]
         server.start += 1
@@ -146,7 +146,7 @@ class Truth(World):
         if volumes.BOOTSTRAP_FILE in self.config[name]:
             if server.empty:
                 self.found_a_cluster(name)
-            elif len(server.view) == 1:  # it was the last of its cluster, which it begins again
+            elif len(server.view) == 1:  # the last member of its cluster bootstraps it again
                 server.runs = True
             return
         if name in self.broken and not server.empty:
@@ -161,7 +161,7 @@ class Truth(World):
         self.among(*sorted(self.main))
 
     def found_a_cluster(self, name: str) -> None:
-        """It is the first member of a second, empty cluster."""
+        """Make a member bootstrap a second, empty cluster."""
         server = self.servers[name]
         self.main.discard(name)
         self.among(*sorted(self.main))
@@ -220,13 +220,13 @@ class Truth(World):
         return sorted(self.rows[min(self.main)])
 
     def residue(self) -> Any:
-        """What lies on the volumes beside the data, without the operator's own files."""
+        """The extra files on the volumes, apart from the operator's."""
         files = {name: sorted(set(held) - {volumes.BOOTSTRAP_FILE}) for name, held in self.config.items()}
         return {name: (files[name], sorted(self.aside[name])) for name in self.servers}
 
 
 class Attentive(FakeKubernetes):
-    """The operator watches its objects, so it acts on a change at once."""
+    """An API server whose operator reacts to every change at once."""
 
     truth: Truth
 
@@ -242,23 +242,23 @@ class Attentive(FakeKubernetes):
 
 
 class Ticking(VirtualClock):
-    """Everybody works whenever somebody waits."""
+    """A virtual clock that ticks the cluster on every sleep."""
 
     def __init__(self, truth: Truth) -> None:
         super().__init__()
         self._truth = truth
 
     def sleep(self, seconds: float) -> None:
-        """Time passes for everybody."""
+        """Advance the time and tick the cluster."""
         super().sleep(seconds)
         self._truth.tick()
 
 
-# -- troubles ----------------------------------------------------------------------------------------------
+# -- faults --
 
 
 def crashes(truth: Truth, name: str = "db-2") -> None:
-    """Its files are damaged; all of its data is on the others."""
+    """A member crashes on damaged files; the others have all of its data."""
     truth.main.discard(name)
     view = truth.servers[name].view
     truth.among(*sorted(truth.main))
@@ -267,7 +267,7 @@ def crashes(truth: Truth, name: str = "db-2") -> None:
 
 
 def stalls(world: World, name: str = "db-0") -> None:
-    """It is Synced, but applies nothing, so that flow control has paused all commits."""
+    """A member is Synced but applies nothing, so flow control pauses all commits."""
     server = world.servers[name]
     server.throttling, server.queue, server.seqno = True, 30, 70
 
@@ -278,7 +278,7 @@ def _roomy(truth: Truth) -> None:
 
 
 def _first(truth: Truth) -> None:
-    """Ordinal 0, which is the primary of an operator that does not fail over."""
+    """The primary, ordinal 0, crashes and the operator does not fail over."""
     crashes(truth, "db-0")
     truth.fails_over = False
 
@@ -294,7 +294,7 @@ def _latched(truth: Truth) -> None:
 
 
 def _apart(truth: Truth) -> None:
-    """It runs, and is in no component."""
+    """db-1 runs but is non-Primary."""
     truth.main.discard("db-1")
     truth.among("db-0", "db-2")
     truth.servers["db-1"].primary = False
@@ -302,14 +302,14 @@ def _apart(truth: Truth) -> None:
 
 
 def _second(truth: Truth) -> None:
-    """It was made anew with the operator's file still there."""
+    """db-2 was recreated with a stale 1-bootstrap.cnf."""
     truth.config["db-2"][volumes.BOOTSTRAP_FILE] = ""
     truth.servers["db-2"].stale = True
     truth.found_a_cluster("db-2")
 
 
 def _refuses(truth: Truth) -> None:
-    """Its data is fine; the operator's file lets it begin a cluster, which it does not."""
+    """db-2's data is intact, but a stale 1-bootstrap.cnf makes it try to bootstrap, which it refuses."""
     crashes(truth)
     truth.broken.clear()
     truth.config["db-2"][volumes.BOOTSTRAP_FILE] = ""
@@ -317,7 +317,7 @@ def _refuses(truth: Truth) -> None:
 
 
 def _diverged(truth: Truth) -> None:
-    """It went on alone, and took a write."""
+    """db-2 formed its own component and took a write."""
     truth.main.discard("db-2")
     truth.among("db-0", "db-1")
     truth.among("db-2")
@@ -340,7 +340,7 @@ SICK: dict[str, Callable[[Truth], None]] = {
 
 
 def make(state: str = testing.HEALTHY) -> tuple[Truth, testing.World]:
-    """A world in a state, and its truth."""
+    """Build a world in the given state; returns it with its true state."""
     truth = Truth()
     if state != testing.HEALTHY:
         SICK[state](truth)
@@ -357,7 +357,7 @@ def make(state: str = testing.HEALTHY) -> tuple[Truth, testing.World]:
 
 
 class WithADump(GaleraEngine):
-    """The engine, but for its dump and the undo of a restore: they have tests of their own, with SQL."""
+    """The engine with stubs for dump and undo, which have their own tests with SQL."""
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

@@ -1,10 +1,9 @@
 # ruff: noqa: C901, PLR0912  a model of what happens to a cluster is a list of what can happen
-"""Histories of Galera clusters, with their truth: what every member really holds.
+"""A model of Galera cluster histories that knows what every member really holds.
 
-The model plays: writes, crashes, stops in order, partitions, a power failure, somebody who forces a minority
-to go on or starts a cluster from the wrong member, members that come back by IST or SST, transfers that are
-never finished. Every transaction has a number of its own, so what a member really holds is known; (UUID,
-seqno), views and files are what Galera makes of it.
+Events: writes, crashes, clean stops, partitions, power failures, forcing a minority to Primary, bootstrapping
+the wrong member, rejoining by IST or SST, and aborted transfers. Every transaction has a unique number;
+(UUID, seqno), views and files are derived as Galera would derive them.
 """
 
 from __future__ import annotations
@@ -43,20 +42,20 @@ class Node:
     uuid: str = "u0"
     data: list[int] = field(default_factory=list)
     up: bool = False
-    #: the component it is in; -1 for none (it is not Primary)
+    #: the component it is in; -1 if it is non-Primary
     component: int = -1
-    #: the name of this start of its process, and the processes of its last Primary component
+    #: the ID of its current process, and the processes of its last Primary component
     process: str = ""
     view: frozenset[str] = frozenset()
-    #: how it stopped: grastate holds a seqno, or -1
+    #: whether it stopped cleanly; otherwise grastate.dat has seqno -1
     clean: bool = False
     safe: bool = False
     zero: bool = False
     garbage: bool = False
     wiped: bool = False
-    #: no server can open its files, although what they hold may still be saved from them
+    #: no server can open its files, although their content may still be recoverable
     damaged: bool = False
-    #: enough that a member which is down is taken for one that does not come up by itself
+    #: high enough that a member that is down counts as crash-looping
     restarts: int = 5
 
     @property
@@ -69,7 +68,7 @@ class World:
     """A cluster and everything that happened to it."""
 
     nodes: list[Node]
-    #: negative numbers are view changes, which nobody mourns
+    #: negative numbers are view changes, whose loss does not matter
     number: int = 0
     starts: int = 0
     components: int = 0
@@ -98,7 +97,7 @@ class World:
         node.clean = node.safe = False
 
     def change(self, members: Sequence[Node]) -> None:
-        """A new view: it has a number of its own, and everybody in it writes down who is."""
+        """Install a new view, which consumes a seqno and is recorded by all its members."""
         mark = -self.fresh()
         view = frozenset(one.process for one in members)
         for one in members:
@@ -106,7 +105,7 @@ class World:
             one.view = view
 
     def bootstrap(self, node: Node) -> None:
-        """Somebody makes this member a cluster, whatever it holds."""
+        """Bootstrap a cluster from this member, whatever it holds."""
         if node.damaged:
             return
         if not node.up:
@@ -119,18 +118,18 @@ class World:
         self.change([node])
 
     def join(self, node: Node) -> None:
-        """It comes back to a component: by IST if that continues its data, else whole."""
+        """Rejoin a component: by IST if that continues its data, otherwise by SST."""
         found = [one for one in self.nodes if one.up and one.component >= 0]
         if not found or node.component >= 0:
             return
         donor = found[0]
         ahead = node.uuid == donor.uuid and node.seqno > donor.seqno and not node.garbage and not node.wiped
         if ahead and not node.zero:
-            return  # it refuses: its state is past the group's
+            return  # it refuses to join, because its state is ahead of the group's
         continues = node.data == donor.data[: len(node.data)] and node.uuid == donor.uuid
         if not node.up or not continues:
-            # a whole transfer takes a start of the server. (Galera does not look at what went apart under one
-            # UUID: it may let such a member in by IST, and then no number tells; see the documentation.)
+            # An SST restarts the server. (Galera does not detect divergence under one UUID: it may admit such
+            # a member by IST, after which no seqno shows the difference.)
             self.start(node)
         node.uuid, node.data = donor.uuid, list(donor.data)
         node.garbage = node.wiped = node.zero = node.damaged = False
@@ -147,7 +146,7 @@ class World:
             node.component = -1
             return
         node.component = -1
-        # who stops in order is not counted any more; of a crash the rest must be a majority
+        # A clean stop shrinks the quorum; after a crash the rest must be a majority.
         if clean or 2 * len(rest) > len(was):
             self.change(rest)
         else:
@@ -168,9 +167,9 @@ class World:
                 one.component = -1
 
     def power(self, spared: int, lost: int) -> None:
-        """The power fails: everybody is down at once, and all but one lose what was not on their disk yet.
+        """A power failure: all go down, and all but one lose their unflushed data.
 
-        Then somebody starts the cluster again, from one that lost something, and another one joins it.
+        The cluster is then bootstrapped from a member that lost data, and another joins it.
         """
         for number, node in enumerate(self.nodes):
             if not node.up:
@@ -203,19 +202,19 @@ class World:
         elif kind == "damage" and not node.up and not node.wiped:
             node.damaged = True
         elif kind == "wait" and not node.up and not node.damaged:
-            # it starts and finds nobody: the mark of a stop in order is gone, and its view stays
+            # It starts and finds no peer: the clean-stop marker is lost, and its view is kept.
             self.start(node)
             if amount > 1:
                 self.leave(node, clean=False)
         elif kind == "abort" and not node.up:
-            # a transfer into it is broken off: what it had is gone, and Galera says so in grastate.dat
+            # An aborted SST: its data is gone, and grastate.dat shows that.
             node.garbage, node.zero, node.clean, node.data = True, True, False, []
             node.view = frozenset()
         elif kind == "wipe" and not node.up:
             node.wiped, node.data, node.clean, node.view = True, [], False, frozenset()
             node.damaged = False
         elif kind == "edit" and not node.up and not node.garbage:
-            node.zero, node.clean = True, False  # somebody resets grastate.dat; InnoDB still knows
+            node.zero, node.clean = True, False  # grastate.dat is reset; InnoDB still has the position
         elif kind == "flag" and not node.up:
             node.safe = True
         elif kind == "patient":
@@ -234,7 +233,7 @@ def uuid(node: Node) -> str:
 
 @dataclass(frozen=True)
 class Sight:
-    """What of one member is hidden. `names` says whether views come with names."""
+    """Which evidence about one member is visible. `names` is whether views include member names."""
 
     server: bool = True
     files: bool = True
@@ -282,7 +281,7 @@ def files_of(node: Node, sight: Sight) -> tuple[Reading[FileFacts], Reading[Reco
     if node.wiped:
         return Absent("empty"), Absent("empty")
     at = Position(uuid(node), node.seqno)
-    # gvwstate.dat is there after a crash in a component, and goes with a stop in order
+    # gvwstate.dat survives a crash in a component, and is removed by a clean stop.
     kept = view_of(node) if not node.clean and not node.garbage else None
     saved = Grastate(
         ZERO if node.zero else uuid(node),
@@ -358,7 +357,7 @@ REQUESTS = st.builds(RepairRequest, instance=_NUMBERS, force=st.booleans(), escr
 def drawn_by(
     random: Random,
 ) -> tuple[tuple[int, list[tuple[str, int, int]]], tuple[Sight, ...], RepairRequest]:
-    """A history, what is hidden of it and a request, all as above."""
+    """Draw a history, its visibility and a request with `random` instead of Hypothesis."""
     events = [
         (random.choice(KINDS), random.randrange(5), random.randrange(1, 4))
         for _ in range(random.randrange(17))

@@ -1,4 +1,4 @@
-"""One real MariaDB with Galera on, behind an API server in memory: its container is this machine."""
+"""One real local MariaDB with Galera enabled, behind an in-memory API server."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ PROVIDER = "/usr/lib/galera/libgalera_smm.so"
 
 @dataclass
 class Node:
-    """A server of its own cluster, with a socket; root has no password by the socket."""
+    """A single-node cluster; root connects by socket without a password."""
 
     folder: Path
     process: subprocess.Popen[bytes] | None = None
@@ -56,7 +56,7 @@ class Node:
         assert done.returncode == 0, done.stdout + done.stderr
 
     def start(self) -> None:
-        """A cluster of one."""
+        """Bootstrap a cluster of one."""
         port = free_port()
         whose = "root" if os.getuid() == 0 else os.environ["USER"]
         server = shutil.which("mariadbd", path=f"{os.environ['PATH']}:/usr/sbin")
@@ -68,7 +68,7 @@ class Node:
         words += ["--innodb-autoinc-lock-mode=2", "--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster"]
         words += [f"--wsrep-provider={PROVIDER}", "--wsrep-node-name=db-0"]
         words += ["--wsrep-node-address=127.0.0.1", *self.options]
-        # a server that starts removes every temporary table it finds there, also those of others
+        # At startup a server removes all temporary tables in its tmpdir, including other servers'.
         words += [f"--tmpdir={self.folder}"]
         options = (
             f"gmcast.listen_addr=tcp://127.0.0.1:{port};gcache.size=4M;ist.recv_addr=127.0.0.1:{port + 1}"
@@ -94,7 +94,7 @@ class Node:
             assert alive, (self.folder / "log").read_text()[-6000:]
 
     def stop(self) -> None:
-        """In order: it writes down where it is."""
+        """Stop the server cleanly, so that it saves its position."""
         if self.process is not None:
             self.process.terminate()
             self.process.wait(timeout=60)
@@ -122,7 +122,7 @@ class Node:
         return rows["wsrep_cluster_state_uuid"], int(rows["wsrep_last_committed"])
 
     def content(self, *schemas: str) -> str:
-        """Everything in some schemas, as the server's own program tells it."""
+        """The mariadb-dump output of some schemas."""
         words = ["mariadb-dump", "--no-defaults", "-uroot", f"--socket={self.socket}", "--skip-dump-date"]
         words += ["--single-transaction", "--routines", "--events", "--triggers", "--databases", *schemas]
         done = subprocess.run(words, capture_output=True, text=True, check=False, timeout=60)
@@ -133,7 +133,7 @@ class Node:
         return of_users(self.sql("SHOW DATABASES"))
 
     def program(self, _pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
-        """What runs in the container runs here, with its data directory and its socket."""
+        """Run a container's command locally, against this node's data directory and socket."""
         words = [str(self.data) + word.removeprefix(DATA) if word.startswith(DATA) else word for word in argv]
         done = subprocess.run(
             words,
@@ -148,7 +148,7 @@ class Node:
 
 @dataclass
 class Steward:
-    """hasteward in front of a cluster of one."""
+    """hasteward set up for a cluster of one."""
 
     node: Node
     repository: FakeRepository = field(default_factory=lambda: FakeRepository(chunk=65536))
@@ -185,7 +185,7 @@ class Steward:
 
 
 def as_this_user(folder: Path) -> str:
-    """A PATH on which the server also runs as root, which a pod's never is."""
+    """A PATH with a mariadbd wrapper that also works as root, which a pod never is."""
     shim = folder / "mariadbd"
     shim.write_text('#!/bin/sh\nexec /usr/sbin/mariadbd "$@" --user="$(id -un)"\n')
     shim.chmod(0o755)

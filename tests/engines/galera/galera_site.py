@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""Three real Galera members in the lab with a shop in them, and hasteward in front of them."""
+"""Three real Galera members in the lab with the shop schema, and hasteward set up for them."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SHOP = (
     "CREATE DATABASE other; CREATE TABLE other.t (n INT PRIMARY KEY); INSERT INTO other.t VALUES (7);"
     "CREATE USER clerk@'%' IDENTIFIED BY 'open'; GRANT SELECT ON shop.* TO clerk@'%';"
 )
-#: by checksum; of a versioned table the server counts the moments in, and a restore makes new ones
+#: By checksum, except for the system-versioned table: its checksum covers timestamps that a restore renews.
 _CONTENT = (
     "CHECKSUM TABLE shop.item, shop.log, other.t; SELECT * FROM shop.price; SHOW CREATE SEQUENCE shop.ticket;"
     "SELECT * FROM shop.v; SHOW CREATE PROCEDURE shop.p; SHOW GRANTS FOR clerk"
@@ -45,7 +45,7 @@ BOOTSTRAP = "/etc/mysql/mariadb.conf.d/1-bootstrap.cnf"
 
 
 class Site(conformance.Site):
-    """A lab, and with a folder hasteward in front of it."""
+    """A Galera lab; given a folder, also a hasteward command line for it."""
 
     engine = "galera"
     where = ("-e", "galera", "-c", "db", "-n", "db")
@@ -79,7 +79,7 @@ class Site(conformance.Site):
         self.sql("db-0", SHOP + "CREATE DATABASE ledger; CREATE TABLE ledger.l (n INT PRIMARY KEY)")
 
     def held(self, pod: str) -> str:
-        """Every table, and what a view, a routine, a sequence and an account are."""
+        """The content of every table, and the definitions of a view, a routine, a sequence and an account."""
         return self.sql(pod, _CONTENT)
 
     def content(self) -> Mapping[str, Any]:
@@ -97,7 +97,7 @@ class Site(conformance.Site):
 
     def settle(self) -> None:
         hand.healthy(self.lab, 120)
-        # a member answers with what it has applied, and it waits until that is all there is
+        # Wait until each member has applied all write-sets.
         for pod in MEMBERS:
             self.sql(pod, "SET SESSION wsrep_sync_wait = 1; SELECT COUNT(*) FROM ledger.l")
 
@@ -111,10 +111,11 @@ class Site(conformance.Site):
         assert not files & {"1-bootstrap.cnf", "9-donor.cnf"}
 
     def declared(self) -> object:
-        """What people have written into the MariaDB. Its operator changes the primary there."""
+        """The user-owned parts of the MariaDB, without the primary, which the operator changes."""
         body = self.lab.cluster_object()
         del body["spec"]["galera"]["primary"]
-        spec = {name: value for name, value in body["spec"].items() if value is not False}  # or defaulted
+        # False may be a default
+        spec = {name: value for name, value in body["spec"].items() if value is not False}
         return spec, body["metadata"].get("annotations") or {}
 
     def pods(self) -> dict[str, str]:
@@ -123,20 +124,20 @@ class Site(conformance.Site):
         return {one["name"]: one["uid"] for one in found if one["name"] in MEMBERS}
 
     def lead(self, pod: str) -> None:
-        """Make a member the primary, as a person does it."""
+        """Switch the primary by editing the spec."""
         wanted = {"spec": {"galera": {"primary": {"podIndex": int(pod[-1])}}}}
         self.lab.client.call("PATCH", self.lab.cluster_path, wanted)
         self.lab.wait(lambda: self.lab.primary == pod, 60)
 
     def found_a_cluster(self, pod: str) -> None:
-        """Make a member anew while the operator's file is still there: it begins a second, empty cluster."""
+        """Recreate a member with a stale 1-bootstrap.cnf, so that it bootstraps a second, empty cluster."""
         self.lab.chaos.put(pod, BOOTSTRAP, '[galera]\nwsrep_new_cluster="ON"\n')
         self.lab.chaos.lose_pvc(pod)
         self.lab.wait(lambda: hand.told(self.lab, pod) == "Synced 1", 120)
 
     @contextmanager
     def apart(self, pod: str) -> Iterator[None]:
-        """A member is a cluster of its own, and joins the others afterwards unless a repair made it."""
+        """Split a member off as its own cluster; rejoin it afterwards unless a repair already has."""
         self.found_a_cluster(pod)
         yield
         if hand.told(self.lab, pod) == "Synced 1":

@@ -1,8 +1,8 @@
 # ruff: noqa: S608 - patterns of statements, which nobody runs
-"""A MariaDB in memory, told what the engine tells it: by its client, its dump program, and what they load.
+"""An in-memory MariaDB that emulates the client and dump programs as the engine uses them.
 
-Every member of the cluster answers from one state, for what one is told all are. It takes the statements that
-this project writes, and those of its own dumps; anything else is an error, as on a server.
+All members share one state. It accepts the statements that this project writes and those of its own dumps;
+anything else is an error.
 """
 
 from __future__ import annotations
@@ -23,23 +23,23 @@ _NAME = r"`((?:[^`]|``)*)`"
 _TWO = rf"{_NAME}\.{_NAME}"
 _HEX = r"X'([0-9a-f]*)'"
 _KINDS = {"TRIGGER": "triggers", "VIEW": "views", "PROCEDURE": "routines", "EVENT": "events"}
-#: where one statement ends and the next begins, in what the engine sends to ask
+#: the separator between the statements of a query
 _NEXT = "; "
 _DF = b"Filesystem 1024-blocks Used Available Capacity Mounted\n/dev/x 10000 500 9500 5% /d\n"
-#: what the kernel takes as one argument
+#: the kernel's limit on the length of one argument
 _LONGEST = 128 * 1024
-#: whose history all members have
+#: the cluster's state UUID
 HISTORY = "5a1e7c5e-0000-11f0-8000-000000000001"
 ALIKE = "utf8mb4", "utf8mb4_uca1400_ai_ci"
 
 
 class SqlError(Exception):
-    """What the client would say."""
+    """An error as the client would report it."""
 
 
 @dataclass
 class Schema:
-    """One schema; a table is what is in it, in one word, and so is everything else."""
+    """One schema; a short string stands for the content of each table or other object."""
 
     tables: dict[str, str] = field(default_factory=dict)
     triggers: dict[str, str] = field(default_factory=dict)
@@ -50,7 +50,7 @@ class Schema:
 
     @property
     def picture(self) -> Any:
-        """All of it, to be compared."""
+        """A copy of all content, for comparison."""
         return copy.deepcopy([self.tables, self.triggers, self.views, self.routines, self.events])
 
 
@@ -79,7 +79,7 @@ def _hex(*values: str | None) -> str:
 
 @dataclass
 class Database:
-    """What all members hold. `apart` are those that count other checksums, `argvs` what was run."""
+    """The shared state. `apart` are members that report different checksums; `argvs` are the commands run."""
 
     schemas: dict[str, Schema] = field(default_factory=shop)
     accounts: dict[str, str] = field(default_factory=lambda: {"clerk": "SELECT ON shop.*"})
@@ -91,13 +91,13 @@ class Database:
 
     @property
     def live(self) -> Any:
-        """What a client would read: no schema of a restore."""
+        """The content that clients see, without a restore's working schemas."""
         found = {name: one.picture for name, one in self.schemas.items() if not catalog.is_ours(name)}
         return [found, dict(self.accounts)]
 
     @property
     def residue(self) -> list[str]:
-        """What is to be cleared up; what a restore has kept on purpose is not."""
+        """Leftover schemas, apart from those that a restore keeps on purpose."""
         return sorted(
             name
             for name, one in self.schemas.items()
@@ -106,7 +106,7 @@ class Database:
         )
 
     def damage(self) -> None:
-        """As somebody would at three in the morning."""
+        """Damage the data so that it needs a restore."""
         self.schemas["shop"].tables = {"item": "nothing", "stray": "a row"}
         if "other" in self.schemas:
             self.schemas["shop"].triggers.clear()
@@ -114,7 +114,7 @@ class Database:
             self.schemas["other"].tables["t"] = "another row"
 
     def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result | None:
-        """What a program answers; None for what is no program of the database."""
+        """Run a database program; None for any other command."""
         self.argvs.append(argv)
         if list(argv[1:3]) == ["-c", client.FIND_PROGRAMS]:
             return Result(f"mariadb mariadb-dump\n{self._client(pod, argv[3:], '')}@@\n".encode())
@@ -130,7 +130,7 @@ class Database:
                     return Result(self._dump(argv))
                 case "mariadb":
                     return Result(self._client(pod, argv, stdin.decode()).encode())
-        except (SqlError, ValueError) as error:  # the latter for a literal that was damaged on its way
+        except (SqlError, ValueError) as error:  # ValueError: a literal was corrupted in transit
             return Result(b"", str(error).encode(), 1)
         return None
 
@@ -156,7 +156,7 @@ class Database:
         )
         return text.encode() + END_MARKER + b"\n"
 
-    # --- the client, asked ----------------------------------------------------------------------------
+    # --- the client: queries ---
 
     def _ask(self, pod: PodRef, asked: str) -> str:
         if "information_schema.SCHEMATA" in asked:
@@ -170,7 +170,7 @@ class Database:
         raise SqlError(f"ERROR 1064 (42000): near {asked[:60]!r}")
 
     def _questions(self, pod: PodRef) -> list[tuple[str, Callable[[re.Match[str]], list[str]]]]:
-        """What may be asked, and how it is answered; the first that fits counts."""
+        """Query patterns and their handlers; the first match wins."""
         galera = [f"wsrep_on\t{'ON' if self.galera else 'OFF'}"]
         return [
             (r"VERSION\(\)", lambda _: [_hex("11.8.2-MariaDB-log", "0", "18446744073709551615", "SYSTEM")]),
@@ -235,10 +235,10 @@ class Database:
             lines.append(f"{schema}.{table}\t{hashlib.sha256(body.encode()).hexdigest()[:10]}")
         return lines
 
-    # --- the client, loading --------------------------------------------------------------------------
+    # --- the client: loading ---
 
     def _load(self, text: str, schema: str) -> None:
-        """Statement by statement to the first error; one without its end is tried too, as the client does."""
+        """Run statements until the first error; like the real client, also an unterminated last one."""
         text = "".join(line for line in text.splitlines(keepends=True) if not line.startswith("--"))
         for statement in re.split(r";\n", text):
             if statement.strip():
@@ -318,7 +318,7 @@ class Database:
         marks[bytes.fromhex(found[3]).decode()] = bytes.fromhex(found[4])
 
     def _rename(self, found: re.Match[str]) -> None:
-        """All or nothing; a table that has triggers does not go into another schema."""
+        """An atomic RENAME; a table with triggers cannot move to another schema."""
         after = copy.deepcopy(self.schemas)
         for source, table, target, new in re.findall(rf"{_TWO} TO {_TWO}", found[1]):
             if source not in after or target not in after or table not in after[source].tables:

@@ -1,4 +1,4 @@
-"""The cluster of `galera_heal` when no server is Primary: files on its volumes decide who starts it."""
+"""The cluster of `galera_heal` without a Primary component; its files decide which member bootstraps."""
 
 from __future__ import annotations
 
@@ -24,19 +24,19 @@ _STATE = re.compile(r"uuid: +(\S+)\nseqno: +(\S+)\nsafe_to_bootstrap: (\d)")
 
 @dataclass
 class Dead(Truth):
-    """All servers are down. A server that starts without a Primary component ends again."""
+    """All servers are down. A server that starts without a Primary component exits again."""
 
-    #: the files that the repair changes, under their old names
+    #: backup copies of the files that the repair changes
     kept: dict[str, dict[str, str]] = field(default_factory=lambda: {f"db-{n}": {} for n in range(3)})
     #: a server without a Primary component waits for one, instead of ending
     waits: bool = False
-    #: those whose containers end when they are queried; their pods say so a little later
+    #: members whose containers exit when queried; their pod status lags behind
     ending: set[str] = field(default_factory=set)
-    #: the kubelet starts servers again and again, also while their files are read
+    #: the kubelet keeps restarting servers, even while their files are read
     restarting: bool = False
     #: whether the cluster has gone down again after its start
     fell: bool = False
-    #: their servers do not start, whatever their files say
+    #: members that cannot start, whatever their files say
     damaged: set[str] = field(default_factory=set)
 
     @property
@@ -46,7 +46,7 @@ class Dead(Truth):
         return next(row["status"] for row in rows if row["type"] == "GaleraReady") == "False"
 
     def tick(self) -> None:
-        """The StatefulSet's controller also removes pods, and a resumed operator stops a latched cluster."""
+        """Also scales pods down, and lets a resumed operator stop a cluster with GaleraReady=False."""
         wanted = self.api.objects[_SET]["spec"]["replicas"] if _SET in self.api.objects else 0
         for name, server in self.servers.items():
             if server.number >= wanted and self.has_pod(name):
@@ -64,7 +64,7 @@ class Dead(Truth):
                 self._put(PODS, self._pod(server))
 
     def fall(self) -> None:
-        """All servers end at once, as they are."""
+        """Crash all servers at once."""
         self.fell = True
         for name in self.main:
             server = self.servers[name]
@@ -75,7 +75,7 @@ class Dead(Truth):
         self.tick()
 
     def _stop_servers(self) -> None:
-        """One that only waited leaves its files as they were."""
+        """A server that was only waiting leaves its files unchanged."""
         for name, server in self.servers.items():
             if name not in self.main and not self.has_pod(name):
                 server.runs = False
@@ -93,7 +93,7 @@ class Dead(Truth):
         self._put(MARIADBS, body)
 
     def _start(self, name: str) -> None:
-        """Only a member with both marks starts a cluster."""
+        """A member bootstraps only with both the bootstrap file and safe_to_bootstrap."""
         self.api.add(PODS, self._pod(self.servers[name]))
         self.ending.discard(name)
         server = self.servers[name]
@@ -113,7 +113,9 @@ class Dead(Truth):
         self._serve(name, uuid, seqno)
 
     def _join(self, name: str) -> None:
-        """With a position of the same history it keeps its own rows, right or wrong; else it gets all."""
+        """With a position under the same UUID it keeps its own rows, even diverged ones; otherwise it gets an
+        SST.
+        """
         if not self.main or not self.servers[name].scheduled:
             return
         first = self.servers[min(self.main)]
@@ -189,7 +191,7 @@ class Dead(Truth):
         return sorted(self.rows[min(self.main)] if self.main else max(self.rows.values(), key=len))
 
     def residue(self) -> Any:
-        """Files that are only for the start."""
+        """The temporary files of the bootstrap."""
         return {name: (sorted(self.config[name]), sorted(self.kept[name])) for name in self.servers}
 
 
@@ -204,7 +206,7 @@ def _killed(truth: Dead) -> None:
 
 
 def _wait(server: Server) -> None:
-    """It has no socket yet."""
+    """Make a server wait for a Primary component, without a socket."""
     server.runs, server.answers, server.ready, server.primary = True, False, False, False
 
 
@@ -217,7 +219,7 @@ def _waiting(truth: Dead) -> None:
 
 
 def _restarting(truth: Dead) -> None:
-    """Each waits for the others for half a minute, ends, and is started again."""
+    """Each server waits half a minute for the others, exits, and is restarted."""
     _killed(truth)
     truth.restarting = True
 
@@ -253,12 +255,12 @@ def _no_node(truth: Dead) -> None:
 
 
 def _latched(truth: Dead) -> None:
-    """mariadb-operator #1863: all is well, and the operator would stop all members."""
+    """mariadb-operator #1863: the cluster is healthy, but a resumed operator would stop all members."""
     truth.latch, truth.spec = "False", {"suspend": True}
 
 
 def _forced(truth: Dead) -> None:
-    """Settings of an earlier recovery were left."""
+    """Settings from an earlier recovery are still present."""
     truth.galera = {"recovery": {"enabled": True, "forceClusterBootstrapInPod": "db-2"}}
     truth.config["db-1"][BOOTSTRAP_FILE], truth.servers["db-1"].stale = "left", True
 

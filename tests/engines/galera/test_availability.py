@@ -1,4 +1,4 @@
-"""Full volumes, flow control that stands still, and endless transfers: told, and healed if possible."""
+"""Full volumes, flow control stalls and endless state transfers are reported, and repaired if possible."""
 
 from __future__ import annotations
 
@@ -27,7 +27,9 @@ def remedies(report: TriageReport) -> list[str]:
 def test_a_stall_is_told_first_and_only_a_member_that_causes_it_alone_is_restarted(
     stage: Stage, stalled: list[str], wanted: list[str], command: str
 ) -> None:
-    """Thirty write-sets stop a cluster, and after weeks of uptime the share of paused time stays near 0."""
+    """Thirty queued write-sets stall a cluster, while the paused fraction stays near 0 after weeks
+    of uptime.
+    """
     for name in stalled:
         galera_heal.stalls(stage.world, name)
 
@@ -60,7 +62,7 @@ def test_one_of_two_members_is_not_restarted_because_the_other_would_lose_its_ma
 @pytest.mark.parametrize("runs", [False, True])
 @pytest.mark.parametrize("restarts", [1, 4])
 def test_a_member_that_loops_in_ist_receives_all_data(stage: Stage, runs: bool, restarts: int) -> None:
-    """After a long absence, its probe ended every attempt to catch up."""
+    """After a long absence, its probe kills it during every attempt to catch up."""
     server = stage.world.servers["db-2"]
     server.restarts, server.log, server.answers, server.ready = restarts, IST, False, False
     if not runs:
@@ -142,7 +144,7 @@ def test_where_only_a_larger_volume_helps_the_size_is_larger_than_the_claim_has(
 def test_a_claim_that_cannot_grow_is_replaced_once_new_ones_are_larger(
     stage: Stage, grows: bool, sizes: tuple[str, str]
 ) -> None:
-    """The class forbids it, or has accepted a larger request that nothing carries out."""
+    """The storage class forbids expansion, or accepted a request that is never carried out."""
     fill(stage, others_free=GIB // 8, claim_size=sizes)
     stage.world.grows, size = grows, "4Gi" if grows else "2Gi"
 

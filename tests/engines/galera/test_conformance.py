@@ -1,4 +1,4 @@
-"""What every engine must keep, kept by this one: how it introduces itself, and its triage."""
+"""The engine conformance tests for galera, on fakes."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ class TestGalera(InfoConformance, TriageConformance):
 
 @pytest.mark.timeout(3600)
 class TestData(DumpConformance, RestoreConformance):
-    """Dump, restore and undo of what one RENAME swaps as a whole; the sweeps take minutes."""
+    """Dump, restore and undo of a schema that one RENAME swaps atomically; the sweeps take minutes."""
 
     engine = plugin
     stride = sweeps.stride(7)
@@ -113,7 +113,7 @@ class TestData(DumpConformance, RestoreConformance):
 
     @pytest.mark.wide
     def test_killed_at_every_13th_call_a_restore_leaves_the_old_or_the_new(self) -> None:
-        """A sample of the sweep above, for every run of the tests."""
+        """A sample of the full sweep."""
         assert deaths(self, 13, of_many_acts=False) == {"old", "new"}
 
 
@@ -137,7 +137,7 @@ class TestManyActs(RestoreConformance):
 
     @pytest.mark.long
     def test_an_undo_that_fails_or_is_killed_leaves_one_of_both_and_is_ended_by_the_next(self) -> None:
-        """Killed at every call; the next undo ends at the old."""
+        """Killed at every call; the next undo ends with the old data."""
         engine, old = self.putting_back(), self.damaged().content()
         for each in kills(self.restored, lambda world: world.undo(engine), self.stride):
             each.world.next_run()
@@ -146,12 +146,15 @@ class TestManyActs(RestoreConformance):
 
     @pytest.mark.long
     def test_a_restore_that_fails_or_is_killed_leaves_the_old_or_the_new(self) -> None:
-        """Killed at every call; only a death may be between two acts, and no table is ever half of both."""
+        """Killed at every call; only a kill may stop between two acts, and no table mixes old and new."""
         assert deaths(self, self.stride, of_many_acts=True) >= {"old", "new"}
 
 
 def deaths(tests: RestoreConformance, step: int, *, of_many_acts: bool) -> set[str]:
-    """Die before every `step`-th call of a restore; what was live then. The next run ends at the new."""
+    """Kill a restore before every `step`-th call; returns the live states seen.
+
+    The next run must finish it.
+    """
     engine = tests.addressed()
     clean, counting = tests.damaged(), KillNth(10**6)
     old = clean.content()
@@ -177,7 +180,7 @@ def deaths(tests: RestoreConformance, step: int, *, of_many_acts: bool) -> set[s
 
 
 def refuses_a_backup(here: testing.World, engine: Engine, call: str) -> None:
-    """What is live is neither what was there nor what was restored: no snapshot is to say it ever was."""
+    """Assert that a half-restored state cannot be backed up."""
     with pytest.raises(Refused) as caught:
         here.backup(engine)
     assert caught.value.code == "dump.half_restored", call

@@ -1,4 +1,4 @@
-"""What doctor asks of a Galera cluster."""
+"""The checks that doctor runs on a Galera cluster."""
 
 from __future__ import annotations
 

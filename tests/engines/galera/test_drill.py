@@ -1,4 +1,4 @@
-"""A restore drill of a Galera cluster: one MariaDB of its image, alone."""
+"""A restore drill of a Galera cluster, on a single MariaDB server from its image."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What every engine must keep when it verifies a backup, kept by this one."""
+"""The drill conformance tests for galera."""
 
 from __future__ import annotations
 
@@ -47,6 +47,6 @@ class TestGalera(DrillConformance):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestEveryPlace(TestGalera):
-    """The same wherever something can fail."""
+    """The same tests at more failure points."""
 
     stride = sweeps.stride(12)

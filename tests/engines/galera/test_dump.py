@@ -1,4 +1,4 @@
-"""Which member is dumped, what happens if it leaves, and what is said of a MariaDB without Galera."""
+"""Which member is dumped, what happens if it leaves, and the error for a MariaDB without Galera."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What files and answers say, and what they do not."""
+"""Parsing Galera's files and the servers' answers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from hasteward_galera.facts.galera import (
 
 @pytest.mark.parametrize(("uuid", "seqno"), [(ZERO, 5), (ZERO, -1), (U, -1)])
 def test_stand_ins_are_no_positions(uuid: str, seqno: int) -> None:
-    """An unknown position that was read as 0 lost to others, or beat them."""
+    """An unknown position read as 0 would be compared with real ones."""
     assert position(uuid, seqno) is None
 
 
@@ -54,7 +54,7 @@ def test_the_last_recovered_position_counts() -> None:
 
 
 def test_a_recovery_that_was_skipped_is_an_error() -> None:
-    """Without Galera's library the server says that it skips it, and exits well."""
+    """Without Galera's library the server skips the recovery and still exits with 0."""
     with pytest.raises(ValueError, match="disabled, skipping"):
         parse_recovered({"recover": Answer(0, "WSREP: disabled, skipping position recovery")})
 

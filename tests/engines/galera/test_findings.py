@@ -1,4 +1,4 @@
-"""What the operator is about to do, and what a member suffers from: named, with a command."""
+"""Findings about the operator's next steps and about members' faults, each with a command."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_a_member_that_refuses_to_begin_a_cluster_and_has_commits_of_its_own_doe
 
 
 def test_a_member_that_began_a_second_empty_cluster_is_no_split(stage: Stage) -> None:
-    """Made anew while 1-bootstrap.cnf was there: the operator counts three ready members."""
+    """Recreated with a stale 1-bootstrap.cnf; the operator counts three ready members."""
     _second_cluster(stage)
 
     report = stage.triage()
@@ -90,7 +90,7 @@ def test_a_member_that_began_a_second_empty_cluster_is_no_split(stage: Stage) ->
 def test_a_second_cluster_counts_as_a_split_unless_it_is_proven_empty_and_new(
     stage: Stage, changes: dict[str, Any]
 ) -> None:
-    """Somebody has written into it; or a part of it was not asked; or all it had was dropped there."""
+    """It was written to, or a member was not queried, or its data was merely dropped."""
     _second_cluster(stage)
     for what, value in changes.items():
         setattr(stage.world.servers["db-2"], what, value)
@@ -149,7 +149,7 @@ def test_an_operator_that_waits_for_a_member_without_a_node_is_stuck(stage: Stag
 
 @pytest.mark.parametrize(("ready", "health"), [(False, "healthy"), (True, "undeterminable")])
 def test_a_server_that_has_no_socket_yet_takes_no_writes(stage: Stage, ready: bool, health: str) -> None:
-    """So the others are well; a pod that is ready has its socket elsewhere, and may serve."""
+    """So the others are healthy. A ready pod may have its socket elsewhere, and may be serving."""
     stage.world.among("db-0", "db-1")
     joiner = stage.world.servers["db-2"]
     joiner.answers, joiner.ready = False, ready
@@ -161,7 +161,7 @@ def test_a_server_that_has_no_socket_yet_takes_no_writes(stage: Stage, ready: bo
 
 
 def test_a_recovery_that_has_read_no_position_yet_is_under_way(stage: Stage) -> None:
-    """It takes the operator most of a minute to stop everybody and open the data."""
+    """The operator needs most of a minute to stop all members and recover their positions."""
     stage.world.latch = "False"
     for name in ("db-0", "db-1", "db-2"):
         stage.world.stop(name)
@@ -241,7 +241,7 @@ def test_a_disk_that_is_full_is_read_from_the_log(stage: Stage) -> None:
 
 
 def test_servers_that_serve_under_the_zero_uuid_have_proven_nothing(stage: Stage) -> None:
-    """Killed all at once and started without positions, they are Primary together and take writes."""
+    """Killed together and restarted without positions, they form a Primary component and take writes."""
     for server in stage.world.servers.values():
         server.uuid, server.seqno = ZERO, 7
 

@@ -1,4 +1,4 @@
-"""What every engine must keep when it heals, kept by this one; on a cluster in memory."""
+"""The repair conformance tests for galera, on an in-memory cluster."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from hasteward.domain.repair import RepairRequest
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance.heal import HealConformance
 
-#: nothing of its own is lost in these, so no dump is needed
+#: These repairs lose no data, so they need no backup first.
 UNSAVED = RepairRequest(escrow=False)
 
 
 @pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestGalera(HealConformance):
-    """The quick one: some places where something can fail or die."""
+    """The fast case: a sample of the failure points."""
 
     engine = WithADump()
     repairs = MappingProxyType({"crashing": UNSAVED})
@@ -34,7 +34,7 @@ class TestGalera(HealConformance):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestEveryPlace(TestGalera):
-    """The same wherever something can fail, for all troubles."""
+    """The same tests for all faults, at more failure points."""
 
     repairs = MappingProxyType(
         dict.fromkeys([state for state in galera_heal.SICK if state != "diverged"], UNSAVED)
@@ -45,7 +45,7 @@ class TestEveryPlace(TestGalera):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestCapturesAtLength(TestGalera):
-    """A branch that is given up: saved and proven, whatever fails and whenever somebody dies."""
+    """A discarded branch is saved and proven, wherever the run fails or is killed."""
 
     repairs = MappingProxyType({"diverged": RepairRequest(instance=2, force=True)})
     stride = sweeps.stride(30)

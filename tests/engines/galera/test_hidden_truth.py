@@ -1,7 +1,6 @@
-"""Nothing that the engine says, plans or starts from loses a transaction that was acknowledged.
+"""No verdict, plan or bootstrap loses an acknowledged transaction.
 
-The histories and their truth are those of `galera_model`; the engine sees the evidence alone, and not all
-of it.
+The histories come from `galera_model`; the engine sees only part of the evidence.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ STARTS = {Remediation.BOOTSTRAP, Remediation.PROMOTE}
 
 @dataclass(frozen=True)
 class Seen:
-    """What the engine makes of some evidence, and what it would do when it is asked."""
+    """The engine's analysis of some evidence, and its plan."""
 
     evidence: Evidence
     analysis: Analysis
@@ -54,17 +53,17 @@ class Seen:
 
 
 def check(world: World, seen: Seen, request: RepairRequest) -> None:
-    """Nothing that the engine says or plans is worth an acknowledged transaction."""
+    """Assert that neither verdict nor plan can lose an acknowledged transaction."""
     truth = {one.name: world.acknowledged(one) for one in world.nodes}
     found = seen.analysis
     if found.authority is Authority.PROVABLE:
-        # who is not proven to be contained is named with what it would lose
+        # A member whose data is not proven to be contained is reported with what it would lose.
         named = {one.member for one in found.assessments if one.branch is not None}
         for name in found.verdict.newest:
             missing = {one for one in truth if truth[one] - truth[name]} - named
             assert not missing, f"{name} is called newest, and lacks what {missing} holds"
     if found.authority is Authority.UNDETERMINABLE and seen.plan.treatments:
-        # the one exception: a person has decided, nothing goes without a capture, and no read has failed
+        # The only exception: --force, with a capture, and no failed read.
         assert (request.force, request.escrow) == (True, True)
         unknown = {name for name, standing in found.verdict.standings.items() if standing is Standing.UNKNOWN}
         assert unknown == set(found.verdict.illegible)
@@ -78,7 +77,7 @@ def check(world: World, seen: Seen, request: RepairRequest) -> None:
 
 
 def check_member(truth: dict[str, set[int]], treatment: Treatment, request: RepairRequest) -> None:
-    """One member joins a running cluster."""
+    """Check a plan in which one member joins a running cluster."""
     name, kinds = treatment.target.member, [act.kind for act in treatment.acts]
     lost = truth[name] - set().union(*(data for other, data in truth.items() if other != name))
     if Kind.CLEAR in kinds and lost:
@@ -89,7 +88,7 @@ def check_member(truth: dict[str, set[int]], treatment: Treatment, request: Repa
 
 
 def check_start(world: World, seen: Seen, treatment: Treatment, request: RepairRequest) -> None:
-    """One member starts the cluster, and all others join it."""
+    """Check a plan in which one member bootstraps and all others join it."""
     first = next(one for one in world.nodes if one.name == treatment.target.member)
     kinds = [act.kind for act in treatment.acts]
     captured = {act.member for act in treatment.acts[: kinds.index(Kind.START)] if act.kind == Kind.CAPTURE}
@@ -110,7 +109,7 @@ def check_start(world: World, seen: Seen, treatment: Treatment, request: RepairR
     start = choose(seen.evidence, seen.analysis.verdict, force=True, wanted=first.name)
     assert isinstance(start, Choice)
     for name in positions(seen.analysis.verdict, start):
-        # Galera lets it join with its own data, which must be the beginning of that of the first one
+        # It joins by IST, so its data must be a prefix of the bootstrapping member's.
         own = next(one for one in world.nodes if one.name == name)
         assert own.data == first.data[: len(own.data)], (
             f"{name} would differ for ever, and no number shows it"
@@ -167,7 +166,7 @@ def test_every_short_history_of_two_members_is_judged_as_it_was() -> None:
 
 
 def test_the_model_does_plan_and_start_something() -> None:
-    """A model in which nothing is ever done would prove nothing."""
+    """Guards against vacuous tests: the model must produce plans."""
     apart = play((3, [("write", 0, 2), ("cut", 2, 1), ("write", 0, 2)]))
     split = play((3, [("write", 0, 2), ("cut", 2, 1), ("force", 2, 1), ("write", 2, 2), ("write", 0, 1)]))
     down = play((3, [("write", 0, 2), ("crash", 2, 1), ("write", 0, 2), ("crash", 1, 1), ("crash", 0, 1)]))
@@ -227,7 +226,7 @@ def test_what_is_hidden_is_asked_for_by_name() -> None:
 
 
 def test_the_same_number_by_another_way_is_not_the_newest() -> None:
-    """Found by the model: after a power failure a wrong start came to the very seqno that had been lost."""
+    """After a power failure, bootstrapping the wrong member can reach the same seqno with different data."""
     world = play((3, [("write", 0, 1), ("power", 0, 2), ("crash", 1, 1)]))
     assert {node.seqno for node in world.nodes} == {4}
 

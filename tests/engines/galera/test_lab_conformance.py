@@ -1,4 +1,4 @@
-"""What every engine must keep on real servers, kept by galera on three of MariaDB."""
+"""The real-server conformance tests for galera, on three MariaDB members."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.timeout(1200)]
 
 @contextmanager
 def member_down(site: Site) -> Iterator[Site]:
-    """A member that was stopped, and an operator that is away."""
+    """A stopped member, with the operator down."""
     site.lab.operator_down()
     site.lab.stop("db-2")
     try:
@@ -30,14 +30,14 @@ def member_down(site: Site) -> Iterator[Site]:
 
 @contextmanager
 def first_leads(site: Site) -> Iterator[Site]:
-    """All is well, and the first member is the primary."""
+    """A healthy cluster whose primary is the first member."""
     site.lead("db-0")
     yield site
 
 
 @contextmanager
 def primary_apart(site: Site) -> Iterator[Site]:
-    """The first member, which is the primary, was made anew as a second, empty cluster."""
+    """The primary, db-0, was recreated as a second, empty cluster."""
     site.lead("db-0")
     with site.apart("db-0"):
         yield site
@@ -45,7 +45,7 @@ def primary_apart(site: Site) -> Iterator[Site]:
 
 @contextmanager
 def diverged(site: Site) -> Iterator[Site]:
-    """The same with another one, and somebody has written into it."""
+    """db-2 was recreated as a second cluster and has taken a write."""
     with site.apart("db-2"):
         site.sql("db-2", "CREATE DATABASE stray; CREATE TABLE stray.t (n INT PRIMARY KEY)")
         yield site
@@ -74,5 +74,5 @@ class TestGalera(LabConformance):
     def test_op1757_the_members_agree_on_what_was_restored_into_the_cluster_it_is_of(
         self, journey: Any
     ) -> None:
-        """mariadb-operator #1757: the restore itself has looked at every member."""
+        """mariadb-operator #1757: the restore itself checks every member."""
         assert "db-0, db-1, db-2 have equal checksums of 5 tables" in journey.answer["data"]["checks"]

@@ -20,7 +20,7 @@ def test_a_member_that_is_killed_during_its_dump_is_replaced_by_another(tmp_path
     with ThreadPoolExecutor() as pool, Lab.up(part="mariadb", volume_size="512Mi") as lab:
 
         def hold() -> None:
-            """The lock is this member's own, and keeps the dump running until the member is killed."""
+            """Hold a member-local lock that blocks the dump until the member is killed."""
             with contextlib.suppress(LabError):
                 lab.mariadb("db-2", "SET wsrep_sync_wait = 15; LOCK TABLES shop.t WRITE; DO SLEEP(600)")
 

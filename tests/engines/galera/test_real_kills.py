@@ -1,4 +1,4 @@
-"""A repair on real servers that is killed at each of its steps in turn: the same command ends it."""
+"""A repair on real servers is killed at each step in turn, and the same command finishes it."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ from hasteward_lab.scenarios.galera import member
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
 
-#: a repair can be refused while servers start again whose stop was undone
+#: A repair can be refused while servers restart after an undone stop.
 _REFUSALS = 10
 NO_RECOVERY = {"galera": {"recovery": {"enabled": False}}}
 LAYOUTS = {
     "two-volumes": {},
     # the data is in a folder of the volume: changes at its root would have no effect
     "reuseStorageVolume": {"galera": {"config": {"reuseStorageVolume": True}}},
-    # it spares another folder than mariabackup; with TLS it would need stunnel
+    # rsync preserves a different directory than mariabackup, and with TLS it would need stunnel
     "rsync": {"galera": {"sst": "rsync"}, "tls": {"enabled": False}},
 }
 
 
 def killed_at_each_step(site: Site, *flags: str) -> list[str]:
-    """Each run goes on from what the last one left, and is killed in the first step that is new."""
+    """Resume the repair repeatedly, killing each run at the first step not yet reached."""
     assert site.tool is not None
     steps: list[str] = []
     refusals = 0
@@ -89,7 +89,7 @@ def test_a_dead_cluster_starts_wherever_its_repair_is_killed(tmp_path: Path) -> 
 
 
 def test_a_signal_before_the_point_of_no_return_undoes_everything(tmp_path: Path) -> None:
-    """A cleanup that is cancelled with its run leaves the MariaDB suspended, and without a StatefulSet."""
+    """If the cleanup were cancelled too, the MariaDB would stay suspended and without a StatefulSet."""
     with broken(load.scenario("galera-killed-one-rejoined"), tmp_path) as site:
         assert site.tool is not None
         declared = site.declared()

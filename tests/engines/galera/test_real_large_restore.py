@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""Up to a gigabyte in a cluster of three, by content, while somebody writes all the while."""
+"""Restores up to a gigabyte into three members under write load, and compares the content."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(7200)]
 
 MEGABYTES = sweeps.size(50, 1000)
 TABLES = ("big.a", "big.b", "big.c", "big.d")
-#: a row of some 420 bytes; in parts, because a transaction is one write-set
+#: About 420 bytes per row; insert in batches, because each transaction is one write-set.
 ROW_BYTES, PART = 420, 25_000
 
 
@@ -33,9 +33,9 @@ def fill(site: Site, megabytes: int) -> None:
 
 
 def content(site: Site) -> list[str]:
-    """What each member holds, once it has applied all that the others have told it."""
+    """Each member's content, after it has applied all write-sets."""
     sums = f"SET SESSION wsrep_sync_wait = 15; CHECKSUM TABLE {', '.join(TABLES)}"
-    # when they were made is another moment on every member
+    # Leave out creation times, which differ between members.
     more = (
         "SELECT TRIGGER_NAME, EVENT_OBJECT_TABLE, ACTION_STATEMENT FROM information_schema.TRIGGERS"
         " WHERE TRIGGER_SCHEMA = 'shop'; SELECT EVENT_NAME, EVENT_DEFINITION, INTERVAL_VALUE"

@@ -1,4 +1,4 @@
-"""Repairs of one member on three real servers, as a person runs them, with clients writing on."""
+"""Repairs of one member on three real servers, by command line and under write load."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def site(galera_lab: Site, tmp_path: Path) -> Site:
 
 
 def test_a_primary_that_is_a_second_empty_cluster_is_brought_back_while_the_others_serve(site: Site) -> None:
-    """All pods were ready, and the operator directed clients to a server without their tables."""
+    """All pods are ready, and the operator sends clients to a server without their tables."""
     site.lead("db-0")
     site.found_a_cluster("db-0")
 

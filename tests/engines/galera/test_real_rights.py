@@ -12,7 +12,7 @@ from hasteward_lab import rights
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
-#: what a triage tries in every role, and lives without
+#: Permissions that triage tries under every role but can do without.
 TRIED = {("get", "secrets")}
 
 
@@ -25,9 +25,9 @@ def site(galera_lab: Site, tmp_path: Path) -> Site:
 
 @pytest.mark.long
 def test_the_roles_that_are_shipped_are_what_is_used_and_no_more(site: Site) -> None:
-    """In both directions, by the API server's own log; it enforces them in every other test here too."""
+    """Compared in both directions with the audit log; the other tests here run under these roles too."""
     site.lab.clear_audit()
-    # without exec no server can be asked, and without the Secret neither
+    # Querying a server needs both exec and the Secret.
     site.hasteward("triage", role="view", status=20)
     site.hasteward("backup", role="backup")
     site.hasteward("restore", "--database", "other", "--yes")

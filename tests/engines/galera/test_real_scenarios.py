@@ -1,7 +1,7 @@
-"""Every broken Galera cluster of the lab through `repair`, on real servers, with a client writing meanwhile.
+"""Runs `repair` on every broken Galera cluster of the lab, on real servers under write load.
 
-What a repair cannot or must not treat is left as it is. Once its cause is gone, it ends like all others:
-every member has every commit, and nothing of ours is left.
+What a repair cannot or must not fix is left unchanged. Once the cause is removed, every member must have
+every commit, and nothing of ours may be left.
 """
 
 from __future__ import annotations
@@ -40,9 +40,9 @@ class End:
     told: str = ""
     flags: tuple[str, ...] = ()
     lift: Callable[[Lab], object] = lambda _lab: None
-    #: the operator stays away until then, because it would act first
+    #: keep the operator down until the repair is done, because it would act first
     unattended: bool = False
-    #: the member that must receive only what it lacks
+    #: the member that must rejoin by IST
     by_ist: str = ""
 
 
@@ -104,7 +104,7 @@ ENDS = {
 
 
 def repaired(site: Site, end: End) -> tuple[dict[str, Any], str]:
-    """The answer, and what was said beside it. A partition ends once the member behind it is stopped."""
+    """Run the repair; returns its JSON and its stderr. A partition is healed once its member is stopped."""
     assert site.tool is not None
     flags = ("--yes", "--heal-timeout", "120", "--stall-timeout", "20", "--output", "json", *end.flags)
     process, said = site.tool.start("repair", *site.where, *flags), ""
@@ -124,7 +124,7 @@ def outcome(answer: dict[str, Any]) -> str:
 
 
 def captured_marks(site: Site, ordinal: int, folder: Path) -> set[str]:
-    """What a plain server finds in the files that were captured."""
+    """The marks that a plain server finds in a member's captured files."""
     site.hasteward("export", "-i", str(ordinal), "--raw", "-o", str(folder / "member.tar"))
     with tarfile.open(folder / "member.tar") as files:
         files.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
@@ -147,7 +147,7 @@ def test_a_scenario_ends_as_it_must(name: str, tmp_path: Path) -> None:
     with broken(scenario, tmp_path) as site:
         lab, site.writes_to = site.lab, kept
         if end.outcome == "bootstrap":
-            hand.suspend(lab)  # or the operator would start some of them from the wrong member
+            hand.suspend(lab)  # otherwise the operator might bootstrap the wrong member
         if not end.unattended:
             lab.operator_up()
         declared, pods = site.declared(), site.pods()
@@ -179,7 +179,7 @@ def test_a_scenario_ends_as_it_must(name: str, tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["lineage-split", "same-uuid-split", "zero-uuid"])
 def test_a_person_chooses_whose_data_stays_if_it_cannot_be_compared(name: str, tmp_path: Path) -> None:
-    """mariadb-operator PR#1905: it started from the highest seqno, whatever history that belonged to."""
+    """mariadb-operator PR#1905: the operator bootstraps from the highest seqno, regardless of its UUID."""
     scenario = load.scenario(f"galera-{name}")
     marks = {pod: set(one.marks or ()) for pod, one in scenario.expect.members.items()}
     with broken(scenario, tmp_path) as site:

@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""Against a real MariaDB with Galera on: what it says, what its files say, and a round trip by content."""
+"""One real MariaDB with Galera: its status, its files, and a round trip compared by content."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_a_real_server_says_where_it_is_and_who_is_with_it(shop: Node, steward: 
 
 
 def test_a_round_trip_by_content_on_galera(shop: Node, steward: Steward) -> None:
-    """The dump restores into the very cluster it is of; nothing of wsrep_* and global_priv is in it."""
+    """The dump restores into its own cluster, and contains neither wsrep_* tables nor global_priv."""
     saved, before = shop.content("shop", "other"), shop.committed()
     steward.backup()
     bracket = manifest_of(steward.repository, backups(steward.repository, SnapshotFilter())[0]).catalog[
@@ -160,7 +160,7 @@ def test_a_dry_run_of_a_restore_changes_nothing(shop: Node, steward: Steward) ->
 
 @pytest.mark.parametrize("stop", ["kill", "stop"])
 def test_a_stopped_member_tells_position_and_view_from_a_copy(shop: Node, stop: str, tmp_path: Path) -> None:
-    """And nothing on its volume is written, not a byte."""
+    """Its volume is not modified."""
     for number in range(20):
         shop.sql(f"INSERT INTO shop.item (word) VALUES ('n{number}')")
     uuid, seqno = shop.committed()
@@ -188,7 +188,7 @@ def test_a_stopped_member_tells_position_and_view_from_a_copy(shop: Node, stop: 
     assert found.position is not None
     assert found.view is not None
     assert (found.position.uuid, found.view.nodes, found.view.names) == (uuid, frozenset({node}), {"db-0"})
-    # a stop in order is itself a change of the component, and has a number of its own
+    # A clean stop is a view change, which may consume a seqno.
     assert found.position.seqno in ({seqno} if stop == "kill" else {seqno, seqno + 1})
     assert files.grastate is not None
     assert (files.grastate.position == found.position) is (stop == "stop")
@@ -209,7 +209,7 @@ def test_a_stopped_member_tells_position_and_view_from_a_copy(shop: Node, stop: 
 def test_a_position_is_recovered_whatever_layout_the_cluster_has_configured(
     layout: tuple[str, ...], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    """A server without the cluster's my.cnf refused such files, so no dead cluster could be started."""
+    """A server without the cluster's my.cnf would refuse such files."""
     node, scratch = Node(tmp_path_factory.mktemp("n"), options=layout), tmp_path_factory.mktemp("s")
     node.make()
     try:
@@ -242,7 +242,7 @@ def test_two_runs_on_one_cluster_exclude_each_other(steward: Steward) -> None:
 
 @pytest.fixture
 def asked(shop: Node, tmp_path: Path) -> tuple[EngineContext, mysql.Server]:
-    """The server of `shop`, reached as a process of this machine, by a run that bears little silence."""
+    """The server of `shop` as a local process, with a context that has a short stall timeout."""
     host = HostProcesses({"HOME": str(shop.folder), "PATH": os.environ["PATH"]}, tmp_path / "locks")
     context = Steward(shop).context()
     context = replace(context, host=host, tuning=replace(context.tuning, stall_seconds=3))
@@ -252,7 +252,7 @@ def asked(shop: Node, tmp_path: Path) -> tuple[EngineContext, mysql.Server]:
 def test_a_checksum_may_take_longer_than_a_stream_may_be_silent(
     shop: Node, asked: tuple[EngineContext, mysql.Server]
 ) -> None:
-    """A table of hundreds of gigabytes is counted in silence; a lock makes a small one take as long."""
+    """Checksumming a huge table produces no output; a lock simulates that with a small one."""
     context, server = asked
     words = ["mariadb", "--no-defaults", "-uroot", f"--socket={shop.socket}", "-e"]
     with subprocess.Popen([*words, "LOCK TABLES other.t WRITE; SELECT SLEEP(5)"]):
@@ -280,7 +280,7 @@ def test_a_server_that_answers_nobody_is_not_waited_for(
 
 
 def die_everywhere(shop: Node, steward: Steward, step: int) -> set[str]:
-    """Die before every `step`-th call of a restore; what was live after the next run put it in order."""
+    """Kill a restore before every `step`-th call; returns the live states after the next run's cleanup."""
     steward.backup()
     good = shop.content("shop")
     spoil = "ALTER TABLE shop.item ADD x INT; DROP TRIGGER shop.noted; DELETE FROM shop.item;"

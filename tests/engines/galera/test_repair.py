@@ -1,4 +1,4 @@
-"""One member is repaired on a cluster in memory: by the least that works, while the others go on serving."""
+"""Repairing one member of an in-memory cluster, by the least invasive means while the others serve."""
 
 from __future__ import annotations
 
@@ -207,7 +207,9 @@ def test_a_transfer_may_take_hours_unless_it_begins_again_and_again(restarted: b
 
 @pytest.mark.parametrize("failures", [1, 5])
 def test_a_joiner_whose_ist_failed_is_restarted_once(failures: int) -> None:
-    """Seen with two joiners at once: "Receiving IST failed, node restart required", and the server ran on."""
+    """With two joiners at once the server can log "Receiving IST failed, node restart required" and
+    hang on.
+    """
     truth, world = galera_heal.make("crashing")
     start = truth._start
 

@@ -1,4 +1,4 @@
-"""Dump and restore over a faked MariaDB: what is asked for, what is compared, and what is told."""
+"""Dump and restore on a fake MariaDB: the queries, the comparisons and the messages."""
 
 from __future__ import annotations
 
@@ -110,11 +110,11 @@ def test_where_the_member_was_before_and_after_is_kept_with_the_backup(site: Sit
 
 @pytest.mark.parametrize("at", [1000, 1300])
 def test_what_a_swap_was_writing_down_when_its_stream_was_cut_is_never_taken_back(at: int) -> None:
-    """Not all of it is there, and nothing was moved: to swap that back would empty the live schema."""
+    """The record is incomplete and nothing was moved, so swapping back would empty the live schema."""
     first, last = Site().kubernetes.execs, Site()
     last.restore(ENGINE)
     struck = 0
-    # behind the loads; in reverse, because the acts that count come last
+    # Only the execs after the loads, in reverse, because the decisive acts come last.
     for nth in range(last.kubernetes.execs, first + 24, -1):
         site = Site()
         before = site.content()
@@ -135,7 +135,7 @@ def test_what_a_swap_was_writing_down_when_its_stream_was_cut_is_never_taken_bac
 
 @dataclass
 class Outage:
-    """The `nth` exec does its work, and nobody hears of it; the `more` that follow do not even begin."""
+    """The `nth` exec runs but its result is lost; the next `more` execs fail to start."""
 
     nth: int
     more: int
@@ -155,7 +155,7 @@ class Outage:
 def test_an_api_that_is_away_for_several_calls_of_a_swap_leaves_what_undo_can_take_back(
     more: int, tables: dict[str, str]
 ) -> None:
-    """A kept schema that is empty is taken for what was replaced only if something was replaced."""
+    """An empty kept schema counts as the replaced data only if a swap really happened."""
 
     def made() -> Site:
         site = Site()

@@ -1,4 +1,4 @@
-"""Lessons that others paid for, each as a test: rights, runs that meet, programs that were renamed."""
+"""The permissions that the engine uses, concurrent runs, and renamed client programs."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_what_the_engine_declares_is_what_it_uses(stage: Stage) -> None:
         for right in rights
     }
 
-    # of one Secret alone nobody can ask beforehand, and a log is no more than a help
+    # Access to a single Secret cannot be checked in advance, and logs are optional.
     assert used(stage, Depth.PLAIN) - declared == {("get", "secrets")}
 
 
@@ -63,7 +63,7 @@ def _held_by_a_job(world: World) -> None:
 
 
 def test_no_volume_is_overwritten_that_a_recovery_pod_has_open(stage: Stage) -> None:
-    """The operator's recovery pods come and go; what they hold is not ours to empty."""
+    """A volume that one of the operator's recovery pods has mounted must not be emptied."""
     stage.approval.answer = False
     stage.world.among("db-0", "db-1")
     stage.world.among("db-2")

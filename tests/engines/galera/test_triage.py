@@ -1,4 +1,4 @@
-"""Triage of a cluster in memory: what is seen, what is named, and which command is given."""
+"""Triage of an in-memory cluster: its evidence, findings and suggested commands."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_one_exec_per_member_and_no_secret_in_its_words(stage: Stage) -> None:
 
 
 def test_statements_arrive_as_one_argument(stage: Stage) -> None:
-    """Flattened into shell text, the quotes and parentheses of SQL broke."""
+    """Flattened into shell text, the quotes and parentheses of SQL would break."""
     stage.triage()
 
     (statements,) = (word for word in stage.world.argvs[0] if "VARIABLE_NAME LIKE 'wsrep%'" in word)
@@ -91,7 +91,7 @@ def test_a_synced_member_is_a_donor_whatever_kubernetes_says(stage: Stage) -> No
 
 
 def test_a_member_that_is_not_read_but_counted_in_is_no_split(stage: Stage) -> None:
-    """The component itself says that it is in it, and a component has all that its members have."""
+    """The others list it in their component, and a component has all the data of its members."""
     stage.world.servers["db-2"].answers = False
 
     report = stage.triage()
@@ -102,7 +102,7 @@ def test_a_member_that_is_not_read_but_counted_in_is_no_split(stage: Stage) -> N
 
 
 def test_a_member_that_crashed_out_of_the_component_holds_nothing_else(stage: Stage) -> None:
-    """How far it is need not be known: whoever was in it with the others, and is still, has all of it."""
+    """Its position is not needed: members that stayed in the component have everything it had."""
     world = stage.world
     world.among("db-0", "db-1")
     world.stop("db-2", gvwstate=gvwstate(*(node(n) for n in range(3))), recovered=None, restarts=9)
@@ -116,7 +116,7 @@ def test_a_member_that_crashed_out_of_the_component_holds_nothing_else(stage: St
 
 
 def test_a_member_that_was_asked_while_the_component_changed_is_asked_again(stage: Stage) -> None:
-    """One blip of wsrep is no reason to make a member anew."""
+    """A momentary wsrep state is no reason to reseed a member."""
     world = stage.world
 
     def blip(server: Server) -> None:
@@ -177,7 +177,7 @@ def test_another_history_is_one_by_what_servers_and_files_say(stage: Stage) -> N
 
 @pytest.mark.parametrize("key", ["state", "recovered"])
 def test_what_the_operator_wrote_down_never_counts(stage: Stage, key: str) -> None:
-    """Its galeraRecovery said 3292 where every member was at 552481, or named a UUID that nobody has."""
+    """The status field galeraRecovery can be far out of date, or name a UUID that no member has."""
     stage.world.recovery = {key: {"db-1": {"uuid": OTHER, "seqno": 999999, "safeToBootstrap": True}}}
 
     report = stage.triage()
@@ -225,7 +225,7 @@ def test_the_recovery_names_galera_and_row_and_never_writes_to_the_volume(stage:
 
 
 def test_the_member_that_could_not_be_recovered_may_be_the_newest(stage: Stage) -> None:
-    """54784 was lost for 50522 because the leader's recovery had failed."""
+    """Choosing seqno 50522 would lose the data of the member at 54784, whose recovery failed."""
     stage.world.kill(50522, 50522, 54784)
     stage.world.servers["db-2"].recovered = None
     stage.world.recovery = {"recovered": {"db-2": {"uuid": U, "seqno": 3}}}
@@ -265,7 +265,7 @@ def test_the_verdict_claims_nothing_about_data_without_a_history(stage: Stage, r
 
 
 def test_op1701_a_new_data_directory_without_a_schema_holds_nothing(stage: Stage) -> None:
-    """A lost volume was made anew, and its pod has initialised a server in it: it says it is safe."""
+    """A lost volume was recreated and initialized, and its grastate.dat has safe_to_bootstrap."""
     stage.world.kill(100, 101, 0)
     stage.world.stop(
         "db-2", recovered=(ZERO, -1), grastate=grastate(ZERO, -1, 1), gvwstate="", view=(), schemas=()
@@ -287,7 +287,7 @@ def test_a_damaged_state_file_does_not_hide_what_innodb_knows(stage: Stage) -> N
 
 
 def test_op1108_a_transfer_that_was_broken_off_is_no_data_set(stage: Stage) -> None:
-    """It looks like a new member, and was once started from."""
+    """It looks like a new member, which the operator may bootstrap from."""
     stage.world.among("db-0", "db-1")
     stage.world.stop(
         "db-2", transfer=True, grastate=grastate(ZERO, -1), gvwstate="", recovered=(U, 999), restarts=7
@@ -301,12 +301,12 @@ def test_op1108_a_transfer_that_was_broken_off_is_no_data_set(stage: Stage) -> N
 
 
 def test_every_member_has_its_number(stage: Stage) -> None:
-    """Without it untargeted repairs were all about member 0, and every capture was called 0-FILE."""
+    """The ordinal selects the repair target and names the capture."""
     assert [one.ordinal for one in stage.triage().assessments] == [0, 1, 2]
 
 
 def test_files_are_not_read_while_a_recovery_job_has_them_open(stage: Stage) -> None:
-    """The operator's Jobs carry none of its labels, so it is the volume that tells."""
+    """The operator's Jobs carry none of the cluster's labels, so they are recognized by their volume."""
     world = stage.world
     world.among("db-0", "db-1")
     world.stop("db-2")
@@ -411,7 +411,7 @@ def test_a_list_that_fails_is_never_a_fact(stage: Stage, what: str) -> None:
 
     report = plugin.triage(context, CLUSTER)
 
-    # who runs together is told by the servers; the StatefulSet is asked for what a scale-down would do
+    # The servers report the components; the StatefulSet is only read to predict a scale-down.
     assert report.healthy is (what == "get statefulsets")
 
 
@@ -464,7 +464,9 @@ def test_the_way_to_make_a_server_primary_is_that_of_its_version(
 
 
 def test_of_two_histories_that_take_writes_neither_is_called_healthy(stage: Stage) -> None:
-    """An empty member that made a cluster of its own was healthy, and those with the data were apart."""
+    """Otherwise an empty member that bootstrapped alone could be called healthy, and those with the
+    data not.
+    """
     stage.world.among("db-1", "db-2")
     stage.world.among("db-0")
     stage.world.servers["db-0"].uuid = OTHER

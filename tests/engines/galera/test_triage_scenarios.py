@@ -1,4 +1,4 @@
-"""Triage against every broken Galera cluster of the lab: it may not know, and never says what is not so."""
+"""Triage on every broken Galera cluster of the lab: it may be undeterminable, but never wrong."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ pytestmark = [pytest.mark.servers, pytest.mark.timeout(400)]
 
 _FOLDER = resources.files("hasteward_lab.scenarios").joinpath("data", "galera")
 NAMES = sorted(one.name.removesuffix(".yaml") for one in _FOLDER.iterdir()) if _FOLDER.is_dir() else []
-#: the truth counts what a member has in its memory, or what it gets while it is looked at
+#: The expectation includes write-sets that a member has only in memory, or receives during the triage.
 FURTHER: dict[str, set[str]] = {"galera-flow-control-stall": {"db-1", "db-2"}}
-#: where the truth cannot be read from what is left, and "undeterminable" is the right answer
+#: Scenarios whose evidence is gone, so that "undeterminable" is correct.
 UNKNOWABLE = {
     "galera-zero-uuid": "servers that start under the zero UUID never compared what they hold",
     "galera-frozen": "who hangs cannot be asked, and its server holds the files",
@@ -27,12 +27,12 @@ WRITES = {"create", "update", "patch", "delete", "deletecollection"}
 
 
 def stopped(lab: Lab, name: str) -> bool:
-    """Whether nobody but us could write on a member's volume meanwhile."""
+    """Whether the member has no pod, so that only hasteward could write to its volume."""
     return not lab.chaos.server(name)["there"]
 
 
 def untouched(lab: Lab, names: list[str]) -> dict[str, Any]:
-    """A plain triage; it writes to no object, and not a byte on a volume whose server does not run."""
+    """Run a plain triage; assert that it changes no object and no stopped member's volume."""
     idle = [name for name in names if stopped(lab, name)]
     before = {name: lab.chaos.digests(name) for name in idle}
     lab.clear_audit()
@@ -62,7 +62,7 @@ def verify(name: str) -> None:
     assert deep["newest"] or not scenario.expect.newest
     assert deep["details"]["startFrom"] in {None, *scenario.expect.newest}
     for member in deep["members"]:
-        # what holds the latest data is never overwritten by what triage proposes
+        # Triage never proposes to overwrite a member that has the latest data.
         if member["member"] in scenario.expect.newest:
             assert not Remediation(member["remediation"]).overwrites, member
 

@@ -75,7 +75,7 @@ def test_chaos_in_one_lab_is_not_felt_in_another(lab: Lab) -> None:
     """All labs have the same addresses inside; none sees another's."""
     names = [f"side-{os.getpid()}-{number}" for number in range(2)]
     with ThreadPoolExecutor() as pool:
-        up = lambda name: Lab.up(name, members=1, volume_size="256Mi", time_scale=0.1)  # noqa: E731 - a name for one call
+        up = lambda name: Lab.up(name, members=1, volume_size="256Mi", time_scale=0.1)  # noqa: E731 - once
         first, second = pool.map(up, names)
     with first, second:
         first.chaos.isolate("pg-1")

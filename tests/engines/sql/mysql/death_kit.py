@@ -1,4 +1,4 @@
-"""Restores of a MySQL or MariaDB that die at every command, and what is live after the next run."""
+"""Kills MySQL and MariaDB restores at every command, and checks what is live after the next run."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ CREATE TABLE a (n INT PRIMARY KEY, x INT); CREATE TABLE b (n INT);
 CREATE TRIGGER other BEFORE INSERT ON a FOR EACH ROW SET NEW.x = 9;
 CREATE VIEW w AS SELECT 5 AS five; INSERT INTO a (n) VALUES (7);
 """
-#: commands from the end of a restore back to before its first lasting act
+#: The number of commands from just before a restore's first durable change to its end.
 LAST_CALLS = 9
 
 
 def die_everywhere(tiny: Any, steward: Any, calls: Callable[[int], Iterable[int]]) -> set[str]:
-    """Die at every chosen command of a restore, before and after it; what was live after the repair."""
+    """Kill a restore before and after each chosen command; returns the live states after recovery."""
     steward.backup()
     good = tiny.content("tiny")
     tiny.sql(SPOILT)

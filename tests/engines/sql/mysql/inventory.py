@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""Every object of a MariaDB or MySQL by name, with what the server tells of it: two servers side by side."""
+"""Lists every object of a MariaDB or MySQL server with its definition, to compare two servers."""
 
 from __future__ import annotations
 
@@ -45,12 +45,12 @@ def _quoted(name: str) -> str:
 
 
 def _plain(name: str) -> str:
-    """A name as it is: the client writes a backslash in it as two."""
+    """Undo the client's doubling of backslashes in a name."""
     return name.replace("\\\\", "\\")
 
 
 def objects(server: Any) -> dict[str, str]:
-    """``schema.name`` with its definition, and a table's rows with it; no schema that a restore has kept."""
+    """Map each ``schema.name`` to its definition and rows, without the schemas that a restore kept."""
     schemas = (
         "DEFAULT_CHARACTER_SET_NAME, DEFAULT_COLLATION_NAME, SCHEMA_COMMENT FROM information_schema.SCHEMATA"
     )
@@ -82,7 +82,7 @@ def objects(server: Any) -> dict[str, str]:
         if line.startswith("@"):
             name, _, said = line[1:].partition("\t")
         found.setdefault(name, []).append(said)
-    # rows of the past come in any order
+    # The history rows of versioned tables come in any order.
     return {
         name: "\n".join(sorted(said)) for name, said in found.items() if not name.startswith("hasteward_")
     }

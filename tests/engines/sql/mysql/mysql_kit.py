@@ -79,11 +79,11 @@ class MySQL:
         return done.stdout.decode("utf-8", "backslashreplace")
 
     def session(self, text: str) -> subprocess.Popen[bytes]:
-        """A client that has run these statements, and stays."""
+        """An idle client session that has run these statements."""
         return standalone_kit.idle_after(text, str(PROGRAMS / "mysql"), self.socket)
 
     def stop(self) -> None:
-        """End it at once."""
+        """Kill the server."""
         if self.process is not None:
             self.process.kill()
             self.process.wait()
@@ -96,5 +96,5 @@ class MySQL:
         return self.run("mysqldump", *options, "--databases", *schemas)
 
     def schemas(self) -> list[str]:
-        """All but the server's own."""
+        """The schemas, without the system ones."""
         return of_users(self.sql("SHOW DATABASES"))

@@ -1,17 +1,17 @@
-"""MariaDB's own test files as ordinary input: what they create, and nothing of what they take away again."""
+"""Uses MariaDB's own test files as input, keeping the statements that create and dropping the cleanup."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
 
-#: statements that make something or fill it; never what concerns the server or another schema
+#: Statements that create or fill objects, not those that affect the server or other schemas.
 _MAKES = re.compile(
     r"\s*(create\s+(or\s+replace\s+)?(algorithm|aggregate|definer|sql|table|view|trigger|procedure|function"
     r"|event|sequence|unique|fulltext|spatial|index)|insert|alter\s+table|set\s+(session\s+)?(names|sql_mode|@))",
     re.IGNORECASE,
 )
-#: other programs' files, other servers, what takes long or all the memory, and events that end by themselves
+#: Excluded: external files, other servers, slow or memory-hungry statements, and self-expiring events.
 _NEVER = re.compile(
     r"data directory|outfile|infile|load_file|sleep\s*\(|benchmark\s*\("
     r"|engine\s*=?\s*(federated|connect|spider)|mysql\s*\.|information_schema\s*\.|performance_schema\s*\.|\$|definer\s*=\s*'|max_rows|seq_1_to_\d{5}"
@@ -22,7 +22,7 @@ _END = "\n//hasteward//\n"
 
 
 def statements(text: str) -> Iterator[str]:
-    """Its statements one by one, by the delimiter that holds where they stand."""
+    """Split a file into statements, following its delimiter changes."""
     delimiter, begun = ";", ""
     for line in text.splitlines():
         plain = line.strip()
@@ -38,7 +38,7 @@ def statements(text: str) -> Iterator[str]:
 
 
 def script(schema: str, text: str) -> str:
-    """What the client is given so that a schema holds all that a file creates."""
+    """A client script that creates all of a file's objects in `schema`."""
     wanted = [each for each in statements(text) if _MAKES.match(each) and not _NEVER.search(each)]
     name = schema.replace("`", "``")
     return f"CREATE DATABASE `{name}`; USE `{name}`;\nDELIMITER //hasteward//\n" + _END.join([*wanted, ""])

@@ -1,4 +1,4 @@
-"""What a backup of MariaDB says of what stops it, and of what it cannot keep."""
+"""The errors of a MariaDB backup, and its warnings about what it cannot save."""
 
 from __future__ import annotations
 
