@@ -23,10 +23,10 @@ BLOCK = re.compile(r"^```(console|sh)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 INLINE = re.compile(r"`(hasteward -?[a-z][^`]*)`")
 #: Third-party programs, whose arguments cannot be checked here.
 NOT_OURS = {
-    "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "grep", "gzip", "head", "journalctl",
-    "jq", "kubectl", "kustomize", "latest", "logger", "mail", "make", "mariadb", "mkdir", "mv", "pass", "pip",
-    "psql", "pytest", "read", "restic", "rm", "sed", "set", "systemctl", "tail", "tar", "tools/image",
-    "umask", "vacuumdb", "zcat",
+    ".", "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "grep", "gzip", "head",
+    "journalctl", "jq", "kubectl", "kustomize", "latest", "ln", "logger", "mail", "make", "mariadb", "mkdir",
+    "mv", "pass", "pip", "psql", "pytest", "python3", "read", "restic", "rm", "sed", "set", "systemctl",
+    "tail", "tar", "tools/image", "umask", "vacuumdb", "zcat",
 }  # fmt: skip
 #: A command of the example engine, which is not installed here; `tests/downstream` runs it.
 OF_THE_TOY = "keyval-tidy"
@@ -76,7 +76,7 @@ def understood(words: list[str]) -> None:
 
 def problem(words: list[str]) -> str:
     """What is wrong with a simple command, "" if nothing."""
-    if words[0] in NOT_OURS or OF_THE_TOY in words:
+    if words[0].removeprefix("/opt/hasteward/bin/") in NOT_OURS or OF_THE_TOY in words:
         return ""
     if words[0] != "hasteward":
         return f"{words[0]}: is it ours to check? If not, add it to NOT_OURS"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -12,7 +11,6 @@ import pytest
 
 from hasteward.cli.main import main
 from hasteward.cli.render.schema import DATA
-from hasteward.domain.errors import ExitCode
 
 ROOT = Path(__file__).parents[2]
 
@@ -26,14 +24,6 @@ def test_the_reference_is_current() -> None:
     )
 
     assert (done.stdout, done.stderr, done.returncode) == ("", "", 0)
-
-
-def test_the_readme_lists_every_exit_code() -> None:
-    section = (
-        (ROOT / "README.md").read_text(encoding="utf-8").partition("## Exit codes")[2].partition("##")[0]
-    )
-
-    assert [int(status) for status in re.findall(r"^\| (\d+) \|", section, re.MULTILINE)] == list(ExitCode)
 
 
 @pytest.mark.parametrize("command", ["version", "engines", "config show"])

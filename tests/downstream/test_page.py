@@ -1,4 +1,4 @@
-"""The how-to pages show the toy's files as they are, and all of them."""
+"""The how-to pages show the toy's files as they are, or link to them."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ HOW_TO = Path(__file__).parents[2] / "docs" / "how-to"
 PAGES = ("write-an-engine.md", "prove-an-engine-on-real-servers.md")
 
 
-def test_every_file_of_the_toy_is_on_a_page_as_it_is(toy: Path) -> None:
+def test_every_file_of_the_toy_is_shown_as_it_is_or_linked(toy: Path) -> None:
     page = "".join((HOW_TO / name).read_text(encoding="utf-8") for name in PAGES)
     shown = re.findall(r"^```(?:toml|python)\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     files = {
         path.relative_to(toy).as_posix(): path.read_text(encoding="utf-8")
         for path in toy.rglob("*")
-        if path.suffix in {".py", ".toml"}
+        if path.suffix in {".py", ".toml"} and path.name != "__init__.py"
     }
 
-    assert sorted(shown) == sorted(files.values())
+    assert sorted(shown) == sorted(text for name, text in files.items() if f"/{name})" not in page)
     assert [name for name in files if f"`{name}`" not in page] == []

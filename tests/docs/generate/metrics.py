@@ -22,7 +22,7 @@ def metrics() -> Iterator[str]:
     """Every metric with its labels."""
     yield "# Metrics"
     yield "`hasteward serve` provides these metrics for Prometheus on `:8080/metrics`."
-    yield "[Monitor the operator](../how-to/monitor.md) has alert rules and a dashboard for them."
+    yield "[Monitor with Prometheus](../how-to/monitor.md) has alert rules and a dashboard for them."
     yield ""
     yield f"`status` is {' or '.join(f'`{each}`' for each in STATUSES)}."
     yield "Timestamps are in seconds since 1970. Ages are computed when the metrics are read."

@@ -19,6 +19,31 @@ ROOT = Path(__file__).resolve().parents[3]
 FILLED = "…"
 #: methods that make a Refused of a code and a text
 HELPERS = ("_refuse", "refused")
+#: what the codes with one prefix have in common
+GROUPS = {
+    "capture": "a member's files cannot be saved consistently",
+    "dump": "the backup would be incomplete, or of the wrong data",
+    "escrow": "a repair cannot save the data first",
+    "extract": "captured files cannot be made a dump",
+    "files": "the target cannot extract the archive",
+    "gate": "data could be lost, or a decision or confirmation is yours",
+    "heal": "the cluster has changed since the plan was made; triage again",
+    "helper": "a quota or policy rejects a helper pod or claim",
+    "hook": "the `pre_hook` has failed",
+    "journal": "a repair is unfinished, or its journal cannot be used",
+    "key": "replacing the password would lock something out",
+    "lease": "the run does not hold the cluster's Lease",
+    "lock": "another run on this machine is at work",
+    "native": "the database's operator cannot make a backup",
+    "plan": "no repair can work in this state of the cluster",
+    "pod": "the name does not match exactly one running pod",
+    "repository": "it is not the expected repository",
+    "restore": "the restore would fail, lose data, or be undone",
+    "scratch": "there is no isolated scratch server",
+    "snapshot": "the snapshot is not a backup of this cluster that can be restored",
+    "sql": "the server is not supported",
+    "undo": "it cannot be undone as asked",
+}
 
 
 @dataclass(frozen=True, order=True)
@@ -175,19 +200,17 @@ def rows() -> list[Row]:
 def refusals() -> Iterator[str]:
     """The page."""
     yield "# Refusals"
-    yield "The codes with which hasteward refuses a run (exit status 21). Nothing was changed, or every"
-    yield "change was undone. Each refusal prints what to do, after `next:` or `hint:`."
+    yield "A refusal ends with exit status 21: nothing was changed, or every change was undone. Its message"
+    yield "names the evidence, and what to do follows after `next:` or `hint:`."
     yield ""
-    yield "The codes are stable, the words are not. Of several messages, one is an example;"
-    yield f"`{FILLED}` stands for the evidence."
+    yield "With `--output json`, the error has a stable `code` of the form `GROUP.RULE`, such as `gate.yes`."
     yield ""
-    # If a code has several messages, keep the longest.
-    messages = {row.code: row.message for row in sorted(rows(), key=lambda row: len(row.message))}
-    yield from table(("code", "message"), [(f"`{code}`", _cell(messages[code])) for code in sorted(messages)])
-
-
-def _cell(text: str) -> str:
-    return text.replace("<", "\\<").replace("\n", " ")
+    rules: dict[str, list[str]] = {}
+    for code in sorted({row.code for row in rows()}):
+        group, _, rule = code.partition(".")
+        rules.setdefault(group, []).append(f"`{rule}`")
+    cells = [(f"`{group}`", GROUPS.get(group, ""), ", ".join(found)) for group, found in rules.items()]
+    yield from table(("group", "meaning", "rules"), cells)
 
 
 def _is(node: ast.expr, name: str) -> bool:
