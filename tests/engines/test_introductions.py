@@ -1,4 +1,4 @@
-"""Each engine of this repository introduces itself as the contract says."""
+"""Each engine in this repository describes itself as the contract requires."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a repair does, what it refuses and why, and what it looks at again; on a cluster in memory."""
+"""What a repair does, refuses and rechecks; on an in-memory cluster."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def repair(world: testing.World, **request: Any) -> RepairResult:
 
 
 def touched(world: testing.World) -> list[str]:
-    """What was changed, beside Lease, journal and the pods by which a triage looks."""
+    """The API writes, apart from the Lease, the journal and triage's helper pods."""
     ours = (LEASES.plural, CONFIG_MAPS.plural)
     return [
         write
@@ -58,7 +58,7 @@ def status(world: testing.World, **fields: Any) -> None:
 
 @dataclass
 class Meanwhile:
-    """Agrees to the plan, after something has happened."""
+    """An approval that calls `happens` before it confirms the plan."""
 
     happens: Callable[[], None]
     plans: list[Plan] = field(default_factory=list)
@@ -97,7 +97,7 @@ def _no_claim(truth: Truth, world: testing.World) -> None:
     world.kubernetes.remove(PERSISTENT_VOLUME_CLAIMS, "db", "pg-3")
 
 
-#: state, what else is so, the code, and what the message and its hint name: evidence, rule, next command
+#: state, further change, error code, and the expected words of message and hint
 REFUSED: dict[str, tuple[str, Change, dict[str, Any], str, str, str]] = {
     "the operator was told to look away": (
         "stuck",
@@ -217,7 +217,7 @@ def test_every_refusal_names_evidence_rule_and_next_command(name: str) -> None:
 
 
 def test_no_pod_is_deleted_while_its_operator_does_not_answer() -> None:
-    """It has a say in every change of its Cluster, and that is how it is asked."""
+    """The operator is probed through its admission webhook, which sees every change to the Cluster."""
     _, world = make("down")
     before = set(world.kubernetes.objects)
 
@@ -235,7 +235,7 @@ def test_no_pod_is_deleted_while_its_operator_does_not_answer() -> None:
 
 
 def _writes_on(truth: Truth, _world: testing.World) -> None:
-    """It commits while its server is being stopped: after the plan, before the proof."""
+    """The member commits while its server is stopping, after the plan and before the recheck."""
     truth.on_stop = lambda t: t.volumes["pg-3"].update(pgdata=DIVERGED)
 
 
@@ -255,7 +255,7 @@ def _job(_truth: Truth, world: testing.World) -> None:
     }
 
 
-#: what happens between the plan and the act, in which state, and the code that stops it
+#: the state, the change between plan and act, and the error code that stops the run
 MEANWHILE: dict[str, tuple[str, Change, str]] = {
     "it streams again": ("stuck", lambda t, _w: t.volumes["pg-3"].update(pgdata=REPLICA), "heal.member_well"),
     "it streams again before its restart": (
@@ -460,7 +460,7 @@ def test_an_unknown_member_is_bad_input() -> None:
 
 
 def test_a_stray_that_accepts_writes_is_no_primary() -> None:
-    """It is named by nobody: a repair fences it, reads it again and takes it back."""
+    """The Cluster does not name it as primary, so a repair fences, rechecks and rewinds it."""
     truth, world = make("stray")
 
     repair(world)

@@ -1,4 +1,4 @@
-"""Incidents of PostgreSQL clusters that others paid for, each under its number; on clusters in memory."""
+"""Safeguards against known failure modes of PostgreSQL repairs; on in-memory clusters."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def repair(world: testing.World, **request: Any) -> RepairResult:
     return world.repair(ENGINE, RepairRequest(escrow=False, **request))
 
 
-#: the primary went on alone, and pg-2 was promoted beside it with all that there was: it is ahead
+#: pg-2 was promoted next to the primary with all of its commits, and is ahead of it.
 AHEAD: tuple[Event, ...] = (
     ("write", "pg-1", "pg-1", 2),
     ("replicate", "pg-2", "pg-1", 2),
@@ -70,7 +70,7 @@ def ahead(*troubled: str) -> Evidence:
 
 @pytest.mark.parametrize("state", [testing.HEALTHY, *SICK])
 def test_a_plain_triage_writes_nothing(state: str) -> None:
-    """Theirs fenced, scaled to nothing and deleted pods to look; ours makes a helper only when asked to."""
+    """Triage creates a helper pod only on request, and never fences, scales or deletes."""
     _, world = make(state)
 
     world.triage(ENGINE)
@@ -79,7 +79,7 @@ def test_a_plain_triage_writes_nothing(state: str) -> None:
 
 
 def test_files_are_read_in_english_whatever_the_image_speaks() -> None:
-    """A label in another language was read as "not known"."""
+    """Translated labels of pg_controldata would not be parsed."""
     truth, world = make("down")
     said: list[list[str]] = []
     run = truth.run
@@ -97,7 +97,7 @@ def test_files_are_read_in_english_whatever_the_image_speaks() -> None:
 
 
 def test_what_the_primary_writes_while_files_are_read_is_no_reason_to_promote_who_has_it_too() -> None:
-    """Its position was older than the files that were held against it: they seemed to be ahead."""
+    """If the primary's position is older than the files it is compared with, the member seems to be ahead."""
     truth, world = make("down")
     walk = truth._walk
 
@@ -127,7 +127,7 @@ def test_what_the_primary_writes_while_files_are_read_is_no_reason_to_promote_wh
 def test_cnpg_4990_cnpg_10419_what_the_log_says_of_a_member_that_cannot_follow_is_understood(
     line: str, trouble: Trouble
 ) -> None:
-    """The operator goes on calling such a cluster healthy, and its replica starts again and again."""
+    """The operator still reports such a cluster as healthy while the replica keeps restarting."""
     record = {"record": {"error_severity": "FATAL", "message": line}}
 
     assert troubles([json.dumps(record)]) == {trouble}
@@ -136,7 +136,7 @@ def test_cnpg_4990_cnpg_10419_what_the_log_says_of_a_member_that_cannot_follow_i
 
 
 def test_what_an_old_primary_says_while_pg_rewind_recovers_it_is_understood() -> None:
-    """Its server runs under pg_rewind there, so its words come as text, every few seconds."""
+    """The server runs under pg_rewind then, so its messages arrive as plain text."""
 
     def line(severity: str) -> str:
         said = f"2026-12-22 21:25:40.296 UTC [387] {severity}:  could not locate a valid checkpoint record"
@@ -166,7 +166,7 @@ def test_cnpg_10419_a_replica_whose_log_is_gone_is_cloned_anew() -> None:
 
 
 def test_a_member_without_a_checkpoint_is_never_merely_restarted() -> None:
-    """Its log was kept by its slot, and it panicked after every restart."""
+    """Its slot retains the WAL, yet it would panic after every restart."""
     evidence = shown(
         played(AHEAD[:3]),
         [Sight(), Sight(), Sight(running=False, troubles=frozenset({Trouble.NO_CHECKPOINT}))],
@@ -180,7 +180,7 @@ def test_a_member_without_a_checkpoint_is_never_merely_restarted() -> None:
 
 
 def test_whether_a_member_runs_and_is_ready_is_told_of_each() -> None:
-    """Theirs never filled it in, and every guard that asked for it was open."""
+    """Guards depend on these fields, and would not fire if they were unset."""
     _, world = make("down")
 
     found = world.triage(ENGINE)
@@ -224,7 +224,7 @@ def test_the_member_that_holds_the_newest_data_is_not_touched_for_its_full_disk(
 
 
 def test_a_claim_that_could_not_be_read_is_no_lost_volume() -> None:
-    """Found by the model: the operator was asked to delete a volume that was there."""
+    """Otherwise the operator would be asked to delete a volume that still exists."""
     claims = [Known(ClaimState.LOST, "claims"), Absent("no such claim"), Unread("timed out")]
 
     assert [is_lost(claim) for claim in claims] == [True, True, False]
@@ -232,7 +232,7 @@ def test_a_claim_that_could_not_be_read_is_no_lost_volume() -> None:
 
 
 def test_no_script_of_ours_deletes_log_one_by_one() -> None:
-    """Theirs deleted the segment of the checkpoint, and the history files with it."""
+    """Deleting single segments can remove the checkpoint's segment or the history files."""
     scripts = [text for name, text in vars(shell).items() if name.isupper() and isinstance(text, str)]
     scripts += [text for name, text in vars(reading).items() if name.isupper() and isinstance(text, str)]
     deletes = [line for text in scripts for line in text.splitlines() if re.search(r"\brm\b", line)]
@@ -241,11 +241,11 @@ def test_no_script_of_ours_deletes_log_one_by_one() -> None:
     assert [line for line in deletes if re.search(r"pg_wal|\.history|\*\.partial|[0-9A-F]{8}", line)] == []
 
 
-# --- the treatment ----------------------------------------------------------------------------------------
+# --- the repair ---
 
 
 def test_the_primary_is_found_anew_before_it_is_cloned_from() -> None:
-    """Theirs cloned from the address that the primary had at the time of the look."""
+    """The primary's address may have changed since the triage."""
     truth, world = make("stuck")
     status, identify = truth._status, truth._identify
     asked: list[str] = []
@@ -267,7 +267,7 @@ def test_the_primary_is_found_anew_before_it_is_cloned_from() -> None:
 
 
 def test_a_clone_holds_no_way_to_its_primary_that_would_win_over_the_operators() -> None:
-    """pg_basebackup -R wrote one, with paths that only the helper pod has; the replica never streamed."""
+    """pg_basebackup -R would write a primary_conninfo with paths that only the helper pod has."""
     assert "-R" not in re.findall(r"(?<=\s)-\w+", shell.CLONE)
     for script in (shell.CLONE, shell.REWIND):
         assert "primary_conninfo|primary_slot_name|restore_command" in script
@@ -329,7 +329,7 @@ def test_while_a_member_is_cloned_the_operator_is_told_to_look_away_and_afterwar
 
 
 def test_a_helper_is_what_the_clusters_own_pods_are() -> None:
-    """Its account where others are forbidden, its label where policies ask for it, and no chown of it all."""
+    """It needs their service account and labels to pass policies, and must not chown the whole volume."""
     truth, world = make("stuck")
     clone, met = truth._clone, []
 
@@ -348,7 +348,7 @@ def test_a_helper_is_what_the_clusters_own_pods_are() -> None:
 
 
 def test_the_look_after_a_repair_waits_until_the_member_streams() -> None:
-    """Theirs looked at once, and probed for minutes volumes that pods on their way were holding."""
+    """An immediate triage would probe volumes that starting pods still hold."""
     _, world = make("stuck")
 
     repair(world)

@@ -1,4 +1,4 @@
-"""A Galera cluster in memory that answers the engine's scripts, with its truth in plain sight."""
+"""An in-memory Galera cluster that answers the engine's scripts and exposes its true state."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal", "dum
 
 
 def node(number: int, start: int = 1) -> str:
-    """The name that Galera gives to one start of a member's server."""
+    """Galera's node UUID for one start of a member's server."""
     return f"0000000{number}-0000-0000-0000-00000000000{start}"
 
 
 def gvwstate(*nodes: str, kind: int = 3) -> str:
-    """``gvwstate.dat`` as a server leaves it that did not stop in order."""
+    """``gvwstate.dat`` as a server leaves it after a crash."""
     members = "".join(f"member: {one} 0\n" for one in nodes)
     return f"my_uuid: {nodes[0]}\n#vwbeg\nview_id: {kind} {nodes[0]} 5\nbootstrap: 0\n{members}#vwend\n"
 
@@ -53,7 +53,7 @@ def grastate(uuid: str = U, seqno: int = -1, safe: int = 0) -> str:
 
 @dataclass
 class Server:
-    """One member. `runs` is its container; a stopped one shows its files alone."""
+    """One member. `runs` is whether its container runs; a stopped one exposes only its files."""
 
     number: int
     runs: bool = True
@@ -65,7 +65,7 @@ class Server:
     #: its readiness probe has not succeeded yet
     unprobed: bool = False
     terminating: bool = False
-    #: the processes of its component, and what the members of it are called
+    #: the node UUIDs and the names of the members of its component
     view: tuple[str, ...] = ()
     view_names: tuple[str, ...] = ()
     size: int | None = None
@@ -88,10 +88,10 @@ class Server:
     #: None when the recovery fails
     recovered: tuple[str, int] | None = (U, 100)
     recovered_view: bool = True
-    #: of its volume, in KiB
+    #: volume size and free space, in KiB
     capacity: int = 1000
     free: int = 900
-    #: what others have on the same file system
+    #: space used by others on the same file system
     foreign: int = 0
     stale: bool = False
     restarts: int = 0
@@ -99,12 +99,12 @@ class Server:
     pod: bool = True
     claim: bool = True
     scheduled: bool = True
-    #: of its last server, and of the one that runs
+    #: the logs of the previous and of the running server
     log: str = ""
     running_log: str = ""
-    #: what its claim requests, and what it has
+    #: requested and actual size of its claim
     claim_size: tuple[str, str] = ("1Gi", "1Gi")
-    #: what else makes writes fail
+    #: other causes of failing writes
     faults: str = ""
     #: exit status of a recovery that fails
     recover_status: int = 1
@@ -119,14 +119,14 @@ class Server:
 
 
 def three() -> dict[str, Server]:
-    """Three servers that are well, all in one component."""
+    """Three healthy servers in one component."""
     nodes, names = tuple(node(n) for n in range(3)), tuple(f"db-{n}" for n in range(3))
     return {f"db-{n}": Server(n, view=nodes, view_names=names) for n in range(3)}
 
 
 @dataclass
 class World:
-    """Three servers, what the operator thinks of them, and what they answer."""
+    """Three servers, their answers, and the operator's status."""
 
     servers: dict[str, Server] = field(default_factory=three)
     replicas: int = 3
@@ -148,11 +148,11 @@ class World:
     folders: list[str] = field(default_factory=list)
     extra: list[Json] = field(default_factory=list)
     on_ask: Any = None
-    #: answers the programs of the database, where there is one
+    #: handles the database's client programs, if set
     database: Any = None
 
     def stop(self, name: str, **changed: Any) -> Server:
-        """A member whose container does not run; `changed` is how it left its files."""
+        """Stop a member's container; `changed` overrides the state of its files."""
         server = self.servers[name]
         server.runs, server.gvwstate = False, gvwstate(*server.view) if server.view else ""
         for what, value in changed.items():
@@ -160,12 +160,12 @@ class World:
         return server
 
     def kill(self, *seqnos: int) -> None:
-        """All stop at once, at these positions; before, they were in one component."""
+        """Kill all members of the component at once, at these seqnos."""
         for server, seqno in zip(self.servers.values(), seqnos, strict=True):
             self.stop(server.name, recovered=(U, seqno))
 
     def among(self, *names: str) -> None:
-        """From now on these are in one component, and the others are not in it."""
+        """Put exactly these members into one component."""
         nodes = tuple(self.servers[name].node for name in names)
         for name in names:
             self.servers[name].view, self.servers[name].view_names = nodes, names
@@ -276,7 +276,7 @@ class World:
         return api
 
     def _mariadb(self) -> Json:
-        # in the order in which the operator came to write them, which is no order at all
+        # The operator writes conditions in no particular order.
         rows = [
             ("Ready", "True" if self.latch == "True" else "False", "StatefulSetReady", self.ready_message),
             ("Updated", "True", "Updated", "Updated"),
@@ -346,7 +346,7 @@ def _named(name: str, uid: str) -> Json:
 
 @dataclass
 class Stage:
-    """A world and hasteward in front of it."""
+    """A world, and hasteward set up to run against it."""
 
     world: World = field(default_factory=World)
     reporter: RecordingReporter = field(default_factory=RecordingReporter)
@@ -378,7 +378,7 @@ def ids(report: TriageReport) -> list[str]:
 
 
 def found(report: TriageReport, name: str) -> Diagnosis:
-    """One of them."""
+    """The finding with this ID."""
     return next(one for one in report.diagnoses if one.id == name)
 
 
@@ -402,7 +402,7 @@ __all__ = [
 
 
 def granted(*files: str) -> set[tuple[str, str]]:
-    """What roles that we ship allow: verb and plural."""
+    """The (verb, resource) pairs that the shipped roles allow."""
     deploy = Path(__file__).parents[3] / "deploy"
     rules = [rule for name in files for rule in yaml.safe_load((deploy / name).read_text())["rules"]]
     return {(verb, resource) for rule in rules for verb in rule["verbs"] for resource in rule["resources"]}

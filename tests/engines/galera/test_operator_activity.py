@@ -1,4 +1,4 @@
-"""While mariadb-operator creates, updates or recovers a cluster, nobody is told to interfere."""
+"""While mariadb-operator creates, updates or recovers a cluster, triage advises no intervention."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hasteward.ports.kubernetes import ApiForbidden
 from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.plugin import plugin
 
-#: the clock of a stage
+#: the time of `Stage`'s clock
 NOW = "2026-01-02T03:04:05Z"
 
 

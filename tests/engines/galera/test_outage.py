@@ -1,4 +1,4 @@
-"""No server is Primary: from whom the cluster is started, by whom, and what is refused."""
+"""No server is Primary: which member bootstraps, whether operator or repair does it, and the refusals."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ REPAIR = "hasteward repair -e galera -c db -n db"
 
 
 def latch(stage: Stage, message: str = "Galera not ready", minutes: int = 1) -> None:
-    """The operator has noticed, and is recovering the cluster."""
+    """Set GaleraReady=False: the operator has started its recovery."""
     stage.world.latch, stage.world.ready_message = "False", message
     stage.world.latched = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC) - timedelta(minutes=minutes)
 
@@ -217,7 +217,7 @@ def test_a_person_chooses_between_two_histories_and_every_branch_is_captured_fir
 
 
 def test_data_without_a_position_is_started_only_by_a_person(stage: Stage) -> None:
-    """All servers came back under the zero UUID and took writes; nothing tells which has the latest."""
+    """All servers restarted under the zero UUID and took writes, so none can be shown to be the latest."""
     for name in ("db-0", "db-1", "db-2"):
         stage.world.stop(name, recovered=(ZERO, -1), grastate=grastate(ZERO), gvwstate="", view=())
 
@@ -265,7 +265,7 @@ def test_of_two_members_with_the_same_data_the_one_with_space_on_its_volume_star
 
 
 def test_a_member_that_cannot_be_read_stops_the_repair_by_name(stage: Stage) -> None:
-    """50522 was started while 54784 could not be read: 4262 transactions were lost."""
+    """Bootstrapping from seqno 50522 would lose 4262 transactions on the unreadable member."""
     stage.world.kill(50522, 50522, 54784)
     stage.world.servers["db-2"].recovered = None
 
@@ -305,7 +305,7 @@ def test_the_latest_data_on_a_volume_past_the_end_of_the_set_is_not_left_behind(
 
 
 def test_members_that_only_do_not_reach_each_other_are_waited_for(stage: Stage) -> None:
-    """Each is complete; whoever makes one Primary before the network is whole makes a split."""
+    """All have the data; making one Primary before the network heals would cause a split brain."""
     for server in stage.world.servers.values():
         server.primary, server.state, server.size = False, "Initialized", 1
 

@@ -21,7 +21,7 @@ def steps(stage: Stage) -> list[str]:
 
 
 def test_any_member_is_made_anew_without_an_outage(stage: Stage) -> None:
-    """A StatefulSet shrinks from its end alone; so it is taken away, and the pods stay."""
+    """A StatefulSet scales down only from the end, so it is deleted while its pods are orphaned."""
     crashed(stage)
 
     result = stage.plan()

@@ -1,4 +1,4 @@
-"""A dead cluster is started on a world in memory: from whom, with what, and what an interruption leaves."""
+"""Bootstrapping a dead in-memory cluster: the source, the steps, and what an interruption leaves."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_op1082_a_pod_without_a_node_keeps_nobody_down() -> None:
 
 
 def test_a_cluster_that_loses_its_first_member_at_once_can_be_repaired_again() -> None:
-    """Seen on a busy machine: it ended before all had joined, and refused to bootstrap a second time."""
+    """If it exits before all have joined, it refuses to bootstrap a second time."""
     truth, world = galera_start.make("killed")
 
     def fail(_call: str) -> None:
@@ -224,7 +224,7 @@ def test_a_history_that_shows_once_all_are_stopped_is_not_given_up_without_its_c
 
 
 def test_a_set_that_the_operator_had_just_scaled_to_zero_is_not_scaled_back_once_the_cluster_serves() -> None:
-    """A recovery that is stuck goes from 3 pods to 0 and back, and ends its pass although suspended."""
+    """A stuck recovery scales from 3 pods to 0 and back, and finishes its pass although suspended."""
     truth, world = galera_start.make("waiting")
 
     def meanwhile(plan: object) -> bool:
@@ -248,7 +248,7 @@ def test_a_server_that_ends_while_it_is_queried_does_not_count_as_one_that_may_s
 
 
 def test_servers_that_are_started_while_their_files_are_read_are_stopped_first() -> None:
-    """Seen with mariadb-operator 26.6: a repair advised to delete the claims of members that were well."""
+    """With mariadb-operator 26.6, such healthy members would otherwise look unreadable."""
     truth, world = galera_start.make("restarting")
     report = world.triage(_Addressed().addressed(), Depth.DEEP)
 
@@ -338,7 +338,7 @@ class TestEveryStart(TestStart):
 
 
 def test_the_operator_is_resumed_only_when_the_pods_are_ready() -> None:
-    """Probes begin some time after the servers serve, and without a ready pod it stops all of them again."""
+    """Readiness lags behind the servers, and without a ready pod the operator stops them all again."""
     truth, world = galera_start.make("killed")
     latched: list[bool] = []
 

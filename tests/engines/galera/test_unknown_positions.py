@@ -1,4 +1,4 @@
-"""Files that give no position, and splits: which choices a person gets, and what each captures first."""
+"""Files without a position, and splits: the choices offered to the user, and what each captures first."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def captured(stage: Stage) -> list[str]:
 
 
 def job_fails(stage: Stage, restarts: int) -> None:
-    """All are dead and without pods, and the operator's Job for db-2 has failed so often."""
+    """All members are down without pods, and the operator's Job for db-2 has failed `restarts` times."""
     stage.world.kill(100, 101, 102)
     stage.world.latch, stage.world.servers["db-2"].recovered = "False", None
     for server in stage.world.servers.values():

@@ -1,7 +1,7 @@
-"""What restores of 0.1.0 (c10b297) left, kept or half done: the next one clears it up, undo brings it back.
+"""Leftovers of restores by 0.1.0 (c10b297): the next restore cleans them up, and undo reverts them.
 
-`tests/compatibility/leftovers` was written by that commit. What it was restoring is `NEW` or `GOOD`, what it
-replaced `OLD` or `SPOILT`. The marks are those that the engines for clusters leave, for they share the code.
+That commit wrote `tests/compatibility/leftovers`. It was restoring `NEW` or `GOOD` over `OLD` or `SPOILT`.
+The cluster engines share this code, so they leave the same markers.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from postgres_kit import Postgres
 LEFT = Path(__file__).parents[2] / "compatibility" / "leftovers"
 FILES = json.loads((LEFT / "files.json").read_text())
 OLD, NEW = "9", "1,2"
-#: later than the runs that left this
+#: later than the runs that wrote the leftovers
 LATER = 1000
 
 
@@ -28,7 +28,7 @@ def rows(server: Postgres, database: str = "app") -> str:
 
 @pytest.fixture
 def left(request: pytest.FixtureRequest, app: Postgres, keeper: Any) -> Postgres:
-    """A PostgreSQL with a backup, in which a restore of 0.1.0 was at work."""
+    """A PostgreSQL with a backup and the leftovers of a 0.1.0 restore."""
     keeper.backup()
     app.wipe()
     app.psql((LEFT / f"postgres-{request.param}.sql").read_text())
@@ -66,7 +66,7 @@ def test_postgres_is_restored_and_cleared_up(left: Postgres, keeper: Any) -> Non
 
 @pytest.fixture
 def halted(request: pytest.FixtureRequest, mariadb: Any, steward: Any) -> Any:
-    """A MariaDB with a backup, in which a restore of 0.1.0 was at work."""
+    """A MariaDB with a backup and the leftovers of a 0.1.0 restore."""
 
     def wipe() -> None:
         mariadb.sql("".join(f"DROP DATABASE `{name}`;" for name in mariadb.schemas()))
@@ -107,7 +107,7 @@ def test_mariadb_is_restored_and_cleared_up(halted: Any, mariadb: Any, steward: 
 
 @pytest.fixture
 def folder(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
-    """A directory in which a restore of 0.1.0 was at work."""
+    """A directory with the leftovers of a 0.1.0 restore."""
     data = tmp_path / "data"
     data.mkdir()
     for name, text in FILES[request.param].items():

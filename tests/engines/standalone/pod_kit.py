@@ -15,7 +15,7 @@ from hasteward_lab.conformance import Site
 from hasteward_lab.lab import Lab, LabError
 
 SECRET = "shop-login"
-#: as the usual image does it: made at the first start, the superuser's password from the environment
+#: Like the official image: initialized at first start, with the password from the environment.
 _POSTGRES = """
 printf '%s\\n' "$POSTGRES_PASSWORD" >/tmp/word
 initdb -D /tmp/pg -U postgres -A scram-sha-256 --pwfile=/tmp/word --no-sync --locale=C.UTF-8 >/dev/null
@@ -33,7 +33,7 @@ def answers(lab: Lab, pod: str, argv: list[str]) -> bool:
 
 
 def said(lab: Lab, pod: str, argv: list[str], text: str) -> str:
-    """What a program in the pod prints when it is given some statements."""
+    """Run a program in the pod with `text` on stdin, and return its output."""
     done = lab.exec(pod, argv, text.encode())
     if done.returncode:
         raise LabError(done.stderr.decode(errors="replace"))
@@ -42,7 +42,7 @@ def said(lab: Lab, pod: str, argv: list[str], text: str) -> str:
 
 @contextmanager
 def bare(pod: Mapping[str, Any], key: str, knock: list[str]) -> Iterator[Lab]:
-    """A lab with nothing but this pod, which answers; its password is under `key` of the Secret."""
+    """A lab with only this pod, once it answers; its password is under `key` in the Secret."""
     with Lab.up(part="bare", members=1) as lab:
         kinds = f"/api/v1/namespaces/{lab.namespace}"
         login = {key: base64.b64encode(standalone_kit.PASSWORD.encode()).decode()}
@@ -55,7 +55,7 @@ def bare(pod: Mapping[str, Any], key: str, knock: list[str]) -> Iterator[Lab]:
 
 
 def _may_read_the_login(lab: Lab) -> None:
-    """What the page says beside deploy/rbac: `get` on the one Secret."""
+    """Grant `get` on the one Secret, which the manual requires in addition to deploy/rbac."""
     group = "rbac.authorization.k8s.io"
     kinds = f"/apis/{group}/v1/namespaces/{lab.namespace}"
     rule = {"apiGroups": [""], "resources": ["secrets"], "resourceNames": [SECRET], "verbs": ["get"]}
@@ -67,7 +67,7 @@ def _may_read_the_login(lab: Lab) -> None:
 
 
 class PodSite(Site):
-    """One server in one pod: what it holds is read and written by its own client, inside."""
+    """One server in one pod, accessed through the client program in that pod."""
 
     engine = "standalone"
     part = ("--database", "shop")
@@ -91,11 +91,11 @@ class PodSite(Site):
         raise NotImplementedError
 
     def settle(self) -> None:
-        """It is alone."""
+        """A single server has nothing to wait for."""
 
 
 class MariaDBPod(PodSite):
-    #: the tables of a schema in one act, its views after them
+    #: A schema's tables are swapped in one act, its views afterwards.
     one_act = False
     where = (
         *("-e", "standalone", "-n", "db", "-c", "shop", "--db-type", "mariadb"),

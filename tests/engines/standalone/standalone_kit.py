@@ -34,9 +34,9 @@ from hasteward.testing.repository import FakeRepository
 from hasteward_standalone import plugin
 
 CLUSTER = ClusterRef("standalone", "here", "shop-db")
-#: looked for in every process of the machine, so no other worker may use the same
+#: Unique per worker, because tests search all host processes for it.
 PASSWORD = f'it\'s "the" \\ root % password {os.getpid()}'
-#: stored programs of a client that uses latin1; to the server, the two bytes of an umlaut are two letters
+#: Stored programs from a latin1 client, so the server sees each UTF-8 umlaut as two characters.
 IN_LATIN1 = """SET NAMES latin1;
 CREATE PROCEDURE `pä`(`xä` DECIMAL(3, 1)) READS SQL DATA COMMENT 'it''s ä' SELECT 'ä';
 CREATE FUNCTION `fä`() RETURNS ENUM('ä') CHARSET latin1 DETERMINISTIC COMMENT 'ä' RETURN 'ä';
@@ -62,11 +62,11 @@ class MariaDB:
     folder: Path
     process: subprocess.Popen[bytes] | None = None
     log: str = ""
-    #: what the server is started behind: a container, which sees the folder where it is
+    #: a command prefix that starts the server in a container, with the folder at the same path
     box: tuple[str, ...] = ()
-    #: more words for the server's command line
+    #: extra server options
     options: tuple[str, ...] = ()
-    #: those with which its data directory is made
+    #: options for initializing the data directory
     fixed: tuple[str, ...] = ()
 
     @property
@@ -75,13 +75,13 @@ class MariaDB:
 
     @property
     def prefix(self) -> tuple[str, ...]:
-        """What makes its clients find it."""
+        """The command prefix that points clients at this server."""
         return ("env", f"HOME={self.folder}")
 
     def start(self) -> None:
-        """Make it and wait until it answers."""
+        """Initialize and start the server, and wait until it answers."""
         data, scratch = self.folder / "data", self.folder / "tmp"
-        # a server that starts removes the temporary tables of all that share its folder for them
+        # At startup a server removes all temporary tables in its tmpdir, so each needs its own.
         scratch.mkdir(exist_ok=True)
         (self.folder / ".my.cnf").write_text(f"[client]\nsocket={self.socket}\n")
         if not data.exists():
@@ -119,7 +119,7 @@ class MariaDB:
             time.sleep(0.05)
 
     def stop(self) -> None:
-        """End it at once."""
+        """Kill the server."""
         if self.process is not None:
             self.process.kill()
             self.process.wait()
@@ -142,7 +142,7 @@ class MariaDB:
         return done.stdout
 
     def session(self, text: str, schema: str) -> subprocess.Popen[bytes]:
-        """A client that runs statements and stays."""
+        """Start a client that runs statements in the background."""
         words = ["mariadb", "--no-defaults", "-uroot", f"--socket={self.socket}", schema, "-e", text]
         client = subprocess.Popen(
             words, stdout=subprocess.DEVNULL, env=dict(os.environ) | {"MYSQL_PWD": PASSWORD}
@@ -163,7 +163,7 @@ class MariaDB:
             time.sleep(0.05)
 
     def content(self, *schemas: str) -> str:
-        """Everything in some schemas, as the server's own program tells it."""
+        """The mariadb-dump output of some schemas."""
         options = ["--skip-dump-date", "--routines", "--events", "--triggers", "--databases", *schemas]
         done = subprocess.run(
             ["mariadb-dump", "--no-defaults", "-uroot", f"--socket={self.socket}", *options],
@@ -178,12 +178,12 @@ class MariaDB:
         return done.stdout
 
     def schemas(self) -> list[str]:
-        """All but the server's own."""
+        """The schemas, without the system ones."""
         return of_users(self.sql("SHOW DATABASES"))
 
 
 def idle_after(text: str, client: str, socket: Path) -> subprocess.Popen[bytes]:
-    """A client that has run these statements, and stays until its input is closed."""
+    """A client that has run these statements, and stays connected until its input is closed."""
     session = subprocess.Popen(
         [client, "--no-defaults", "-uroot", f"--socket={socket}", "-NB", "--unbuffered"],
         stdin=subprocess.PIPE,
@@ -200,7 +200,7 @@ def idle_after(text: str, client: str, socket: Path) -> subprocess.Popen[bytes]:
 
 @dataclass
 class Steward:
-    """Runs the pipelines on a place, each run a minute after the one before."""
+    """Runs the pipelines against one target, each run a minute after the previous one."""
 
     host: Host
     via: HostRef
@@ -230,11 +230,9 @@ class Steward:
         return replace(context, check_lease=self.on_lease)
 
     def backup(self, **options: Value) -> BackupResult:
-        """Back up."""
         return backup(engine(), self.context(**options), CLUSTER, self.repository, BackupOptions())
 
     def restore(self, *databases: str, snapshot: str = "latest", **options: Any) -> RestoreResult:
-        """Restore."""
         known = {key: options.pop(key) for key in ("keep_old", "force", "as_superuser") if key in options}
         request = RestoreRequest(snapshot, RestoreOptions(databases=databases, **known))
         return restore(engine(), self.context(**options), CLUSTER, self.repository, request)
@@ -245,7 +243,6 @@ class Steward:
         return verify(engine(), self.context(), CLUSTER, self.repository, request)
 
     def undo(self, run: str = "", **options: Value) -> UndoResult:
-        """Take back."""
         return undo(engine(), self.context(**options), CLUSTER, run)
 
     @property
@@ -265,7 +262,7 @@ def of_directory(data: Path, locks: Path) -> Steward:
 
 
 def told(pid: int, name: str) -> bytes:
-    """What the kernel tells of a process; nothing when it is gone."""
+    """Read a file under /proc/PID; empty if the process is gone."""
     try:
         return Path(f"/proc/{pid}/{name}").read_bytes()
     except OSError:
@@ -279,12 +276,12 @@ def running(mark: str) -> list[int]:
 
 
 class Death(BaseException):
-    """The process ends here: nothing that would run afterwards runs."""
+    """Simulates SIGKILL: no further code runs."""
 
 
 @dataclass
 class DyingHost:
-    """A host on which the process dies at its k-th command: before it, or when it is done."""
+    """A host that simulates a kill at its `at`-th command, before it or, with `done`, after it."""
 
     inner: Host
     at: int
@@ -294,7 +291,7 @@ class DyingHost:
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[Any]:
-        """Count, and die."""
+        """Run a command, or raise `Death` if it is the chosen one."""
         self.calls += 1
         if self.dead or (self.calls == self.at and not self.done):
             self.dead = True
@@ -306,18 +303,18 @@ class DyingHost:
             raise Death
 
     def lock(self, host: HostRef) -> contextlib.AbstractContextManager[None]:
-        """The kernel gives it back at our death."""
+        """The kernel releases this lock when the process dies."""
         return self.inner.lock(host)
 
     @property
     def locks(self) -> Path:
-        """Where that lock lies: streams are told apart by it."""
+        """The lock directory, which also identifies this host's streams."""
         return cast("HostProcesses", self.inner).locks
 
 
 @dataclass
 class Watched:
-    """A host that tells what is run before it is."""
+    """A host that reports each command before running it."""
 
     inner: Host
     tell: Callable[[Sequence[str]], None]
@@ -333,5 +330,5 @@ class Watched:
 
     @property
     def locks(self) -> Path:
-        """Where that lock lies: streams are told apart by it."""
+        """The lock directory, which also identifies this host's streams."""
         return cast("HostProcesses", self.inner).locks

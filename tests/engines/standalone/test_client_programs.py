@@ -1,4 +1,4 @@
-"""Lessons about bare databases that others paid for, each under its number, on real servers."""
+"""Finding and calling the databases' client programs, on real servers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from postgres_kit import Postgres
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
-#: what a place must have beside the clients themselves
+#: the programs that a target needs besides the clients
 TOOLS = (
     "sh",
     "cat",
@@ -35,7 +35,7 @@ TOOLS = (
 def test_the_clients_are_found_by_their_old_and_by_their_new_names(
     mariadb: Any, steward: Any, tmp_path: Path, names: tuple[str, str]
 ) -> None:
-    """MariaDB 11 left the old names out of its image, and a tool that knew only those stood still."""
+    """The MariaDB 11 image lacks the old mysql* names."""
     programs = tmp_path / "bin"
     programs.mkdir()
     for tool in TOOLS:
@@ -52,7 +52,7 @@ def test_the_clients_are_found_by_their_old_and_by_their_new_names(
 
 
 def test_no_word_of_ours_is_read_by_a_shell_on_its_way(app: Postgres, keeper: Any) -> None:
-    """Arguments joined into a line of shell lost the parentheses of the SQL in them, or ran them."""
+    """Arguments joined into a shell line would lose the SQL's parentheses, or be executed."""
     name = "x(y); $(false) `false` \"q\" 'p' & * ~"
     quoted = name.replace('"', '""')
     app.psql(f'ALTER DATABASE app RENAME TO "{quoted}"')

@@ -1,4 +1,4 @@
-"""The commands as a person types them, on a plain server and a directory: secrets, death, bad input."""
+"""The command line on a plain server and a directory: secrets, kills and bad input."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Tool(Hasteward):
 
 @pytest.fixture
 def word(shop: Any) -> Iterator[str]:
-    """A password for root that nobody else on this machine uses."""
+    """A unique root password that serves as a canary."""
     made = f"canary-{secrets.token_hex(8)}"
     shop.sql(f"ALTER USER root@localhost IDENTIFIED BY '{made}'")
     yield made
@@ -82,7 +82,9 @@ def test_no_command_shows_or_leaves_a_secret(shop: Any, tool: Tool, word: str) -
 
 
 def killed(count: int, shop: Any, tool: Tool, word: str) -> None:
-    """Killed at random moments: a backup is proven or not there, a restore is ended by the next one."""
+    """Kill runs at random moments: a backup is proven or absent, and the next restore finishes a
+    killed one.
+    """
     sums = "CHECKSUM TABLE shop.customer EXTENDED"
     saved = shop.sql(sums, password=word)
     command = ("restore", *tool.server, "--database", "shop", "--yes", "--no-keep-old")
@@ -111,7 +113,7 @@ def test_backups_and_restores_killed_at_random_moments_leave_no_lie_and_no_half(
     killed(sweeps.size(3, 20), shop, tool, word)
 
 
-#: what is wrong, how the command ends, and what it says
+#: bad arguments, exit code, expected message
 BAD = {
     "no such kind": (("--db-type", "oracle"), 3, "oracle"),
     "no such password file": (("--secret-file", "/nope"), 3, "/nope"),

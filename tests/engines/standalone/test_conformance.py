@@ -1,4 +1,4 @@
-"""The standalone engine under the kit for engine authors: real programs behind the fake API server."""
+"""The conformance tests for the standalone engine, with real programs behind the fake API server."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ DATA = "/data"
 
 
 def program(folder: Path, argv: Sequence[str], stdin: bytes) -> Result:
-    """The pod is this machine, with its data in some folder."""
+    """Run a pod's command locally, with its data directory mapped to `folder`."""
     words = [str(folder) + word.removeprefix(DATA) if word.startswith(DATA) else word for word in argv]
     done = subprocess.run(words, input=stdin, capture_output=True, check=False, timeout=60)
     return Result(done.stdout, done.stderr, done.returncode)
 
 
 class _Directory:
-    """A world of one directory; it has no state but the healthy one, because it has no triage."""
+    """A world with one directory. It has only the healthy state, because directories have no triage."""
 
     engine = plugin
     options = MappingProxyType({"db_type": "files", "path": (DATA,), "secret_key": "password"})
@@ -63,7 +63,7 @@ class _Directory:
         (folder / "a").write_bytes(b"x" * 3000)
         (folder / "sub" / "b").write_text("deep")
         for path in (folder / "a", folder / "sub" / "b", folder / "sub", folder):
-            os.utime(path, (1e9, 1e9))  # worlds are alike, to the bytes of a tar
+            os.utime(path, (1e9, 1e9))  # fixed times make the tar identical in every world
         run = partial(program, folder)
         kubernetes = FakeKubernetes(lambda _pod, argv, stdin: run(argv, stdin))
         pod = {"name": "box-0", "namespace": "db"}
@@ -94,7 +94,7 @@ class _Files(_Directory, EngineConformance):
 
 
 class TestDrillOfFiles(_Directory, DrillConformance):
-    """Some of the faults are tried: real programs run here."""
+    """Only a sample of the faults, because real programs run here."""
 
     stride = 97
 
@@ -115,7 +115,7 @@ class TestDrillOfFiles(_Directory, DrillConformance):
 
 
 class TestWhatDoctorAsks(_Directory, ChecksConformance):
-    """Whether the folder and a tar are there, by real programs: every tenth fault is tried."""
+    """Doctor checks for the directory and for tar with real programs; every tenth fault is tried."""
 
     stride = 10
 
@@ -131,7 +131,7 @@ class TestWhatDoctorAsks(_Directory, ChecksConformance):
 
 
 class TestFilesOnAHost(_Directory, ViaConformance):
-    """The same behind ``--via``; the sweeps as in `TestFiles`."""
+    """The same through ``--via``, without the sweeps."""
 
     test_a_backup_that_fails_or_is_killed_is_not_there = None
     test_a_restore_that_fails_or_is_killed_leaves_the_old_or_the_new = None
@@ -159,7 +159,7 @@ class TestFiles(_Files):
 @pytest.mark.long
 @pytest.mark.timeout(1200)
 class TestFilesAtLength(_Files):
-    """All of it."""
+    """Includes the sweeps."""
 
     stride = sweeps.stride(5)
 

@@ -28,7 +28,7 @@ NAME = f"hasteward-test-{os.getpid()}"
 
 
 def make_root(folder: Path) -> Path:
-    """What a container needs to use this machine's own programs: no image of anybody, no registry."""
+    """A root file system that uses the host's programs, so that no image or registry is needed."""
     root = folder / "root"
     for part in ("usr", "etc", "dev", "proc", "sys", "tmp", "run"):
         (root / part).mkdir(parents=True)
@@ -38,7 +38,7 @@ def make_root(folder: Path) -> Path:
 
 
 def run_options(folder: Path) -> tuple[str, ...]:
-    """How it is run; with limits that nobody has to be raised to, which root may not do everywhere."""
+    """Options for `run`. The limits are low, because even root may not be allowed to raise them."""
     mounts = ["-v", "/usr:/usr:ro", "-v", "/etc:/etc:ro", "-v", f"{folder}:{folder}", "--tmpfs", "/tmp"]
     limits = ["--ulimit", "nofile=4096:4096", "--ulimit", "nproc=4096:4096"]
     return ("--name", NAME, "--network", "host", *limits, *mounts)
@@ -46,7 +46,7 @@ def run_options(folder: Path) -> tuple[str, ...]:
 
 @contextmanager
 def podman(folder: Path) -> Iterator[tuple[tuple[str, ...], tuple[str, ...]]]:
-    """The words before everything, and those at the end of `run`."""
+    """The command prefix, and the final arguments of `run`."""
     if not shutil.which("podman"):
         pytest.skip("no podman: apt-get install podman runc")
     yield ("podman",), ("--rootfs", str(make_root(folder)))
@@ -54,7 +54,7 @@ def podman(folder: Path) -> Iterator[tuple[tuple[str, ...], tuple[str, ...]]]:
 
 @contextmanager
 def docker(folder: Path) -> Iterator[tuple[tuple[str, ...], tuple[str, ...]]]:
-    """A daemon of its own, in a mount namespace of its own, that touches no network and no image."""
+    """A private Docker daemon in its own mount namespace, which uses no network and pulls no image."""
     if not (DOCKER / "dockerd").exists():
         pytest.skip("no Docker: tools/fetch-docker .tools/docker")
     if os.getuid() != 0:
@@ -88,7 +88,7 @@ def plain(*words: str) -> bool:
 
 @pytest.fixture(scope="module", params=[podman, docker], ids=["podman", "docker"])
 def contained(request: pytest.FixtureRequest) -> Iterator[tuple[Any, tuple[str, ...]]]:
-    """The server, and the words that run something beside it."""
+    """The server, and the command prefix that runs programs in its container."""
     folder = Path(tempfile.mkdtemp(prefix="hsp-", dir="/tmp"))
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, folder)

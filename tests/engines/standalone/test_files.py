@@ -1,4 +1,4 @@
-"""Directories: saved as tar with proof, brought back beside what is there, moved in; and death anywhere."""
+"""Directories are saved as a proven tar, restored next to the live data and moved in; kills anywhere."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from hasteward_standalone.restore import files
 
 
 def picture(folder: Path) -> dict[str, tuple[Any, ...]]:
-    """Everything below a folder but what is ours: kind, mode, owner, time, content."""
+    """Kind, mode, owner, time and content of everything in a folder, except hasteward's own files."""
     found = {}
     for path in sorted(folder.rglob("*")):
         name = str(path.relative_to(folder))
@@ -37,7 +37,7 @@ def picture(folder: Path) -> dict[str, tuple[Any, ...]]:
 
 @pytest.fixture
 def data() -> Iterator[Path]:
-    # in memory: a restore flushes what it moves, and a busy disk takes its time for that
+    # Use tmpfs: a restore calls fsync, which is slow on a busy disk.
     memory = Path("/dev/shm")
     root = Path(tempfile.mkdtemp(prefix="hsf-", dir=memory if os.access(memory, os.W_OK) else "/tmp"))
     fill(root / "da ta")
@@ -140,7 +140,7 @@ def test_dying_at_any_command_leaves_old_or_new_files(keeper: Any, data: Path, s
 def test_a_move_that_stopped_in_the_middle_is_finished_or_taken_back(
     keeper: Any, data: Path, way: str, expected: str
 ) -> None:
-    """Between two renames: the marker says where every entry belongs."""
+    """Killed between two renames; the marker records where every entry belongs."""
     good = picture(data)
     keeper.backup()
     spoil(data)
@@ -173,7 +173,7 @@ def test_a_move_that_stopped_in_the_middle_is_finished_or_taken_back(
 
 
 def with_tool(tmp_path: Path, name: str, script: str) -> Any:
-    """This machine, with a script in front of one of its programs."""
+    """The local host, with one program wrapped in a script."""
     tools = tmp_path / "tools"
     tools.mkdir()
     (tools / name).write_text(f'#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {name} "$@"\n')
@@ -279,7 +279,7 @@ def test_what_cannot_be_is_refused_by_name(keeper: Any, data: Path, tmp_path: Pa
 
 
 def test_a_directory_with_nothing_in_it_makes_no_backup(keeper: Any, tmp_path: Path) -> None:
-    """`tar` ends well with an archive of no file; nightly runs had recorded it as a success of size 0."""
+    """`tar` succeeds on an empty directory, which would be recorded as a backup of size 0."""
     (tmp_path / "void").mkdir()
     with pytest.raises(Refused, match="is empty"):
         keeper.backup(path=(str(tmp_path / "void"),))
@@ -299,7 +299,7 @@ def test_a_directory_that_cannot_be_listed_is_not_called_empty(keeper: Any, tmp_
 
 
 def test_a_file_that_grows_while_it_is_read_fails_the_dump(keeper: Any, data: Path, tmp_path: Path) -> None:
-    """By a tar that says so: GNU's own words and status."""
+    """Simulated by a tar wrapper with GNU tar's message and exit status."""
     tools = tmp_path / "tools"
     tools.mkdir()
     (tools / "tar").write_text(
@@ -314,7 +314,7 @@ def test_a_file_that_grows_while_it_is_read_fails_the_dump(keeper: Any, data: Pa
 
 
 def test_files_that_come_and_go_are_no_error_and_named(keeper: Any, data: Path, tmp_path: Path) -> None:
-    """Sessions and caches: the directory was listed, and then one is gone before it is read."""
+    """As with sessions and caches: a file is listed, then deleted before it is read."""
     (data / "sub" / "a").write_bytes(bytes(1 << 20))
     for number in range(50):
         (data / "sub" / f"session{number}").write_text("")

@@ -1,4 +1,4 @@
-"""A restore drill of directories, and what of two tars is the same."""
+"""A restore drill of directories, and the comparison of two tars."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def test_what_differs_in_a_directory_is_named_by_its_path() -> None:
 
 
 def test_a_comparison_that_breaks_off_leaves_no_thread() -> None:
-    """A drill that failed kept the process from ending."""
+    """A leftover thread would keep the process from exiting after a failed drill."""
     before = threading.active_count()
     inventory = TarInventory("/tmp/x", owned=True)
     inventory.begin("files", "/tmp/x/srv")

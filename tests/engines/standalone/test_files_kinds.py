@@ -1,4 +1,4 @@
-"""What belongs to a file beside its bytes, the directory itself, and volumes that are mounted inside it."""
+"""File metadata, the top directory's own attributes, and volumes mounted inside it."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="owners and mounts need
 NOBODY = 0xFFFFFFFF
 
 
-#: as the kernel keeps them: who may what beside owner and group, and ports below 1024 for a program
+#: Raw extended attributes: a POSIX ACL, and the capability to bind ports below 1024.
 ATTRIBUTES = {
     "user.origin": b"mail",
     "system.posix_acl_access": struct.pack(
@@ -36,7 +36,7 @@ ATTRIBUTES = {
 
 @pytest.fixture
 def data() -> Iterator[Path]:
-    # in memory: a restore flushes what it moves
+    # Use tmpfs: a restore calls fsync.
     memory = Path("/dev/shm")
     folder = Path(tempfile.mkdtemp(prefix="hsk-", dir=memory if os.access(memory, os.W_OK) else "/tmp"))
     yield folder
@@ -116,7 +116,7 @@ def test_an_ordinary_directory_has_one_part(keeper: Any, data: Path) -> None:
 
 
 def test_a_tar_that_cannot_read_them_is_given_no_holes(keeper: Any) -> None:
-    """Others take the map of a hole for the file's first bytes."""
+    """Other tar programs would read the sparse map as the file's first bytes."""
     other = Tar(gnu=False, algorithm=Algorithm.SHA256)
 
     with pytest.raises(Refused, match="saved by GNU tar"):

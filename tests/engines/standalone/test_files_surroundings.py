@@ -22,7 +22,7 @@ AS_USER = ("setpriv", f"--reuid={USER}", f"--regid={USER}", "--clear-groups")
 
 @pytest.fixture
 def data() -> Iterator[Path]:
-    # in memory: a restore flushes what it moves
+    # Use tmpfs: a restore calls fsync.
     memory = Path("/dev/shm")
     root = Path(tempfile.mkdtemp(prefix="hss-", dir=memory if os.access(memory, os.W_OK) else "/tmp"))
     root.chmod(0o755)

@@ -1,4 +1,4 @@
-"""Two real servers with one name and one repository: each gets its own back, and a new one the newest."""
+"""Two real servers share a name and a repository: each restores its own backup, a new one the newest."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.timeout(900)]
 
 
 class TestMariaDBInAPod(LabConformance):
-    """What every engine must keep on real servers."""
+    """The real-server conformance tests."""
 
     subject = MariaDBPod
     kills = sweeps.size(2, 10)

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(900)]
 
 
 class TestPostgresInAPod(LabConformance):
-    """What every engine must keep on real servers."""
+    """The real-server conformance tests."""
 
     subject = PostgresPod
     kills = sweeps.size(2, 10)

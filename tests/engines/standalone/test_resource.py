@@ -1,4 +1,4 @@
-"""The StandaloneDatabase resource: CRD, model and command line say the same."""
+"""The StandaloneDatabase resource: its CRD, its model and the command line agree."""
 
 from __future__ import annotations
 

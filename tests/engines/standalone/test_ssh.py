@@ -1,4 +1,4 @@
-"""``--via 'ssh HOST'`` through a real SSH server: by content, cut off, and not let in."""
+"""``--via 'ssh HOST'`` with a real SSH server: round trip, lost connection and rejected login."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ Host shared
 
 @dataclass
 class Ssh:
-    """A server of this user's own, and the configuration that finds it."""
+    """An sshd run by this user, and the client configuration for it."""
 
     folder: Path
     server: subprocess.Popen[bytes]
@@ -75,11 +75,11 @@ class Ssh:
         return ("ssh", "-F", str(self.folder / "client"), host)
 
     def hang_up(self) -> None:
-        """End the connection that is kept for all, if there is one."""
+        """Close the shared master connection, if there is one."""
         subprocess.run([*self.prefix("shared"), "-O", "exit"], capture_output=True, check=False)
 
     def cut(self) -> int:
-        """Kill the processes that serve a connection each, and nothing else; how many there were."""
+        """Kill sshd's per-connection processes only; returns their number."""
         found = [
             pid
             for pid in below(self.server.pid)
@@ -114,7 +114,7 @@ def ssh(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ssh]:
     (folder / "client").write_text(CLIENT.format(folder=folder, port=port))
     (folder / "known").write_text(f"[127.0.0.1]:{port} {(folder / 'host.pub').read_text()}")
     words = [SSHD, "-D", "-e", "-f", str(folder / "server")]
-    if os.getuid() == 0:  # then it wants an account and a folder that only its package makes
+    if os.getuid() == 0:  # as root, sshd needs the account and directory that its package creates
         accounts = Path("/etc/passwd").read_text(encoding="utf-8")
         (folder / "passwd").write_text(f"{accounts}sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n")
         box = ["bwrap", "--die-with-parent", "--dev-bind", "/", "/", "--tmpfs", "/run", "--dir", "/run/sshd"]
@@ -136,7 +136,7 @@ def ssh(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ssh]:
 
 
 def through(steward: Any, *prefix: str) -> Any:
-    """The same hasteward, on the far side."""
+    """Route the same hasteward through a further command prefix."""
     steward.via = HostRef((*prefix, *steward.via.prefix))
     return steward
 
@@ -175,14 +175,14 @@ def test_a_postgresql_comes_back_by_content(app: Any, keeper: Any, ssh: Ssh) -> 
 def test_a_connection_that_is_cut_makes_no_backup_and_leaves_no_process_there(
     shop: Any, steward: Any, ssh: Ssh
 ) -> None:
-    """Not the client's death, which ends its input in order: the server's, as when a line goes dead."""
+    """Kills the server side, as a dead link would; a client's death would close stdin normally."""
     shop.sql("CREATE TABLE slow AS SELECT REPEAT('x', 1000) AS v FROM seq_1_to_20000", "shop")
     far = through(steward, *ssh.prefix())
-    ssh.hang_up()  # whatever is served now is served to us
+    ssh.hang_up()  # so that all remaining connections are this test's
     cut = []
 
     def cut_all(call: str) -> None:
-        # at every write: the first may find only a connection whose command has ended
+        # Cut at every write: the first may only find a connection whose command has finished.
         if call == "save.write":
             cut.extend([call] * ssh.cut())
 

@@ -15,12 +15,12 @@ from hasteward_lab.lab import Lab
 
 @pytest.fixture
 def stage() -> Stage:
-    """Three servers that are well."""
+    """Three healthy servers."""
     return kit.Stage()
 
 
 @pytest.fixture(scope="package")
 def bao() -> Iterator[Bao]:
-    """Three real servers for the folder; every test leaves them well."""
+    """Three real servers for the folder; every test leaves them healthy."""
     with Lab.up(part="openbao", cluster="bao", namespace="vault", volume_size="256Mi") as lab:
         yield real.Bao(lab)

@@ -1,4 +1,4 @@
-"""No byte of a Raft snapshot can be missing, other or more without its being refused."""
+"""A Raft snapshot with any missing, changed or extra byte is refused."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from vault_kit import archive
 from hasteward_vault.facts.archive import Archive, ArchiveError, Meta
 
 WHOLE = archive(state=b"\x07\x08" * 600)
-#: where the last byte is that says something; what follows is the tar's own end of zeros
+#: The length of the content, without tar's trailing zeros.
 SAID = len(WHOLE.rstrip(b"\0"))
 
 

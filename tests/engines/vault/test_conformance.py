@@ -1,4 +1,4 @@
-"""What every engine must keep, kept by this one."""
+"""The engine conformance tests for vault, on fakes."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class TestVault(EngineConformance):
 
 
 class _AtLength(HealConformance):
-    """Treatments of many acts: thousands of places where each may fail or die."""
+    """Repairs with many acts, which have thousands of points at which to fail or be killed."""
 
     engine = plugin
     world = TestVault.world
@@ -82,7 +82,7 @@ class _AtLength(HealConformance):
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 class TestEveryPlace(TestVault):
-    """The same wherever something can fail."""
+    """The same tests at more failure points."""
 
     stride = sweeps.stride(2)
 
@@ -90,7 +90,7 @@ class TestEveryPlace(TestVault):
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 class TestRepairsAtLength(_AtLength):
-    """With a leader."""
+    """Repairs of a cluster that has a leader."""
 
     repairs = MappingProxyType(
         dict.fromkeys(("member that does not follow", "stray member"), RepairRequest())
@@ -101,7 +101,7 @@ class TestRepairsAtLength(_AtLength):
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 class TestMajorityLostAtLength(_AtLength):
-    """Without one: some eight hundred calls, five thousand ways to end, four minutes of a core."""
+    """Repairs without a leader: about 800 calls and 5,000 failure points."""
 
     repairs = MappingProxyType({"majority lost": RepairRequest(instance=0, force=True)})
     stride = sweeps.stride(15)

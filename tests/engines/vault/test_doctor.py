@@ -1,4 +1,4 @@
-"""What doctor asks of a Raft cluster."""
+"""The checks that doctor runs on a Raft cluster."""
 
 from __future__ import annotations
 

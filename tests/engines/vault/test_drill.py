@@ -1,4 +1,4 @@
-"""A restore drill of OpenBao: with the unseal keys it is known that somebody can read what was saved."""
+"""A restore drill of OpenBao; with the unseal keys it also proves that the data is readable."""
 
 from __future__ import annotations
 

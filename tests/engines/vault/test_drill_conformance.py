@@ -1,4 +1,4 @@
-"""What every engine must keep when it verifies a backup, kept by this one."""
+"""The drill conformance tests for vault."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ ENTRIES = {f"core/{number}".encode(): b"sealed" * number for number in range(1, 
 
 
 def snapshot(entries: Mapping[bytes, bytes]) -> bytes:
-    """A Raft snapshot of these."""
+    """A Raft snapshot with these entries."""
     return vault_kit.archive(state=b"".join(encoded(key, value) for key, value in entries.items()))
 
 
 def entries_in(state: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """What `encoded` has written, of short entries."""
+    """Decode the output of `encoded`; only short entries are supported."""
     at = 0
     while at < len(state):
         end = at + 1 + state[at]
@@ -49,7 +49,7 @@ class ScratchServers:
             return self.others(pod, argv, stdin)
         if argv[0] == "cat":
             return Result(self.files[pod.name])
-        if argv[0] == "sh":  # it takes a snapshot, and its sums must be there
+        if argv[0] == "sh":  # the snapshot upload, which must include the checksums
             state = bytearray()
             found = Archive(state.extend)
             try:
@@ -98,6 +98,6 @@ class TestWithUnsealKeys(TestVault):
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 class TestEveryPlace(TestVault):
-    """The same wherever something can fail."""
+    """The same tests at every failure point."""
 
     stride = 1

@@ -1,4 +1,4 @@
-"""What is saved is a whole snapshot of a member that led from beginning to end, and nothing else."""
+"""Only a complete snapshot from a member that was leader throughout is saved."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def test_what_is_not_a_whole_snapshot_of_a_lasting_leader_is_not_saved(stage: St
 
 
 def refused(stage: Stage, change: Callable[[World], None]) -> str:
-    """The code of the error with which nothing was saved."""
+    """Apply `change`, assert that the backup fails and saves nothing, and return the error code."""
     change(stage.world)
     store = FakeRepository()
     with pytest.raises(HastewardError) as caught:
@@ -121,12 +121,12 @@ def refused(stage: Stage, change: Callable[[World], None]) -> str:
 
 
 def test_vault_12168_a_snapshot_that_was_cut_off_while_its_command_ended_well(stage: Stage) -> None:
-    """Exit status 0 and a part of the archive: the client's own check came late."""
+    """The client exits with 0 after writing only part of the archive."""
     assert refused(stage, lambda w: setattr(w, "snapshot", w.snapshot[:3000])) == "proof.end_marker"
 
 
 def test_vault_15258_a_standby_that_passes_the_request_on_is_never_asked(stage: Stage) -> None:
-    """What comes back through it may be incomplete: only the proven leader is asked, in its own pod."""
+    """A forwarded snapshot may be incomplete, so only the proven leader is asked, in its own pod."""
     stage.world.servers["bao-0"].active = False
     stage.world.servers["bao-0"].follows = ""
     assert refused(stage, lambda _w: None) == "dump.no_leader"
@@ -134,12 +134,12 @@ def test_vault_15258_a_standby_that_passes_the_request_on_is_never_asked(stage: 
 
 
 def test_planton_475_an_empty_answer_that_calls_itself_a_success(stage: Stage) -> None:
-    """A standby answers 200 with nothing in it."""
+    """A standby answers 200 with an empty body."""
     assert refused(stage, lambda w: setattr(w, "snapshot", b"")) == "proof.empty"
 
 
 def test_an_archive_of_nothing_is_no_backup(stage: Stage) -> None:
-    """`tar` ends well with an archive that holds no file: a whole tar, and no snapshot."""
+    """A valid tar without any file is not a snapshot."""
     assert refused(stage, lambda w: setattr(w, "snapshot", bytes(10240))) == "proof.archive"
 
 

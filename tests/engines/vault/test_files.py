@@ -1,4 +1,4 @@
-"""What the files of a server without a leader say, and that nothing else is ever read out of them."""
+"""Reading the Raft state from the files of a leaderless server, and nothing else from them."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_a_peer_without_a_vote_is_told_apart() -> None:
 
 
 def test_an_empty_log_ends_where_the_store_does() -> None:
-    """After a snapshot was installed the log is cut off."""
+    """The Raft log is truncated after a snapshot is installed."""
     empty = bolt({b"conf": {}, b"logs": {}})
 
     assert parse_log(opened(store({"bao-0": True}, 5, 70)), opened(empty)) == RaftLog(peers("bao-0"), 5, 70)
@@ -89,7 +89,7 @@ def test_a_last_entry_that_is_not_understood_is_no_answer() -> None:
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_a_flipped_bit_gives_the_truth_or_an_error_of_its_own_and_never_hangs(data: st.DataObject) -> None:
-    """Only the first pages have sums; what else is flipped may read wrongly, but never crashes the reader."""
+    """Only the meta pages have checksums; other bit flips may be misread but never crash the reader."""
     content = bytearray(log(3, 60))
     content[data.draw(st.integers(0, len(content) - 1))] ^= 1 << data.draw(st.integers(0, 7))
     try:

@@ -1,7 +1,7 @@
-"""Raft clusters whose truth is hidden from the engine: what it plans never loses an acknowledged entry.
+"""Model test of Raft clusters: no plan loses an acknowledged entry.
 
-A cluster is drawn with its truth: who lives, who sees whom, who really leads, who only believes to, who was
-taken out and may hold what nobody else has. The evidence is what such a cluster shows, some of it unread.
+The model knows which servers are alive and connected, which one leads, which only believe they do, and which
+were removed and may hold unique entries. The engine sees only the evidence, some of it unread.
 """
 
 from __future__ import annotations
@@ -47,17 +47,17 @@ class Node:
     alive: bool
     side: int
     sealed: bool
-    #: a voter, or one that was taken out and may hold entries of its own
+    #: a voter, as opposed to a removed server that may hold entries of its own
     voter: bool
-    #: believes to lead although it lost its majority
+    #: believes that it leads although it lost its majority
     deluded: bool
     readable: bool
     applied: int
-    #: whether it still has what it stored; one without it runs empty, or has no claim
+    #: whether it still has its data; otherwise it runs empty or has no claim
     data: bool = True
     #: the term of the last entry of its log
     term: int = 3
-    #: whom a server that was taken out still takes for peers, beside itself
+    #: the other servers that a removed server still lists as peers
     remembers: frozenset[str] = frozenset()
 
 
@@ -67,7 +67,7 @@ class Truth:
 
     nodes: tuple[Node, ...]
     dead: tuple[str, ...]
-    #: peers outside of the set that live and are heard of
+    #: live, reachable peers outside the StatefulSet
     outside: tuple[str, ...]
     autopilot: bool
 
@@ -83,7 +83,7 @@ class Truth:
 
     @property
     def leader(self) -> Node | None:
-        """Who really leads: one of a side that is a majority of all voters (who is outside is on side 0)."""
+        """The true leader: a server on the side with a majority of voters. Outside peers are on side 0."""
         for side in (0, 1):
             there = self.side(side)
             count = len(there) + (len(self.outside) if side == 0 else 0)
@@ -93,22 +93,22 @@ class Truth:
 
 
 class Dice:
-    """A number, taken apart: many small draws out of a single one of Hypothesis, which is slow at many."""
+    """Splits one large Hypothesis draw into many small ones, because many separate draws are slow."""
 
     def __init__(self, number: int) -> None:
         self._left = number
 
     def below(self, limit: int) -> int:
-        """0 to `limit` - 1; with the dice used up, 0."""
+        """A number from 0 to `limit` - 1; 0 once the entropy is used up."""
         self._left, found = divmod(self._left, limit)
         return found
 
 
 def truth_of(number: int) -> Truth:
-    """A cluster of three or five out of one number."""
+    """Derive a cluster of three or five from one number."""
     dice = Dice(number)
     count = 3 + 2 * dice.below(2)
-    lost = (0, 0, 4, 8)[dice.below(4)]  # in tenths, how likely each has lost what it stored
+    lost = (0, 0, 4, 8)[dice.below(4)]  # each server's chance of data loss, in tenths
     names = [f"bao-{place}" for place in range(count)]
     nodes = tuple(
         Node(
@@ -131,7 +131,7 @@ def truth_of(number: int) -> Truth:
     return Truth(nodes, dead, outside, autopilot=dice.below(5) != 1)
 
 
-# of a large number Hypothesis mostly draws the low digits, and of bytes every one
+# Draw bytes, which are uniform; with a large integer Hypothesis mostly varies the low digits.
 truths = st.binary(min_size=24, max_size=24).map(lambda drawn: truth_of(int.from_bytes(drawn)))
 
 
@@ -160,7 +160,7 @@ def status(truth: Truth, node: Node) -> Status:
 
 
 def raft(truth: Truth, node: Node) -> Raft:
-    """The leader's view is true; a deluded one remembers that all was well."""
+    """The leader's view is accurate; a stale leader still reports a healthy cluster."""
     leads = node is truth.leader
     peers = tuple(
         Peer(name, f"{name}.x:8201", voter=True, leader=leads and name == node.name) for name in truth.voters
@@ -208,7 +208,7 @@ def evidence(truth: Truth) -> Evidence:
 
 
 def _with_files(truth: Truth, node: Node, member: MemberEvidence) -> MemberEvidence:
-    """What is read only where nobody leads."""
+    """Add the evidence that is only collected when there is no leader."""
     if not node.alive:
         claim = Known("pv", "api") if node.data else Absent("there is no claim")
         return replace(member, claim=claim if node.readable else Unread("403"))
@@ -240,7 +240,7 @@ requests = st.builds(
 
 
 def check(truth: Truth, request: RepairRequest) -> RepairPlan:
-    """What is planned, which loses nothing."""
+    """Plan a repair, assert that it loses nothing, and return the plan."""
     shown = evidence(truth)
     plan = planned(shown, request)
     leader = truth.leader
@@ -280,11 +280,11 @@ def check(truth: Truth, request: RepairRequest) -> RepairPlan:
 
 
 def check_survivor(truth: Truth, request: RepairRequest, treatment: Treatment) -> None:
-    """By name and force, after all that is left anywhere was captured, and nobody who is left holds more."""
+    """A survivor is chosen only by name with --force, after all data is captured, and if none has more."""
     assert truth.leader is None, "never beside somebody who leads"
     assert (request.instance, request.force, request.escrow) == (treatment.target.ordinal, True, True)
     survivor = next(node for node in truth.nodes if node.name == treatment.target.member)
-    if survivor.voter:  # one that was taken out cannot know who came after it
+    if survivor.voter:  # a removed server cannot know the later peers
         assert not truth.outside + truth.dead, "a peer that is no member may hold what nobody else does"
     kinds = [act.kind for act in treatment.acts]
     first_loss = next(
@@ -309,7 +309,7 @@ def test_no_plan_loses_an_acknowledged_entry(truth: Truth, request: RepairReques
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_no_plan_of_very_many_loses_an_acknowledged_entry() -> None:
-    """Drawn here: at so many Hypothesis spends most of the time on remembering which it had."""
+    """Drawn without Hypothesis, whose bookkeeping would dominate at this count."""
     rolls = sweeps.dice()
     count, done = sweeps.size(10_000, 100_000), 0
     for _ in range(count):
@@ -327,10 +327,9 @@ def test_no_plan_of_very_many_loses_an_acknowledged_entry() -> None:
 @settings(max_examples=500, deadline=None)
 @given(truths, requests, st.integers(0, 4))
 def test_hiding_a_member_never_makes_a_plan_bolder(truth: Truth, request: RepairRequest, hidden: int) -> None:
-    """Whoever is treated with less known was treated with more known too.
+    """A member that is repaired with less evidence is also repaired with more.
 
-    Not where escrow is declined: then a stray that is seen, and would be lost, stops the whole run, also for
-    members that it is not about.
+    Except with --no-escrow: there a visible stray member whose data would be lost stops the whole run.
     """
     less = replace(
         truth,
@@ -347,7 +346,7 @@ def test_hiding_a_member_never_makes_a_plan_bolder(truth: Truth, request: Repair
 
 
 def test_the_model_does_plan_something() -> None:
-    """A model in which nothing is ever done would prove nothing."""
+    """Guards against vacuous tests: the model must produce plans."""
     whole = Truth(
         tuple(
             Node(
@@ -372,8 +371,8 @@ def test_the_model_does_plan_something() -> None:
 
 
 def test_the_model_does_begin_clusters_anew() -> None:
-    """And with luck often enough: a model in which it never happens would prove nothing about it."""
-    rolls = random.Random(7)  # noqa: S311  no secret
+    """Guards against vacuous tests: random clusters must reach a forced recovery often enough."""
+    rolls = random.Random(7)  # noqa: S311  not for security
     begun = 0
     for _ in range(2000):
         truth = truth_of(rolls.getrandbits(192))

@@ -1,4 +1,4 @@
-"""What every engine must keep on real servers, kept by vault on three of OpenBao."""
+"""The real-server conformance tests for vault, on three OpenBao members."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class BaoSite(Site):
 
 @contextmanager
 def sealed(site: BaoSite) -> Iterator[BaoSite]:
-    """A standby that was started again, and nobody to unseal it."""
+    """A restarted standby that stays sealed."""
     standby = next(pod for pod in site.lab.pods if pod != site.bao.leader())
     site.lab.operator_down()
     try:
@@ -77,7 +77,7 @@ def sealed(site: BaoSite) -> Iterator[BaoSite]:
 
 @contextmanager
 def taken_out(site: BaoSite) -> Iterator[BaoSite]:
-    """A standby that is no peer any more, and runs on."""
+    """A standby that was removed as a peer but keeps running."""
     leader = site.bao.leader()
     stray = next(pod for pod in site.lab.pods if pod != leader)
     site.bao.call("POST", "sys/storage/raft/remove-peer", {"server_id": stray}, leader)
@@ -86,7 +86,7 @@ def taken_out(site: BaoSite) -> Iterator[BaoSite]:
         yield site
     finally:
         if not site.bao.triage().healthy:
-            # nobody has healed it: with nothing on its volume it joins by itself
+            # If no repair ran, wipe its volume so that it rejoins by itself.
             site.lab.chaos.lose_pvc(stray, f"data-{stray}")
 
 

@@ -1,4 +1,4 @@
-"""A majority is lost for good: one survivor goes on, by force, after all that is left was captured."""
+"""After a permanent loss of quorum, one survivor is forced to continue once all data is captured."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ AT_LENGTH = (pytest.mark.long, pytest.mark.timeout(1800))
 
 
 def lost(world: World | None = None) -> Stage:
-    """bao-1 and bao-2 came back empty; bao-0 alone holds anything."""
+    """bao-1 and bao-2 came back empty; only bao-0 has data."""
     stage = Stage(world or World())
     stage.world.lose("bao-1", "bao-2")
     return stage
@@ -45,7 +45,7 @@ def triaged(stage: Stage) -> TriageReport:
 
 
 def touched(stage: Stage) -> list[str]:
-    """What was changed, beside the Lease and the journal."""
+    """The changes made, apart from the Lease and the journal."""
     ours = (LEASES.plural, CONFIG_MAPS.plural)
     writes = [write for write in stage.api.writes if write.split()[1] not in ours]
     return writes + [f"peers.json on {name}" for name in stage.world.told]
@@ -147,7 +147,7 @@ def test_the_survivor_goes_on_and_the_empty_ones_join_it() -> None:
 
 
 def test_what_was_captured_can_be_exported_and_a_restore_of_it_says_how() -> None:
-    """Nothing that a repair saves lies in the repository out of reach."""
+    """Everything that a repair saves can be retrieved from the repository."""
     stage, store = lost(), FakeRepository()
     run(stage, store, instance=0, force=True)
     layout = ENGINE.info.capture
@@ -216,11 +216,11 @@ def test_who_is_down_and_has_no_claim_is_gone() -> None:
 @pytest.mark.parametrize(
     "change",
     [
-        lambda w: w.voters.append("elsewhere"),  # a voter outside of the set: it may be well
+        lambda w: w.voters.append("elsewhere"),  # a voter outside the StatefulSet may be healthy
         lambda w: (
             setattr(w.servers["bao-0"], "cluster_id", "c-2") or setattr(w.servers["bao-1"], "address", "x")
         ),
-        lambda w: setattr(w.servers["bao-1"], "address", "https://bao-0:8200"),  # cannot be asked
+        lambda w: setattr(w.servers["bao-1"], "address", "https://bao-0:8200"),  # unreachable
     ],
 )
 def test_as_long_as_somebody_is_not_known_to_be_gone_nothing_is_decided(change: Any) -> None:
@@ -264,7 +264,7 @@ def test_a_peers_json_of_somebody_else_stops_it_and_is_left_alone() -> None:
 @pytest.mark.parametrize(
     "change",
     [
-        lambda w: setattr(w.servers["bao-0"], "index", 51),  # its log goes on: somebody leads
+        lambda w: setattr(w.servers["bao-0"], "index", 51),  # its log grows, so there is a leader
         lambda w: setattr(w.servers["bao-1"], "address", "https://bao-0:8200"),
     ],
 )
@@ -279,7 +279,7 @@ def test_a_cluster_that_changes_after_the_plan_is_left_alone(change: Any) -> Non
 
 
 def die_at(stage: Stage, store: FakeRepository, last: int, *, once: bool = False) -> bool:
-    """One repair whose process ends at that call, or whose call fails once; False when it came to none."""
+    """Run a repair that is killed at call `last`, or fails there `once`; False if it never got that far."""
     seen = 0
 
     def die(_call: str) -> None:
@@ -307,7 +307,7 @@ def next_run(stage: Stage) -> Stage:
 @pytest.mark.parametrize("once", [False, True], ids=["dies", "fails"])
 @pytest.mark.parametrize("step", [41, pytest.param(sweeps.stride(8), marks=AT_LENGTH, id="long")])
 def test_whatever_call_fails_or_is_the_last_leaves_what_the_next_repair_ends(step: int, once: bool) -> None:
-    """Every call of the API in turn (every forty-first in the quick run)."""
+    """Every API call in turn (every 41st in the quick run)."""
     at = 0
     while die_at(stage := lost(), store := FakeRepository(), at, once=once):
         later = next_run(stage)

@@ -1,4 +1,4 @@
-"""On three real OpenBao servers, with the roles and the policies that are shipped, and nothing more."""
+"""Three real OpenBao servers, with only the shipped roles and policies."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_doctor_says_what_the_token_is_enough_for(key: str, words: str, bao: Bao
 def test_the_token_shows_in_no_process_and_no_file_of_the_pod(bao: Bao) -> None:
     data = bao.lab.client.call("GET", "/api/v1/namespaces/vault/secrets/hasteward-vault")["data"]
     token = base64.b64decode(data["token"])
-    # small files only: the checkout, with the server's program in it, may be mounted below these folders
+    # Small files only: the checkout, with the server binary, may be mounted under these folders.
     look = (
         "i=0; while [ $i -lt 120 ]; do cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ 2>/dev/null;"
         " find /dev/shm /tmp /home -xdev -type f -size -2048 -exec cat {} + 2>/dev/null;"
@@ -171,7 +171,7 @@ def test_after_the_leader_was_killed_the_new_one_is_dumped_with_all_that_was_wri
 
 @pytest.mark.long
 def test_a_snapshot_that_is_not_whole_is_refused_by_the_server_too(bao: Bao) -> None:
-    """What we rely on: the server takes nothing before the archive's own sums fit."""
+    """We rely on the server to verify the archive's checksums before it installs anything."""
     store = FakeRepository()
     result = bao.backup(store)
     whole = store.files[result.snapshot]

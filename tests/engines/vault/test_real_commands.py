@@ -1,4 +1,4 @@
-"""The commands as a person types them, on three real servers: secrets and bad input."""
+"""The command line on three real servers: secrets and bad input."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ WHERE = ("-e", "vault", "-c", "bao", "-n", "vault")
 
 @pytest.fixture
 def tool(bao: Bao, tmp_path: Path) -> Iterator[Hasteward]:
-    """The command line, its repository made; what restores kept is removed afterwards."""
+    """The command line with an initialized repository; data kept by restores is removed afterwards."""
     word = f"canary-{secrets.token_hex(8)}"
     with Hasteward.on(bao.lab, tmp_path, context="repair", password=word) as made:
         cheap_repository(made.repository, word)
@@ -35,7 +35,7 @@ def token_of(bao: Bao, key: str) -> str:
 
 
 def test_no_command_shows_or_leaves_a_secret(bao: Bao, tool: Hasteward) -> None:
-    """In no process, here or in the pods, and in nothing that was said, written or recorded."""
+    """Searches all processes, on the host and in the pods, and all output, files and records."""
     leader = bao.leader()
     bao.put("bird", row := f"canary-{secrets.token_hex(8)}", leader)
     token = tool.folder / "token"
@@ -73,7 +73,7 @@ def test_no_command_shows_or_leaves_a_secret(bao: Bao, tool: Hasteward) -> None:
         assert found.stdout == b"", pod
 
 
-#: what is wrong, how the command ends, and what it says
+#: bad arguments, exit code, expected message
 BAD = {
     "no such cluster": (("-c", "nope"), 3, "there is no StatefulSet vault/nope"),
     "a token instead of its place": (("--token-from", "s.typed"), 3, "the value given is not a valid SOURCE"),
@@ -81,7 +81,7 @@ BAD = {
     "no such key": (("--token-from", "secret:hasteward-vault/nope"), 21, "has no key nope"),
     "no such file": (("--token-from", "file:/nope"), 21, "the token file /nope cannot be read"),
     "no such role": (("--token-from", "kubernetes:nope"), 21, "could not be read"),
-    # the shipped role is bound in one namespace, so that is what is missing
+    # The shipped role is bound in only one namespace, so the error is about permissions.
     "no such namespace": (("-n", "nope"), 4, "not allowed in namespace nope"),
     "unknown flag": (("--nope",), 2, "nope"),
     "no repository": (("--backups-path", "/nope/at/all"), 10, "/nope/at/all"),
@@ -95,7 +95,7 @@ READS = {"get", "list", "watch"}
 
 
 def changes(bao: Bao) -> list[str]:
-    """What was changed in the cluster; an exec and a question about one's own rights change nothing."""
+    """The write requests to the API, without execs and access reviews."""
     return [
         f"{row['verb']} {row['resource']}"
         for row in bao.lab.audit()

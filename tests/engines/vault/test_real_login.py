@@ -1,4 +1,4 @@
-"""Every way to a token, and a leader that was asleep while another was elected; on real servers."""
+"""All ways to obtain a token, and a leader that was frozen during an election; on real servers."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def test_the_servers_own_account_logs_in_and_its_token_is_revoked_afterwards(bao
 
     bao.until(lambda found: found.healthy)
     assert bao.get("by", bao.leader()) == "login"
-    # the token that took the snapshot is in it, and lives again until its time is over
+    # The token that took the snapshot is part of it, so the restore revives it until it expires.
     assert len(accessors(bao) - before) <= 1
 
 
@@ -86,7 +86,7 @@ def test_a_token_in_the_servers_container_is_used_there(bao: Bao, path: str) -> 
 
 
 def test_a_leader_that_slept_through_a_failover_is_not_believed_when_it_wakes(bao: Bao) -> None:
-    """It takes itself for the leader until it hears of the new term; nothing written meanwhile is lost."""
+    """It believes it leads until it learns of the new term; no write made meanwhile is lost."""
     chaos = Chaos(bao.lab)
     old = bao.leader()
     bao.put("term", "old", old)

@@ -1,4 +1,4 @@
-"""Troubles that take minutes, on real servers: members lost for good, a majority lost, another cluster."""
+"""Slow cases on real servers: permanently lost members, a lost majority, another cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytes
 
 @pytest.fixture
 def bao() -> Iterator[Bao]:
-    """A cluster of its own for every trouble."""
+    """A new cluster for each test."""
     with Lab.up(part="openbao", cluster="bao", namespace="vault", volume_size="256Mi") as lab:
         yield Bao(lab)
 
@@ -85,7 +85,7 @@ def test_two_of_three_down_is_told_and_what_is_left_can_be_saved(bao: Bao) -> No
 
 
 def test_with_the_majority_lost_for_good_a_survivor_goes_on_by_force_and_the_others_join_it(bao: Bao) -> None:
-    """Two of three are gone: down first, which decides nothing; then their claims are deleted."""
+    """Two of three are lost: first only down, which decides nothing; then their claims are deleted."""
     leader = bao.leader()
     others = [f"bao-{number}" for number in range(3) if f"bao-{number}" != leader]
     ordinal = int(leader[-1])

@@ -1,4 +1,4 @@
-"""Who may hold something that nobody else has is captured first, and nobody's majority is taken away."""
+"""A member that may hold unique data is captured first, and no repair removes the quorum."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hasteward.testing.repository import FakeRepository
 
 
 def touched(stage: Stage) -> list[str]:
-    """What was changed, beside the Lease and the journal."""
+    """The API writes, apart from the Lease and the journal."""
     ours = (LEASES.plural, CONFIG_MAPS.plural)
     return [write for write in stage.api.writes if write.split()[1] not in ours]
 
@@ -42,8 +42,8 @@ def test_a_dead_peer_is_taken_out_and_the_majority_has_room_again() -> None:
 @pytest.mark.parametrize(
     "change",
     [
-        lambda w: w.contact.clear(),  # it is heard of: a server outside of the set
-        lambda w: setattr(w, "allowed", {"configuration", "remove"}),  # nobody knows whether it is
+        lambda w: w.contact.clear(),  # it is in contact: a live server outside the StatefulSet
+        lambda w: setattr(w, "allowed", {"configuration", "remove"}),  # its contact status is unknown
     ],
 )
 def test_a_peer_that_may_be_alive_is_not_taken_out(change: Any) -> None:
@@ -217,7 +217,7 @@ def test_a_member_that_comes_back_sealed_is_left_to_who_has_the_keys() -> None:
 
 @pytest.mark.parametrize("step", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_a_process_that_dies_at_any_call_leaves_a_cluster_that_the_next_repair_heals(step: int) -> None:
-    """Every call of the API in turn (every seventh in the quick run) is the last one of a process."""
+    """Kills the run at every API call in turn (every seventh in the quick run)."""
     at = 0
     while True:
         world = World(voters=["bao-0", "bao-1"])

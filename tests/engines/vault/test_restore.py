@@ -135,7 +135,7 @@ def test_a_broken_upload_leaves_the_old_data_or_the_new(
 
 
 def test_bytes_that_are_not_the_proven_ones_are_never_installed(stage: Stage, store: FakeRepository) -> None:
-    """The archive's end is held back until the repository has delivered every byte and it was compared."""
+    """The end of the archive is held back until every byte from the repository has been verified."""
     data_id = next(s.id for s in store.listed if s.tags.type == "backup")
     for at in (600, 4000, len(store.files[data_id]) - 1500):
         damaged = bytearray(store.files[data_id])

@@ -272,7 +272,7 @@ def test_a_cluster_that_is_not_there_is_the_users_error_and_names_those_that_are
 
 
 def test_no_single_failing_call_makes_the_verdict_bolder() -> None:
-    """Whatever one call cannot read, the cluster is not called healthy by it."""
+    """Whichever call fails, the cluster is not reported as healthy because of it."""
     count = 0
     while True:
         stage = Stage()

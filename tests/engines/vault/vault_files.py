@@ -1,4 +1,4 @@
-"""The files of a Raft server, small: just enough of BoltDB for what the engine reads in them."""
+"""Builds small Raft storage files, with just enough of BoltDB for the engine's reader."""
 
 from __future__ import annotations
 

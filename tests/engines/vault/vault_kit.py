@@ -1,4 +1,4 @@
-"""A Raft cluster in memory that answers the engine's scripts, with its truth in plain sight."""
+"""An in-memory Raft cluster that answers the engine's scripts and exposes its true state."""
 
 from __future__ import annotations
 
@@ -86,15 +86,15 @@ class Server:
     applied: int = 50
     active_since: str = "2026-11-25T01:00:00Z"
     storage: str = "raft"
-    #: MiB of a file system of 1000, which it may share
+    #: free MiB on a file system of 1000 MiB, which may be shared
     free: int = 900
-    #: the bytes of vault.db; None if it is not there
+    #: the size of vault.db; None if it is missing
     stored: int | None = 2**20
     address: str = "https://127.0.0.1:8200"
-    #: whom its Raft configuration marks as the leader; empty for nobody
+    #: the leader according to its Raft configuration; empty if none
     marks: str = "bao-0"
     running: bool = True
-    #: where its log ends
+    #: term and index of its last log entry
     term: int = 3
     index: int = 50
 
@@ -120,7 +120,7 @@ class World:
     replicas: int = 3
     installed: list[tuple[bytes, bool]] = field(default_factory=list)
     refuses: str = ""
-    #: what the CLI fails with after the server has taken the snapshot
+    #: an error that the CLI reports after the server has accepted the snapshot
     unanswered: str = ""
     kept: dict[str, bytes] = field(default_factory=dict)
     temporary: int = 1000
@@ -240,7 +240,7 @@ class World:
     def _restore(self, _server: Server, words: list[str], stdin: bytes) -> Result:
         if "restore" not in self.allowed:
             return _not_installed(403, "permission denied")
-        # As the server does it: what does not unpack to a whole archive is refused and changes nothing.
+        # Like the server, refuse an incomplete archive without changing anything.
         found = Archive()
         try:
             unpacked = zlib.decompressobj(wbits=31).decompress(stdin)
@@ -290,14 +290,14 @@ class World:
         return Result(b"removed\n")
 
     def lose(self, *names: str) -> None:
-        """These come back empty, and nobody leads any more."""
+        """Wipe these servers, which leaves the cluster without a leader."""
         for name in names:
             self.servers[name].initialized, self.servers[name].sealed = False, True
         for server in self.servers.values():
             server.active, server.follows, server.marks = False, "", ""
 
     def _starts_alone(self, name: str) -> None:
-        """It finds itself the only peer; who is empty joins it."""
+        """Start a server from its peers.json as the only peer; empty servers join it."""
         self.voters, self.others = [row["id"] for row in json.loads(self.told.pop(name))], []
         self.servers[name].active = True
         for server in self.servers.values():
@@ -307,7 +307,7 @@ class World:
                 server.committed = server.applied = self.servers[name].index
 
     def deleted(self, api: FakeKubernetes, what: str, name: str) -> None:
-        """What the StatefulSet does: a pod comes back, on the claim that is left or on a new one."""
+        """Recreate a deleted pod as the StatefulSet would, on its old claim or a new one."""
         if what != "pods" or name not in self.servers:
             return
         server = self.servers[name]
@@ -424,13 +424,13 @@ class Stage:
         return later
 
     def fresh(self) -> Stage:
-        """The same world, a later run."""
+        """A later run on the same world, with a new API server."""
         later = Stage(self.world, self.options)
         later.context = replace(later.context, run=Run("r2", START))
         return later
 
 
 def run(stage: Stage, store: FakeRepository | None = None, **request: Any) -> RepairResult:
-    """A repair; what must be captured is, if there is a store."""
+    """Run a repair, with escrow if a store is given."""
     wanted = RepairRequest(escrow=store is not None, **request)
     return repair(ENGINE, stage.context, CLUSTER, store, wanted)

@@ -1,4 +1,4 @@
-"""The lab's OpenBao cluster as an administrator and as hasteward see it."""
+"""Helpers for the lab's OpenBao cluster."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Bao:
         self._runs = 0
 
     def call(self, method: str, path: str, body: Any = None, pod: str = "bao-0") -> Any:
-        """A call as root, straight at a pod."""
+        """Call a pod's API directly with the root token."""
         asked = {"pod": pod, "method": method, "path": path, "body": body}
         return self.lab.client.lab("POST", "openbao", asked)
 
@@ -69,7 +69,7 @@ class Bao:
         return restore(ENGINE, self.context(**access), CLUSTER, store, request)
 
     def until(self, holds: Callable[[TriageReport], bool], seconds: float = 60) -> TriageReport:
-        """Triage again and again until something holds."""
+        """Repeat triage until `holds` is true of its report."""
         clock = SystemClock()
         deadline = clock.monotonic() + seconds
         while not holds(report := self.triage()):
@@ -78,9 +78,9 @@ class Bao:
         return report
 
     def repair(self, store: FakeRepository, **request: Any) -> RepairResult:
-        """As the account for repairs."""
+        """Run a repair under the repair role."""
         return repair(ENGINE, self.context(), CLUSTER, store, RepairRequest(**request))
 
     def leader(self) -> str:
-        """Who leads; fails when nobody is proven to."""
+        """The name of the proven leader."""
         return str(self.triage().details["leader"])

@@ -1,4 +1,4 @@
-"""A restore drill of a real MariaDB: no difference where there is none, and what differs is named."""
+"""A restore drill of a real MariaDB reports no false differences, and names the real ones."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_changed_cell_in_a_snapshot_is_named(steward: Any) -> None:
     assert ": rows of table " in result.differences[0]
 
 
-#: what needs the settings of its server, and what a server does not give back to the letter
+#: Objects that depend on server settings, or whose definition the server does not return verbatim.
 SPECIAL = f"""CREATE DATABASE app; USE app;
 CREATE TABLE wide ({", ".join(f"c{n} CHAR(250) NOT NULL DEFAULT 'x'" for n in range(40))}) CHARSET latin1;
 INSERT INTO wide () VALUES ();
@@ -66,7 +66,7 @@ SET timestamp = 1700000000; CREATE EVENT past ON SCHEDULE AT '2024-01-01' DO SEL
 
 @pytest.fixture(scope="module")
 def special(tmp_path_factory: pytest.TempPathFactory) -> Any:
-    """hasteward with a backup of a server that is not set up as usual."""
+    """hasteward with a backup of a server that has non-default settings."""
     settings = ("--innodb-page-size=32k", "--div-precision-increment=12")
     server = standalone_kit.MariaDB(Path(tempfile.mkdtemp(prefix="hsd-")), options=settings, fixed=settings)
     try:

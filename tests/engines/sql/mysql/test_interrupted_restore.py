@@ -1,5 +1,5 @@
 # ruff: noqa: S608 - statements of a test
-"""A restore that dies anywhere leaves old data live, or new, once the next run has put it in order."""
+"""After a restore is killed at any point, the next run leaves either the old or the new data live."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_dying_at_any_command_of_a_restore_leaves_old_or_new(tiny: Any, steward:
 def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_nothing(
     tiny: Any, steward: Any, step: int
 ) -> None:
-    """The schema has its own name from the first moment on, and what is half of it is never taken for it."""
+    """The schema is loaded under its final name, but a half-loaded one is never taken for complete."""
     tiny.sql("CREATE USER clerk@localhost; GRANT SELECT ON tiny.* TO clerk@localhost")
     good, granted = tiny.content("tiny"), tiny.sql("SHOW GRANTS FOR clerk@localhost")
     steward.backup()
@@ -92,7 +92,9 @@ def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_asid
     "everywhere", [False, pytest.param(True, marks=[pytest.mark.long, pytest.mark.timeout(1800)])]
 )
 def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: Any, everywhere: bool) -> None:
-    """One of them restored and the other not is what never was, also where nothing is to be kept."""
+    """A dump with only one schema restored would record a state that never existed, even with
+    --no-keep-old.
+    """
 
     def live() -> tuple[Any, Any]:
         return tiny.content("tiny"), tiny.content("twin")
@@ -107,7 +109,7 @@ def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: A
     steward.backup()
     good, alive = live(), steward.host
     spoil()
-    # before each command, how many schemas have their old table: that tells which commands are the swaps
+    # Count the schemas that still have their old table before each command, to locate the swaps.
     old = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME = 'b' AND TABLE_SCHEMA LIKE 't%'"
     unswapped: list[int] = []
     steward.host = standalone_kit.Watched(alive, lambda _argv: unswapped.append(int(tiny.sql(old))))
@@ -148,7 +150,7 @@ def test_accounts_get_their_grants_from_the_run_after_one_that_restored_only_a_p
     alive = steward.host
 
     def spoil_the_second(_argv: Any) -> None:
-        """Once the first swap has begun. A table with a trigger cannot change its schema."""
+        """Once the first swap has begun, add a trigger: a table with one cannot move to another schema."""
         names = tiny.schemas()
         if any(name.startswith("hasteward_old_") for name in names):
             for new in (name for name in names if name.endswith("_2")):
@@ -177,7 +179,7 @@ def schema(*tables: str) -> Schema:
         (b"swapping", schema(WAITING), Remedy.BACK),
         (b"swapping", schema(SWAPPED, "t"), Remedy.FORWARD),
         (b"swapping", schema(SWAPPED), Remedy.FORWARD),
-        # somebody has been at it: what holds tables is not dropped as an empty one
+        # Someone added tables, so it must not be dropped as if it were empty.
         (b"swapping", schema("t"), Remedy.FORWARD),
         (b"swapping", schema(), Remedy.BACK),
     ],
@@ -193,7 +195,7 @@ def test_the_table_that_the_swap_renames_tells_which_side_is_live(
 @pytest.mark.servers
 @pytest.mark.wide
 def test_a_drop_of_the_emptied_schema_that_fails_halfway_costs_no_program(tiny: Any, steward: Any) -> None:
-    """With a file of somebody else in its folder, the server drops the tables and then fails."""
+    """With a foreign file in the schema's directory, the server drops the tables and then fails."""
     steward.backup()
     good, alive = tiny.content("tiny"), steward.host
     data = tiny.folder / "data"

@@ -42,7 +42,7 @@ def quoted(value: bytes) -> bytes:
 
 
 def written(rows: list[tuple[bytes, bytes]], kind: bytes, dice: random.Random) -> bytes:
-    """The rows in a random order, in one of the ways of the dump programs and their options."""
+    """Render the rows in random order, in one of the notations that the dump programs use."""
     binary = [quoted, lambda one: b"_binary " + quoted(one), lambda one: b"0x" + one.hex().encode()]
     second = dice.choice(binary) if kind == b"blob" else quoted
     each = [b"(%b,%b)" % (quoted(a), second(b)) for a, b in dice.sample(rows, len(rows))]
@@ -58,7 +58,7 @@ def written(rows: list[tuple[bytes, bytes]], kind: bytes, dice: random.Random) -
 
 @pytest.mark.parametrize("kind", [b"text", b"blob"])
 def test_rows_are_the_same_in_any_order_and_notation_and_every_changed_value_shows(kind: bytes) -> None:
-    dice = random.Random(1)  # noqa: S311 - no secret
+    dice = random.Random(1)  # noqa: S311 - not for security
     pieces = [b"\\", b"'", b"),(", b";\n", b"\0", b"s", b"q", b"n", b"0x", b",", b"\xe4", b'"', b"NULL"]
     for _ in range(200):
         rows = [

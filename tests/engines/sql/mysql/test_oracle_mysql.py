@@ -151,7 +151,7 @@ def test_accounts_without_a_host_and_views_over_what_was_dropped_come_back(
 def test_an_account_whose_plugin_the_server_lacks_is_named_and_costs_no_other(
     mysql: MySQL, steward: Any
 ) -> None:
-    """As one with mysql_native_password does in MySQL 9, where none can be made."""
+    """Stands in for mysql_native_password on MySQL 9, where such an account cannot be created."""
     mysql.sql(
         "INSTALL PLUGIN mysql_no_login SONAME 'mysql_no_login.so'; CREATE DATABASE shop;"
         "CREATE USER early IDENTIFIED WITH mysql_no_login; CREATE USER late IDENTIFIED BY 'not-a-secret';"
@@ -170,7 +170,7 @@ def test_an_account_whose_plugin_the_server_lacks_is_named_and_costs_no_other(
 
 @pytest.mark.timeout(1800)
 def test_dying_at_any_act_of_the_swap_leaves_old_or_new(mysql: MySQL, steward: Any) -> None:
-    """MySQL renames no view, trigger or routine into another schema, so there is more in between."""
+    """MySQL cannot rename views, triggers or routines into another schema, so the swap has more steps."""
     mysql.sql(GOOD)
 
     found = die_everywhere(mysql, steward, lambda count: sweeps.some(range(count - LAST_CALLS, count + 1), 3))

@@ -1,4 +1,6 @@
-"""What ordinary databases hold, backed up and restored beside `mariadb-dump | mariadb`, object by object."""
+"""Ordinary schemas are backed up and restored, and compared object by object with `mariadb-dump |
+mariadb`.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +20,12 @@ from inventory import accounts, differences, objects
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
 ORDINARY = Path(__file__).with_name("ordinary")
 INPUTS = sorted(path.stem for path in ORDINARY.glob("*.sql"))
-#: what no server makes again, with any tool
+#: objects that no tool can recreate
 LOST = {"counted.rows_by_transaction"}
 
 
 def new_servers(number: int) -> list[Any]:
-    """So many of the same: making its system tables is the greater part of making a server."""
+    """Create identical servers; initializing the system tables is the slow part."""
     memory = Path("/dev/shm")
     base = memory if os.access(memory, os.W_OK) else Path("/tmp")
     servers = [standalone_kit.MariaDB(Path(tempfile.mkdtemp(prefix="hsw-", dir=base))) for _ in range(number)]
@@ -41,14 +43,14 @@ def new_servers(number: int) -> list[Any]:
 
 
 def stop(servers: list[Any]) -> None:
-    """End them, and leave nothing of them."""
+    """Stop the servers and remove their folders."""
     for server in servers:
         server.stop()
         shutil.rmtree(server.folder, ignore_errors=True)
 
 
 def by_the_raw_tool(source: Any, target: Any) -> dict[str, str]:
-    """What `mariadb-dump | mariadb` brings, each of them made to go on after an error."""
+    """Copy with `mariadb-dump | mariadb`, both continuing after errors; returns the target's objects."""
     options = [
         "--all-databases",
         "--routines",
@@ -72,7 +74,9 @@ def by_the_raw_tool(source: Any, target: Any) -> dict[str, str]:
 
 
 class Ways:
-    """One source, and what came of it: by the raw tool, by us into an empty server, and over live schemas."""
+    """One source, copied three ways: by the raw tools, by hasteward into an empty server, and over
+    live data.
+    """
 
     def __init__(self, secret: Path) -> None:
         self.source, self.raw, self.empty = new_servers(3)
@@ -155,7 +159,7 @@ def test_what_cannot_be_made_again_is_named(ways: Ways) -> None:
     assert "dump.broken_views" in ways.said
 
 
-#: what years of changes leave in a schema
+#: Remnants that years of schema changes leave behind.
 AGED = """SET NAMES utf8mb4; CREATE DATABASE aged; USE aged;
 CREATE TABLE t (a INT PRIMARY KEY, b INT); CREATE TABLE parent (a INT PRIMARY KEY);
 CREATE TABLE child (a INT, FOREIGN KEY (a) REFERENCES parent (a));

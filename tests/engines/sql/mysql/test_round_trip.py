@@ -37,7 +37,7 @@ def test_everything_comes_back_and_what_was_live_is_kept(shop: Any, steward: Any
 def test_borgmatic_1303_accounts_that_are_missing_come_back_and_the_others_keep_their_password(
     shop: Any, steward: Any
 ) -> None:
-    """Dumps of everything hold `mysql.global_priv`: restored elsewhere, they replaced the root account."""
+    """A full dump contains `mysql.global_priv`; restoring it elsewhere would replace the root account."""
     root = "SHOW CREATE USER root@localhost"
     grants = shop.sql("SHOW GRANTS FOR 'clerk'@'%'; SHOW GRANTS FOR reader; SHOW CREATE USER 'clerk'@'%'")
     steward.backup()
@@ -58,7 +58,7 @@ def test_borgmatic_1303_accounts_that_are_missing_come_back_and_the_others_keep_
 def test_the_stored_file_replays_with_the_plain_client_and_holds_nothing_that_breaks_a_server(
     shop: Any, steward: Any
 ) -> None:
-    """A dump of everything stopped half way at tables of the server itself."""
+    """Replaying a dump that includes the server's system tables would stop midway."""
     before = shop.content(*BOTH)
     result = steward.backup()
     stored = steward.repository.files[result.snapshot]
@@ -82,14 +82,14 @@ def test_a_schema_that_is_gone_is_made_again_and_leaves_nothing_behind(shop: Any
 def test_a_view_whose_table_was_dropped_stops_neither_the_restore_nor_the_next_backup(
     shop: Any, steward: Any
 ) -> None:
-    """The very accident that one restores after: the server's own dump program fails on such a view."""
+    """A typical reason for a restore, and mariadb-dump fails on such a view."""
     shop.sql("CREATE TABLE seen (n INT); CREATE VIEW sight AS SELECT n FROM seen", "shop")
     before = shop.content("shop")
     steward.backup()
     shop.sql("DROP TABLE seen", "shop")
     steward.backup()
     assert "dump.broken_views" in steward.reporter.warnings()
-    steward.repository.listed.pop()  # that one, which cannot hold the view
+    steward.repository.listed.pop()  # drop that backup, which lacks the view
     steward.repository.listed.pop()
     steward.restore("shop")
     assert shop.content("shop") == before
@@ -156,7 +156,7 @@ def test_a_dry_run_and_a_refused_plan_touch_nothing(shop: Any, steward: Any) -> 
 
 
 def test_a_new_session_keeps_the_swap_waiting_and_everything_is_as_it_was(shop: Any, steward: Any) -> None:
-    """Somebody holds a table for good: the swap is given up, and the live schema has all it had."""
+    """A session holds a table indefinitely: the swap is abandoned and the live schema is intact."""
     steward.backup()
     before = shop.content("shop")
     holder = shop.session("BEGIN; SELECT * FROM customer; SELECT SLEEP(100)", "shop")
@@ -173,7 +173,7 @@ def test_a_new_session_keeps_the_swap_waiting_and_everything_is_as_it_was(shop: 
 def test_of_two_schemas_one_that_is_live_is_taken_back_when_the_other_cannot_be(
     shop: Any, steward: Any
 ) -> None:
-    """Nothing is dropped before all are live, so `--no-keep-old` takes no way back."""
+    """Nothing is dropped until all schemas are live, so `--no-keep-old` does not prevent the rollback."""
     steward.backup()
     shop.sql("DELETE FROM customer", "shop")
     before = shop.content(*BOTH)
@@ -238,7 +238,7 @@ def test_wrong_names_are_said_with_the_right_ones(shop: Any, steward: Any) -> No
 def test_the_password_is_in_no_process_while_a_dump_and_a_restore_run(
     shop: Any, steward: Any, tmp_path: Path
 ) -> None:
-    """Every word of every process that runs meanwhile, and every variable of it."""
+    """Scans the arguments and environment of every process meanwhile."""
     needle = standalone_kit.PASSWORD.encode()
     found: list[bytes] = []
     over = threading.Event()

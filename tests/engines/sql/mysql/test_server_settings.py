@@ -1,4 +1,4 @@
-"""What the server sets for everybody, and who asks: neither may change what a backup holds."""
+"""Neither global server settings nor the connecting account may change what a backup contains."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hasteward.domain.errors import Refused, RunFailed
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 #: the package has a function of the same name
 dump = import_module("hasteward_sql.mysql.dump")
-#: what people set for all sessions, and what it was
+#: global settings: the test value and the original
 FOR_ALL = {
     "sql_select_limit": ("1", "DEFAULT"),
     "autocommit": ("0", "1"),
@@ -102,7 +102,7 @@ def test_a_user_who_could_not_create_the_programs_of_others_again_drops_none(
 
 
 def test_one_grant_that_fails_is_named_and_costs_no_other(shop: Any, steward: Any) -> None:
-    """What was granted on a table that is not restored cannot be granted again; the next run says so too."""
+    """A grant on a table that is not restored cannot be recreated; the next run reports that too."""
     before = shop.sql("SHOW GRANTS FOR reader; SHOW GRANTS FOR 'clerk'@'%'").splitlines()
     steward.backup()
     shop.sql("DROP USER 'clerk'@'%'; DROP ROLE reader; DROP DATABASE `we-ird ``x`")
@@ -118,7 +118,7 @@ def test_one_grant_that_fails_is_named_and_costs_no_other(shop: Any, steward: An
 
 
 def test_a_replica_that_can_be_written_to_is_not_restored_into(shop: Any, steward: Any) -> None:
-    """As each cluster but one of mariadb-operator's multiCluster is."""
+    """As all but one cluster are in mariadb-operator's multiCluster."""
     steward.backup()
     shop.sql("CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = 9")
     try:
@@ -130,7 +130,7 @@ def test_a_replica_that_can_be_written_to_is_not_restored_into(shop: Any, stewar
 
 
 def test_a_volume_that_was_formatted_and_names_in_small_letters_are_no_obstacle(tmp_path: Path) -> None:
-    """As Jira and migrated servers have it; `lost+found` lies at the root of every new ext4 volume."""
+    """Jira and migrated servers use lower_case_table_names; every new ext4 volume has `lost+found`."""
     server = standalone_kit.MariaDB(
         Path(tempfile.mkdtemp(prefix="hsl-")), options=("--lower-case-table-names=1", "--log-bin=log")
     )
@@ -149,7 +149,7 @@ def test_a_volume_that_was_formatted_and_names_in_small_letters_are_no_obstacle(
         assert server.sql("SELECT id FROM shop.orders", password="") == "1\n"
         keeper.backup()
 
-        # an undo that fails is reverted there too: a table with a trigger cannot change its schema
+        # A failed undo is reverted here too: a table with a trigger cannot move to another schema.
         (kept,) = server.sql("SHOW DATABASES LIKE 'hasteward_old%'", password="").split()
         trigger = "CREATE TRIGGER {0}.own BEFORE INSERT ON {0}.orders FOR EACH ROW SET NEW.id = 1;"
         server.sql(trigger.format("shop") + trigger.format(kept), password="")
@@ -157,7 +157,7 @@ def test_a_volume_that_was_formatted_and_names_in_small_letters_are_no_obstacle(
             keeper.undo()
         assert server.sql("SHOW TRIGGERS FROM shop", password="").split()[:1] == ["own"]
 
-        # a function from before the binary log was switched on could be dropped, and not created again
+        # A function that predates the binary log could be dropped but not recreated.
         trust = "SET GLOBAL log_bin_trust_function_creators ="
         server.sql(f"{trust} 1; CREATE FUNCTION shop.f() RETURNS INT RETURN 1; {trust} 0", password="")
         for act in (keeper.restore, keeper.undo):
@@ -187,7 +187,7 @@ def test_what_option_files_tell_the_programs_changes_neither_a_backup_nor_a_rest
 
 
 def test_tables_and_rows_that_option_files_leave_out_are_named(shop: Any, steward: Any) -> None:
-    """No option takes these back."""
+    """No command line option overrides these."""
     shop.sql("CREATE TABLE `a b` (n INT); INSERT INTO `a b` VALUES (1)", "shop")
     file = shop.folder / ".my.cnf"
     plain = file.read_text()
@@ -224,7 +224,7 @@ def test_an_older_snapshot_that_drops_and_selects_its_schema_leaves_the_live_one
 def test_a_storage_engine_that_the_server_lacks_is_named(
     mariadb: Any, steward: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The packages of the tests have no engine to remove, so the dump names one that nobody has."""
+    """The test packages have no removable engine, so the dump is rewritten to name an unknown one."""
     real, script = dump.tables_argv, '"$@" | sed s/=Aria/=Gone/'
     monkeypatch.setattr(dump, "tables_argv", lambda *a, **k: ["sh", "-c", script, "sh", *real(*a, **k)])
     try:

@@ -1,4 +1,4 @@
-"""What is read out of a server's own words, and what is said to it. No server."""
+"""Parsing a server's output and building statements for it, without a server."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ def test_the_first_line_of_mariadbs_dumps_can_be_left_out() -> None:
     assert strip_sandbox(b"a;\n" + line + b"b") == b"a;\nb"
 
 
-#: as mariadb-dump 10.11 writes it; END is the end of a row, SAME is other content with the same text
+#: As mariadb-dump 10.11 writes it. END marks a row's end time; SAME is other content with the same text.
 WITH_HISTORY = rb"""
 CREATE TABLE `a` (
   `t` datetime(6) DEFAULT SAME,

@@ -1,4 +1,4 @@
-"""What MariaDB's own test suite creates, backed up and restored beside `mariadb-dump | mariadb`."""
+"""The objects of MariaDB's own test suite are backed up and restored, and compared with the raw tools."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from test_ordinary_schemas import by_the_raw_tool, new_servers, stop
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PACKAGE = "mariadb-test-data"
-#: files that create much, by the beginnings of their names
+#: name prefixes of the files that create many objects
 MUCH = ("create", "ctype_u", "events", "func_", "partition", "sp", "subselect", "trigger", "type_", "view")
-#: what the server's own tools cannot bring back: a table whose dump ends the server (10.11.19, SHOW CREATE
-#: TABLE), and letters that are two in ujis and one in utf8mb4
+#: Files that the server's own tools cannot restore: a table whose dump crashes the server (10.11.19, SHOW
+#: CREATE TABLE), and distinct ujis characters that map to the same one in utf8mb4.
 NEVER = {"partition_explicit_prune", "ctype_ujis_ucs2"}
 ENOUGH = 1500
 #: a long run loads every PART-th file
 PART = sweeps.stride(5)
-#: MySQL cannot limit the time of an INSERT, and one of this file takes very long
+#: MySQL cannot limit the duration of an INSERT, and one in this file takes very long.
 TOO_SLOW = {"subselect"}
 
 
 @pytest.fixture
 def files(tmp_path: Path) -> list[Path]:
-    """The files of the suite that is of the installed server's version; they are never kept."""
+    """Download the test suite that matches the installed server; its files are not kept."""
     fetched = subprocess.run(
         ["apt-get", "download", PACKAGE], cwd=tmp_path, capture_output=True, check=False, timeout=600
     )
@@ -46,7 +46,7 @@ def files(tmp_path: Path) -> list[Path]:
 
 
 def fill(server: Any, files: list[Path], client: str = "mariadb") -> None:
-    """Each file into a schema of its own; what a statement expects to fail fails here too."""
+    """Load each file into its own schema, ignoring the statements that are meant to fail."""
     words = [client, "--no-defaults", "-uroot", f"--socket={server.socket}", "--force"]
     words += [
         "--default-character-set=latin1",

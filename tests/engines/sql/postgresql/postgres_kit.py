@@ -19,15 +19,15 @@ from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 
-#: what holds everything that PostgreSQL can; the cnpg engine's tests have it too
+#: Test data with every kind of PostgreSQL object; the cnpg tests use it too.
 CONTENT = Path(__file__).with_name("content.sql")
 DATABASES = ("My App", "a=b", "app", 'naïve ☃ \\ "q"  x', "o'brien")
-#: the superuser by the socket as he likes, everybody else with a password from 127.0.0.1: as Debian has it
+#: As on Debian: the superuser is trusted on the socket, everyone else needs a password on 127.0.0.1.
 BY_SOCKET_ALONE = "local all postgres trust\nlocal all all reject\nhost all all 127.0.0.1/32 scram-sha-256\n"
 
-#: what some builds and versions do without; and how the content is then
+#: Queries that detect optional features, and the replacements in the content if one is missing.
 _LACKING = {
-    # up to 15 it had to be asked for, and since then it has to be declined
+    # ICU is opt-in up to PostgreSQL 15 and opt-out since.
     "SELECT CASE WHEN current_setting('server_version_num')::int < 160000 THEN setting LIKE '%--with-icu%'"
     " ELSE setting NOT LIKE '%--without-icu%' END FROM pg_config WHERE name = 'CONFIGURE'": {
         "LOCALE_PROVIDER icu ICU_LOCALE 'de-DE'": "LC_COLLATE 'C' LC_CTYPE 'C'",
@@ -51,7 +51,7 @@ def debian() -> Path | None:
 
 
 def programs_of(major: str) -> Path:
-    """The programs of a version, or a skipped test that names what brings them."""
+    """The programs of a major version; skips the test with installation advice if they are missing."""
     try:
         return Path(postgres_bin(major))
     except MissingError as missing:
@@ -60,10 +60,10 @@ def programs_of(major: str) -> Path:
 
 @dataclass
 class Postgres:
-    """A real server, run by an unprivileged user; its superuser comes by the socket with a password.
+    """A real server, run by an unprivileged user; its superuser connects by socket with a password.
 
-    `hba` replaces that: who is let in, and how. `seed` is the data directory of a server that was stopped and
-    is copied, `settings` are more words for the server's command line, `superuser` is what initdb calls him.
+    `hba` replaces pg_hba.conf, `seed` is a stopped server's data directory to copy, `settings` are extra
+    command line options, and `superuser` is the name given to initdb.
     """
 
     programs: Path
@@ -73,7 +73,7 @@ class Postgres:
     superuser: str = "postgres"
 
     def __post_init__(self) -> None:
-        # in memory: a server that makes and drops databases waits for the disk most of the time
+        # Use tmpfs: creating and dropping databases is dominated by disk waits.
         memory = Path("/dev/shm")
         self.folder = Path(
             tempfile.mkdtemp(prefix="hsp-", dir=memory if os.access(memory, os.W_OK) else "/tmp")
@@ -98,7 +98,7 @@ class Postgres:
         self.start()
 
     def start(self) -> None:
-        """Start it, by its socket alone unless its rules name an address."""
+        """Start the server; it listens on TCP only if `hba` is set."""
         address = "127.0.0.1" if self.hba else ""
         settings = (
             f"-c listen_addresses={address} -c port={self.port} -c unix_socket_directories={self.folder}"
@@ -112,14 +112,14 @@ class Postgres:
 
     @property
     def prefix(self) -> tuple[str, ...]:
-        """What makes its clients find it."""
+        """The command prefix that points clients at this server."""
         path = f"PATH={self.programs}:/usr/bin:/bin"
         return ("env", f"PGHOST={self.folder}", f"PGPORT={self.port}", path)
 
     def program(self, name: str, *options: str, text: str = "") -> str:
         """Run one of its programs as its own user."""
         first = ["setpriv", f"--reuid={self.user}", f"--regid={self.user}", "--clear-groups"]
-        # what starts the server leaves its environment to it
+        # pg_ctl passes its environment on to the server, which must not get the password.
         secret = {} if name == "pg_ctl" else {"PGPASSWORD": standalone_kit.PASSWORD}
         done = subprocess.run(
             [*(first if os.getuid() == 0 else []), str(self.programs / name), *options],
@@ -142,7 +142,7 @@ class Postgres:
         return self.program("psql", *options, "-d", conninfo(database), text=text).strip()
 
     def fill(self) -> None:
-        """Content that is hard to carry."""
+        """Load the test data, adapted to this build's features."""
         text = CONTENT.read_text(encoding="utf-8")
         for lacking, change in _LACKING.items():
             if self.psql(lacking) == "f":
@@ -151,7 +151,7 @@ class Postgres:
         self.psql(text)
 
     def content(self, *databases: str) -> dict[str, str]:
-        """Everything in some databases as pg_dump tells it, and all roles; without keys that change."""
+        """The pg_dump output of some databases and all roles, without the random restrict keys."""
         said = {
             name: self.program("pg_dump", "-U", "postgres", "-C", "-d", conninfo(name)) for name in databases
         }
@@ -162,13 +162,13 @@ class Postgres:
         }
 
     def names(self) -> list[str]:
-        """All databases but those of every server."""
+        """The databases, without the built-in ones."""
         own = "('postgres', 'template0', 'template1')"
         sql = f"SELECT datname FROM pg_database WHERE datname NOT IN {own} ORDER BY 1"  # noqa: S608  names of ours
         return self.psql(sql).splitlines()
 
     def wipe(self) -> None:
-        """Back to what initdb made."""
+        """Reset the server to its state after initdb."""
         for name in self.names():
             quoted = name.replace('"', '""')
             self.psql(f'ALTER DATABASE "{quoted}" IS_TEMPLATE false; DROP DATABASE "{quoted}" WITH (FORCE)')

@@ -27,7 +27,7 @@ from postgres_kit import Postgres, conninfo
 
 from hasteward.domain.events import Warned
 
-#: as long as a table has no name like this
+#: an alias that no table may have as its name
 _ROW = "hasteward_row"
 _RELATIONS = rf"""
 SET client_encoding = 'SQL_ASCII';
@@ -39,7 +39,7 @@ ORDER BY n.nspname, c.relname \gexec
 """  # noqa: S608  names of ours
 _EXTENSIONS = "SELECT extname, extversion, extowner::regrole FROM pg_extension ORDER BY 1;"
 _DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND datname !~ '^hasteward_' ORDER BY 1"
-#: the first superuser is there before any dump is: pg_dumpall alters him, and we leave him as he is
+#: The bootstrap superuser already exists: pg_dumpall alters it, and we leave it unchanged.
 _THERE_BEFORE = re.compile(r'^(?:psql:.*)?ERROR:  role "postgres" already exists$')
 _SUPERUSER = re.compile(r"^(?:CREATE|ALTER) ROLE postgres(?:;| WITH .*)$")
 _SETTING = re.compile(r"^ALTER ROLE .* IN DATABASE .* SET ")
@@ -48,18 +48,18 @@ _KEY = re.compile(r"^\\(?:un)?restrict ")
 
 @dataclass
 class Oracle:
-    """Makes servers of one version that are as initdb left them, and compares the two ways."""
+    """Creates fresh servers of one version, and compares our restore with `pg_dumpall | psql`."""
 
     programs: Path
     settings: str = ""
     folder: Path = field(default_factory=lambda: Path(tempfile.mkdtemp(prefix="hso-", dir="/tmp")))
     seeds: dict[str, Path] = field(default_factory=dict)
     servers: list[Postgres] = field(default_factory=list)
-    #: what our side said at the last backup
+    #: the warnings of our last backup
     warnings: tuple[str, ...] = ()
 
     def server(self, system: str = "another") -> Postgres:
-        """A new server without data; two of the same `system` have the same identity."""
+        """A new empty server; two with the same `system` share a system identifier."""
         if system not in self.seeds:
             first = Postgres(self.programs, settings=self.settings)
             first.program("pg_ctl", "-D", first.data, "-m", "fast", "-w", "stop")
@@ -81,13 +81,13 @@ class Oracle:
         )
 
     def compare(self, text: str, **options: Any) -> str:
-        """What differs between the two ways, as text; "" when nothing does. `options` are for our restore."""
+        """Diff the two methods on this SQL; "" if they agree. `options` are for our restore."""
         source = self.server("source")
         source.psql(text)
         return self.compare_server(source, **options)
 
     def compare_server(self, source: Postgres, **options: Any) -> str:
-        """The same for a server that was filled otherwise."""
+        """Like `compare`, for a server that is already filled."""
         plain, ours = self.server(), self.server()
         said = replay(plain, source.program("pg_dumpall", "-U", "postgres"))
         keeper = self.keeper(source)
@@ -110,7 +110,7 @@ class Oracle:
         return "\n".join("\n".join([title, *lines]) for title, lines in found if lines)
 
     def stop(self) -> None:
-        """End what is left and remove every folder."""
+        """Stop the remaining servers and remove their folders."""
         for server in self.servers:
             server.stop()
         self.servers.clear()
@@ -118,7 +118,7 @@ class Oracle:
 
 
 def replay(server: Postgres, text: str) -> list[str]:
-    """Run a script as psql does by itself, going on after errors. Returns those that not every server has."""
+    """Run a script with psql, continuing after errors; returns the unexpected errors."""
     words = [*server.prefix, "psql", "-X", "-q", "-o", "/dev/null", "-U", "postgres", "-d", "postgres"]
     done = subprocess.run(
         words,
@@ -133,10 +133,10 @@ def replay(server: Postgres, text: str) -> list[str]:
 
 
 def look(server: Postgres) -> dict[str, list[str]]:
-    """Everything there is in a server, by database; what belongs to none is under ""."""
+    """The full content of a server by database; global objects are under ""."""
     said = {"": server.program("pg_dumpall", "-U", "postgres", "--globals-only")}
     for name in server.psql(_DATABASES).splitlines():
-        # pg_dumpall brings the content of these two, and not what they are
+        # pg_dumpall restores the content of these two, but not their properties.
         create = [] if name in {"postgres", "template1"} else ["-C"]
         content = server.program("pg_dump", "-U", "postgres", *create, "-d", conninfo(name))
         said[name] = f"{content}\n{server.psql(_RELATIONS, name)}\n{server.psql(_EXTENSIONS, name)}"
@@ -144,9 +144,8 @@ def look(server: Postgres) -> dict[str, list[str]]:
 
 
 def _plain(text: str) -> list[str]:
-    """Without the keys that each dump has of its own, and without the password of the first superuser.
-
-    Settings of roles in a database are told as they lie in the catalog: in the order in which they were made.
+    """Normalize a dump: drop its random keys and the superuser's password, and sort the per-database role
+    settings, whose order depends on when they were created.
     """
     lines = [line for line in text.split("\n") if not _KEY.match(line) and not _SUPERUSER.match(line)]
     of_roles = sorted(line for line in lines if _SETTING.match(line))

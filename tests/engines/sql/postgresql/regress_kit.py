@@ -26,7 +26,7 @@ _SETTINGS = (
 
 
 def suite_of(major: str) -> Path:
-    """The suite of a version, fetched once from Debian's sources; or a skipped test that says why not."""
+    """The suite of a version, fetched once from Debian's sources; skips the test if that fails."""
     folder = _ROOT / ".tools" / "regress" / major
     if not (folder / "regress.so").exists():
         argv = [_ROOT / "tools" / "fetch-postgres-regress", folder, major]
@@ -43,7 +43,7 @@ def schedule(suite: Path) -> list[str]:
 
 
 def run(server: Postgres, suite: Path, files: list[str]) -> None:
-    """Run these files one after the other; their statements fail as often as they are meant to."""
+    """Run these files in order, ignoring the statements that are meant to fail."""
     here = server.folder / "regress"
     shutil.copytree(suite, here)
     (here / "results").mkdir(exist_ok=True)

@@ -1,7 +1,7 @@
-"""What `pg_dumpall | psql` brings into an empty server, our backup and restore bring too.
+"""Our backup and restore reproduce everything that `pg_dumpall | psql` does.
 
-Each file of `oracle/` is the content of a database of its own. All are compared in one go, because servers
-for each would take minutes; what differs is told with the name of its database.
+Each file in `oracle/` fills its own database. All are compared in one run, because separate servers would
+take minutes; differences are reported by database.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def oracle() -> Iterator[Oracle]:
 
 
 def script(folder: Path) -> str:
-    """All inputs as one; a name with a leading underscore is run first and is no database."""
+    """Concatenate the inputs; a file with a leading underscore runs first and gets no database."""
     text = ""
     for file in sorted(folder.glob("*.sql")):
         if not file.name.startswith("_"):

@@ -1,4 +1,4 @@
-"""What psql would bring back from a dump comes back the same by a role without rights."""
+"""Loading a dump as an unprivileged role gives the same result as loading it with psql."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hasteward.domain.events import Warned
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
-#: in one database: what depends on who loads, when, and under which settings
+#: Objects that depend on who loads them, in what order, and under which settings.
 CONTENT = """
 CREATE ROLE clerk LOGIN PASSWORD 'of-clerk'; CREATE ROLE tenant LOGIN;
 CREATE DATABASE shop OWNER clerk STRATEGY file_copy;
@@ -80,8 +80,8 @@ def test_rows_and_objects_are_what_they_were(clean: Postgres, keeper: Any, as_su
 
 
 def test_any_number_of_tables_fits_into_the_locks_of_a_server(clean: Postgres, keep: Any) -> None:
-    """psql commits after each statement; everything in one transaction ran "out of shared memory"."""
-    # the lock table has room for each possible process, and also takes whatever shared memory is left over
+    """psql commits after each statement; a single transaction would fail with "out of shared memory"."""
+    # The lock table is sized by the number of possible processes, and can also use spare shared memory.
     processes = "-c max_connections=10 -c max_wal_senders=0 -c max_worker_processes=0"
     few = Postgres(clean.programs, settings=f"-c max_locks_per_transaction=10 {processes}")
     clean.psql(
@@ -108,7 +108,7 @@ def test_any_number_of_tables_fits_into_the_locks_of_a_server(clean: Postgres, k
 
 
 def test_a_schema_public_that_was_made_anew_stays_closed(clean: Postgres, keeper: Any) -> None:
-    """The usual way to empty a database; unlike the first one, this schema grants nothing to everybody."""
+    """The usual way to empty a database; unlike the original, this schema grants nothing to PUBLIC."""
     clean.psql(
         "CREATE ROLE who; CREATE DATABASE app STRATEGY file_copy;\n\\connect app\n"
         "DROP SCHEMA public; CREATE SCHEMA public"
@@ -145,7 +145,7 @@ def test_options_that_only_a_superuser_may_give_are_named_at_backup(clean: Postg
 
 
 def test_a_table_lies_where_it_lay(clean: Postgres, keeper: Any) -> None:
-    """Also in the server's own tablespace, where the database's is another one."""
+    """Also if it is in pg_default while its database has another default tablespace."""
     clean.psql(
         "SET allow_in_place_tablespaces = on; CREATE TABLESPACE fast LOCATION '';"
         "CREATE DATABASE app TABLESPACE fast STRATEGY file_copy;\n\\connect app\n"
@@ -190,7 +190,7 @@ def test_names_of_the_whole_server_keep_their_bytes_in_a_database_of_another_enc
 def test_a_text_of_the_whole_server_in_another_encoding_is_named_at_backup(
     clean: Postgres, keeper: Any
 ) -> None:
-    """psql drops such bytes from its answers without a word."""
+    """psql silently drops such bytes from its output."""
     clean.psql("CREATE DATABASE old TEMPLATE template0 ENCODING LATIN1 LOCALE 'C' STRATEGY file_copy")
     clean.psql("SET client_encoding = 'UTF8'; COMMENT ON DATABASE old IS 'Bücher'", "old")
 

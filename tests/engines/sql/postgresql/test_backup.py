@@ -1,4 +1,4 @@
-"""What a backup of PostgreSQL does with databases that come and go, and what it says that it cannot hold."""
+"""Backing up PostgreSQL while databases are created and dropped, and warnings about what it cannot save."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide]
 def test_a_database_that_is_dropped_meanwhile_is_left_out_and_all_others_are_saved(
     app: Postgres, keeper: Any, moment: str
 ) -> None:
-    """`moment` is the command before which it goes: the first of all, for its name, for its content."""
+    """`moment` is the command before which it is dropped: the first, the one for its name, or its dump."""
     app.psql("CREATE DATABASE brief STRATEGY file_copy")
     app.psql("CREATE TABLE t AS SELECT 1 AS n", "brief")
     app.psql("CREATE DATABASE later STRATEGY file_copy")
@@ -51,14 +51,14 @@ def test_a_database_that_is_dropped_meanwhile_is_left_out_and_all_others_are_sav
 
 
 def test_unlogged_tables_are_told_though_another_database_has_gone(app: Postgres, keeper: Any) -> None:
-    """A standby is asked for them before its dump."""
+    """A standby is queried for them before its dump."""
     app.psql("CREATE UNLOGGED TABLE cache (n int)", "app")
     login = Login(HostRef(app.prefix), "postgres", password=PASSWORD)
     assert unlogged_tables(keeper.context(), login, ["gone", "app"]) == ["app: public.cache"]
 
 
 def test_rows_that_no_dump_holds_are_named_at_backup_and_before_a_restore(app: Postgres, keeper: Any) -> None:
-    """Those of a table that an extension has and does not mark as configuration."""
+    """Rows of an extension's table that is not marked as a configuration table."""
     app.psql(
         "CREATE EXTENSION hstore; CREATE TABLE jobs AS SELECT 1 AS n; CREATE TABLE empty (n int);"
         "ALTER EXTENSION hstore ADD TABLE jobs; ALTER EXTENSION hstore ADD TABLE empty",
@@ -77,7 +77,7 @@ def test_rows_that_no_dump_holds_are_named_at_backup_and_before_a_restore(app: P
 
 
 def test_settings_for_everybody_come_back_where_there_are_none(app: Postgres, keeper: Any) -> None:
-    """No dump of PostgreSQL's own holds these."""
+    """PostgreSQL's own dump programs omit these."""
     app.psql("ALTER ROLE ALL SET work_mem = '5MB'; ALTER ROLE ALL SET lock_timeout = '1h'")
     keeper.backup()
     app.psql("ALTER ROLE ALL RESET work_mem; ALTER ROLE ALL SET lock_timeout = '2h'")
@@ -95,7 +95,7 @@ def test_settings_for_everybody_come_back_where_there_are_none(app: Postgres, ke
 def test_the_superuser_may_have_another_name_and_there_may_be_no_database_postgres(
     clean: Postgres, keep: Any
 ) -> None:
-    """As images make it that are told a POSTGRES_USER: the application is the superuser."""
+    """As in images started with POSTGRES_USER, where the application is the superuser."""
     shop = Postgres(clean.programs, superuser="shop")
     try:
         shop.psql("CREATE DATABASE shop STRATEGY file_copy")
@@ -140,7 +140,7 @@ def test_the_database_postgres_is_restored_though_a_table_was_created_during_its
 
 
 def test_numbers_of_older_backups_that_no_dump_can_keep_are_not_asked_for() -> None:
-    """They counted invalid indexes, and whether somebody had dropped the schema "public"."""
+    """Older manifests count invalid indexes and the schema "public"."""
     counts = {"tables": 1, "indexes": 3, "schemas": 0}
     old = {"databases": {"app": {"counts": counts}, "busy": {"counts": None}}}
 

@@ -1,4 +1,4 @@
-"""A restore drill of a real PostgreSQL: no difference where there is none, and what differs is named."""
+"""A restore drill of a real PostgreSQL reports no false differences, and names the real ones."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from hasteward.domain.verdict import VerdictResult
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
-#: how many drills of a database that is written to
+#: the number of drills of a database under write load
 DRILLS = sweeps.size(5, 50)
-#: what a server writes otherwise when it has read it once, and rows that lie elsewhere afterwards
+#: Definitions that the server prints differently after a reload, and rows that change their location.
 REWRITTEN = """
 CREATE DATABASE written STRATEGY file_copy; \\connect written
 CREATE TABLE w (id int PRIMARY KEY, status varchar(20) CHECK (status IN ('new', 'paid', 'sent')),
@@ -54,7 +54,7 @@ def test_all_that_a_server_can_hold_comes_back_and_is_verified(clean: Any, keepe
     assert (result.result, result.differences) == (VerdictResult.VERIFIED, ())
 
 
-#: functions that do not name their schemas, in the places where a table's definition calls them
+#: Functions with unqualified names, called from table definitions.
 OF_EXTENSIONS = """
 CREATE SCHEMA geo; CREATE EXTENSION cube SCHEMA geo; CREATE EXTENSION earthdistance SCHEMA geo;
 SET search_path = public, geo;
@@ -135,7 +135,7 @@ def test_programs_of_another_version_are_refused(app: Any, keeper: Any) -> None:
             drill(keeper, programs=folder)
 
 
-#: what an application does meanwhile: rows come, change and go, and so do tables, rights and sequences
+#: Concurrent application load: it changes rows, tables, privileges and sequences.
 BUSY = """
 INSERT INTO t SELECT n, repeat(md5(random()::text), (random() * 30)::int)
   FROM generate_series({0}, {0} + 99) n;

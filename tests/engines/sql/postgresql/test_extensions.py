@@ -1,4 +1,4 @@
-"""Extensions that look at where they are made: by psql in the live database, by a restore beside it."""
+"""Extensions that depend on their database's name, which differs while a restore loads it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from postgres_kit import Postgres
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
-#: what is peculiar about two that many have: pg_cron, and the geocoder of PostGIS
+#: Stubs with the relevant behaviour of two common extensions: pg_cron and the PostGIS geocoder.
 PECULIAR = {
     "pg_cron": """
 DO $$ BEGIN
@@ -45,13 +45,13 @@ CREATE TABLE public.t AS SELECT guide.sounds('a') AS v; ALTER TABLE public.t OWN
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[Postgres]:
-    """This machine's PostgreSQL with two more extensions, which the machine itself must not have."""
+    """A private copy of the local PostgreSQL with two extra extensions."""
     debian = postgres_kit.debian()
     if debian is None:
         pytest.skip("PostgreSQL is not installed: apt-get install postgresql")
     major, root = debian.parent.name, Path(tempfile.mkdtemp(prefix="hsx-", dir="/tmp"))
     root.chmod(0o755)
-    # its programs look for everything else from where they are themselves
+    # PostgreSQL locates its other files relative to its binaries.
     programs, share = root / "lib/postgresql" / major / "bin", root / "share/postgresql" / major
     for there, here, how in (
         (debian, programs, "-r"),

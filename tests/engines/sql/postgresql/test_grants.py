@@ -1,4 +1,4 @@
-"""Owners, rights and memberships come back in short transactions, by who may give them."""
+"""Owners, privileges and memberships are restored in short transactions, by an authorized grantor."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a dump holds is the same however it arrives, and whether or not its blocks are known."""
+"""A dump's inventory is independent of its chunking, and of whether its blocks are known in advance."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_rows_are_counted_and_hashed_once(tables: list[list[bytes]], small: int,
 
 @pytest.mark.timeout(60)
 def test_a_huge_row_that_arrives_in_small_pieces_is_one_row() -> None:
-    """If it were copied for each piece, that would be terabytes."""
+    """Copying the row for each chunk would move terabytes."""
     dump = HEAD % b"t" + b"a\n" + b"x" * 40_000_000 + b"\nb\n\\.\n\n"
 
     found = read(dump, 200, {})

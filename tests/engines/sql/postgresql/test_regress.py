@@ -1,4 +1,4 @@
-"""PostgreSQL's own regression database: the strongest single input there is. Fetched, never committed."""
+"""Backs up PostgreSQL's own regression database, the richest input available. Fetched, never committed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hasteward.domain.verdict import VerdictResult
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(3600)]
 
-#: what a refusal names, and how it is dropped
+#: Patterns of the objects that a refusal names, and their DROP syntax.
 _DROPS = {
     r"(?:function|aggregate) (.*) \([^()]*\)": "ROUTINE {}",
     r"cast from (.*) to (.*)": "CAST ({} AS {})",
@@ -26,7 +26,7 @@ _DROPS = {
 
 
 def drop(named: str) -> str:
-    """The statement that drops one of them."""
+    """The statement that drops an object named in a refusal."""
     for pattern, words in _DROPS.items():
         if found := re.fullmatch(pattern, named):
             return f"DROP {words.format(*found.groups())} CASCADE;\n"

@@ -1,4 +1,4 @@
-"""What a restore says before and after it acts."""
+"""The messages of a restore, before and after it acts."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from hasteward.pipelines.catalog import backups, manifest_of
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
-#: a value of content.sql in five databases, changed
+#: Statements that damage the data of content.sql in five databases.
 DAMAGE = {
     "app": "DROP TABLE shop.parts; UPDATE shop.things SET n = 0; SELECT lo_unlink(424242)",
     "My App": "DELETE FROM ledger; SELECT setval('ledger_id_seq', 9)",
@@ -42,7 +42,7 @@ def digests(keeper: Any) -> dict[str, str]:
 
 
 def round_trip(server: Postgres, keeper: Any) -> None:
-    """Dump, damage, restore: equal by everything that pg_dump can see; and dumped again, the same dump."""
+    """Dump, damage and restore; pg_dump sees no difference, and a second dump is identical."""
     server.fill()
     before = server.content(*DATABASES)
     saved = keeper.backup()
@@ -57,7 +57,7 @@ def round_trip(server: Postgres, keeper: Any) -> None:
     assert sorted(name.split("_", 3)[3] for name in result.outcome.kept) == sorted({*DATABASES} - {"o'brien"})
     broken = next(name for name in result.outcome.kept if name.endswith("_app"))
     assert server.psql("SELECT count(*) FROM shop.things WHERE n <> 0", broken) == "0"
-    keeper.runs = 0  # the key that restricts psql is the run's
+    keeper.runs = 0  # psql's restrict key derives from the run ID
     again = keeper.backup()
     assert (again.sections, again.size) == (saved.sections, saved.size)
     assert digests(keeper) == first
@@ -102,7 +102,7 @@ def test_a_dump_is_restored_into_a_newer_version_and_not_into_an_older_one(
         there.repository = keeper.repository
         assert there.restore().outcome.restored == ("app",)
         assert newer.psql("SELECT v FROM t ORDER BY id", "app") == "one\ntwo"
-        # who had every right has those that came since: a dump for psql says GRANT ALL
+        # A role with ALL gets the privileges of the newer version too, as it would with psql's GRANT ALL.
         newer.psql("SET ROLE app; CREATE TABLE later (n int)", "app")
         for table in ("t", "later"):
             held = f"SELECT string_agg(DISTINCT grantee::regrole::text, ' ') {MAINTAINS} '{table}'"
@@ -116,7 +116,7 @@ def test_a_dump_is_restored_into_a_newer_version_and_not_into_an_older_one(
 
 @pytest.mark.long
 def test_a_limit_on_transactions_does_not_stop_a_restore(keep: Any) -> None:
-    """The server has it since 17."""
+    """transaction_timeout exists since PostgreSQL 17."""
     server = Postgres(programs_of("18"), settings="-c transaction_timeout=1s")
     try:
         server.psql("CREATE DATABASE app")
@@ -197,12 +197,12 @@ def test_what_only_a_superuser_can_create_is_refused_with_the_flag_that_does_it(
     assert "restore.as_superuser" in keeper.reporter.warnings()
 
 
-# --- who is let in ----------------------------------------------------------------------------------------
+# --- authentication ---
 
 
 @pytest.fixture
 def local_only() -> Iterator[Postgres]:
-    """A server as Debian makes it: by the socket the superuser alone, from 127.0.0.1 with a password."""
+    """A server configured as on Debian: only the superuser by socket, others by password on 127.0.0.1."""
     programs = postgres_kit.debian()
     assert programs is not None
     server = Postgres(programs, postgres_kit.BY_SOCKET_ALONE)
@@ -248,7 +248,7 @@ def test_who_cannot_see_everything_makes_no_backup(app: Postgres, keeper: Any, t
 
 
 def test_the_password_is_in_no_argument(app: Postgres, keeper: Any) -> None:
-    """MariaDB's was, in all of them; and so in ``ps`` and in the audit log of the API server."""
+    """Arguments are visible in ``ps`` and in the API server's audit log."""
     keeper.host = Noting(keeper.host)
     keeper.backup()
     keeper.restore()
@@ -260,7 +260,7 @@ def test_the_password_is_in_no_argument(app: Postgres, keeper: Any) -> None:
 
 @dataclasses.dataclass
 class Noting:
-    """A host that notes what is run."""
+    """A host that records the commands it runs."""
 
     inner: Any
     seen: list[Sequence[str]] = dataclasses.field(default_factory=list)
@@ -283,7 +283,7 @@ class Noting:
 
 
 def test_a_server_as_it_was_made_is_no_backup(postgres: Postgres, keeper: Any) -> None:
-    """An archive of nothing counted as a backup, because the program that made it said so."""
+    """The dump program succeeds on an empty server, but the result would be useless as a backup."""
     with pytest.raises(Refused, match="no user database and no tables") as caught:
         keeper.backup()
     assert "whether its volume is mounted" in caught.value.hint
@@ -296,7 +296,7 @@ def test_a_server_as_it_was_made_is_no_backup(postgres: Postgres, keeper: Any) -
 def test_borgmatic_1303_a_role_keeps_its_password_and_the_superuser_does_in_a_replay_too(
     app: Postgres, keeper: Any
 ) -> None:
-    """borgmatic #1303 and its twin: a restored dump of everything took the root account's password away."""
+    """borgmatic #1303: restoring a full dump can replace the superuser's password."""
     app.psql("ALTER ROLE app PASSWORD 'then'")
     saved = keeper.backup()
     app.psql("ALTER ROLE app PASSWORD 'now'")
@@ -369,7 +369,7 @@ def test_a_server_that_becomes_another_meanwhile_is_not_swapped(app: Postgres, k
 
 @dataclasses.dataclass
 class Another:
-    """The same host, where the server has another identity."""
+    """The same host, with a server that reports a different identity."""
 
     inner: Any
 

@@ -1,4 +1,4 @@
-"""What a server has beside its databases: a scratch server gets it, and an error names what is missing."""
+"""Server-level settings are passed to a scratch server, and an error names any that is missing."""
 
 from __future__ import annotations
 
@@ -211,7 +211,7 @@ exec "$real" "$@" """
 @pytest.mark.servers
 @pytest.mark.wide
 def test_a_dump_that_sets_a_timeout_which_the_server_lacks_loads(app: Any, keeper: Any) -> None:
-    """As that of pg_dump 17 from PostgreSQL 16 does."""
+    """As a dump of PostgreSQL 16 made by pg_dump 17 does."""
     script = """"$real" "$@" | sed 's/^SET lock_timeout = 0;$/&\\nSET later_timeout = 0;/'"""
     with wrapped(app, "pg_dump", script) as folder:
         replace(keeper, via=HostRef((*app.prefix, f"PATH={folder}:/usr/bin:/bin"))).backup()

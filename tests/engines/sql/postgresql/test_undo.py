@@ -1,4 +1,4 @@
-"""A restore of a bare PostgreSQL is taken back, whoever made it and however it ended."""
+"""A restore of a plain PostgreSQL can be undone, whichever run made it and however it ended."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide]
 OURS = "SELECT datname FROM pg_database WHERE datname ~ '^hasteward' ORDER BY 1"
 ROLES = "SELECT rolname FROM pg_roles WHERE rolname ~ '^hasteward' ORDER BY 1"
 MARKS = "SELECT count(*) FROM pg_db_role_setting WHERE array_to_string(setconfig, ',') ~ 'hasteward'"
-#: what the restore brings, and what is there before it
+#: the rows after and before the restore
 NEW, OLD = "1,2", "9"
 
 
@@ -27,7 +27,7 @@ def rows(server: Postgres, database: str = "app") -> str:
 
 @pytest.fixture
 def spoilt(app: Postgres, keeper: Any) -> Postgres:
-    """A backup of the good rows, and one other row since."""
+    """Back up the good rows, then replace them with a different one."""
     keeper.backup()
     app.psql("DELETE FROM t; INSERT INTO t VALUES (9, 'live')", "app")
     app.psql("COMMENT ON DATABASE app IS 'it''s ours'")
@@ -139,7 +139,9 @@ def test_a_dry_run_and_a_missing_yes_change_nothing(spoilt: Postgres, keeper: An
 
 
 def test_an_owner_cannot_forge_what_is_put_back(spoilt: Postgres, keeper: Any) -> None:
-    """He may rename his database and write comments and settings, but not those of the superuser in it."""
+    """An owner can rename the database and set comments and settings, but not the superuser's
+    settings in it.
+    """
     spoilt.psql(
         "ALTER ROLE app CREATEDB; SET SESSION AUTHORIZATION app;"
         'CREATE DATABASE "hasteward_old_20260102T030405Z_postgres" STRATEGY file_copy'
@@ -161,7 +163,7 @@ def test_an_owner_cannot_forge_what_is_put_back(spoilt: Postgres, keeper: Any) -
     assert spoilt.names() == ["app", name]
 
 
-# --- deaths -----------------------------------------------------------------------------------------------
+# --- kills ---
 
 
 def reset(server: Postgres) -> None:
@@ -173,7 +175,7 @@ def reset(server: Postgres) -> None:
 
 
 def deaths(keeper: Any, act: Any, prepare: Any, calls: Iterable[int] | None) -> Iterable[str]:
-    """Die at every chosen command of `act`, before it and when it is done."""
+    """Kill `act` before and after each chosen command."""
     alive = keeper.host
     counted = standalone_kit.DyingHost(alive, 0, done=False)
     prepare()
@@ -191,7 +193,7 @@ def deaths(keeper: Any, act: Any, prepare: Any, calls: Iterable[int] | None) -> 
 
 
 def die_in_a_restore(server: Postgres, keeper: Any, calls: Iterable[int] | None) -> set[str]:
-    """Old or new is live; `undo` always ends at the old, and leaves only what it says that it keeps."""
+    """Old or new data is live; `undo` always ends with the old, and leaves only what it reports as kept."""
     found = set()
     for where in deaths(keeper, keeper.restore, lambda: reset(server), calls):
         live = rows(server)
@@ -210,7 +212,7 @@ def die_in_a_restore(server: Postgres, keeper: Any, calls: Iterable[int] | None)
 
 
 def die_in_an_undo(server: Postgres, keeper: Any, calls: Iterable[int] | None) -> set[str]:
-    """Old or new is live, the other is kept; and the same command again ends at the old."""
+    """Old or new data is live and the other is kept; repeating the command ends with the old."""
     found = set()
 
     def restored() -> None:
