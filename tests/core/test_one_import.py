@@ -1,4 +1,4 @@
-"""What engines are written with comes from `hasteward` itself."""
+"""Everything that an engine needs can be imported from `hasteward`."""
 
 from __future__ import annotations
 

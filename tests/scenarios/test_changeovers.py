@@ -1,7 +1,6 @@
-"""Whoever looks while a healthy cluster changes over meets members that are on their way.
+"""Triage and repair during routine changes of a healthy cluster, when members are in transition.
 
-Nobody may be told to promote one of them, or be offered a treatment, or hear that all is well while no
-write succeeds.
+No run may advise a promotion, offer a repair, or report health while all writes fail.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ def test_one_that_ends_is_not_waited_for_because_of_its_children(tmp_path: Path)
 
     assert done == Finished(0, b"done\n")
     assert time.monotonic() - began < 10
-    # what it left running on purpose still runs
+    # The child that it left running on purpose is still alive.
     os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
 
 

@@ -1,4 +1,4 @@
-"""Hiding a secret must not tell what it is."""
+"""Masking a secret must not reveal it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The two worlds that must behave alike: the fake API server, and the lab's through the real adapter."""
+"""The two sides that must behave alike: the fake API server, and the lab's through the real adapter."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from hasteward_lab.lab import Lab
 
 NAMESPACE = "db"
 POD = PodRef(NAMESPACE, "pg-1", "postgres")
-#: a role that may look, and neither exec nor write
+#: The permissions that a read-only role lacks.
 MAY_NOT = {
     (verb, what)
     for what in ("configmaps", "pods/exec")
@@ -51,7 +51,7 @@ class FakeSide:
         return Result(done.stdout, done.stderr, code)
 
     def limited(self) -> Kubernetes:
-        """The API as somebody sees it who may only look at pods."""
+        """The API for a user who may only read pods."""
         limited = self._made()
         limited.denied = MAY_NOT
         return limited
@@ -66,7 +66,7 @@ class FakeSide:
         self._fake.faults[:] = [StreamFault(loss, at, match)]
 
     def compact(self) -> None:
-        """Forget what happened."""
+        """Discard the watch history."""
         self._fake.compact()
 
     def fail(self, failure: Failure, _code: int) -> None:
@@ -79,13 +79,13 @@ class FakeSide:
         self._fake.on_call = told
 
     def heal(self) -> None:
-        """No fault any more."""
+        """Remove all faults."""
         self._fake.faults.clear()
         self._fake.on_call = lambda _: None
 
 
 class LabSide:
-    """The lab, where everything is real but the API server's own mind."""
+    """The lab, where only the API server is emulated."""
 
     folder = "/controller/tmp"
 
@@ -114,7 +114,7 @@ class LabSide:
         self._lab.add_fault(kind, command=match, after=at, stream=stream)
 
     def compact(self) -> None:
-        """Forget what happened."""
+        """Discard the watch history."""
         self._lab.compact()
 
     def fail(self, _failure: Failure, code: int) -> None:
@@ -122,7 +122,7 @@ class LabSide:
         self._lab.add_fault("http", resource="configmaps", code=code)
 
     def heal(self) -> None:
-        """No fault any more."""
+        """Remove all faults."""
         self._lab.clear_faults()
 
 
@@ -135,7 +135,7 @@ def lab() -> Iterator[Lab]:
 
 @pytest.fixture(params=["fake", pytest.param("lab", marks=[pytest.mark.servers, pytest.mark.wide])])
 def side(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[FakeSide | LabSide]:
-    """One of the two."""
+    """Each of the two sides in turn."""
     made = FakeSide(tmp_path) if request.param == "fake" else LabSide(request.getfixturevalue("lab"))
     yield made
     made.heal()

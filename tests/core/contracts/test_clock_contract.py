@@ -1,4 +1,4 @@
-"""One contract, two clocks: what is called again and again beside the work, and how it ends."""
+"""The real and the virtual clock obey one contract: sleeping, and periodic background calls."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ def context(side: Any) -> EngineContext:
 
 
 def talk(side: Any, argv: list[str], stdin: bytes | None = None) -> tuple[bytes, bytes, ExitStatus | None]:
-    """Run something bare: what it wrote, and how it ended."""
+    """Run a command without the wrapper; returns its output and exit status."""
     written = {Channel.STDOUT: b"", Channel.STDERR: b""}
     status: ExitStatus | None = None
     with side.api.exec(POD, argv, stdin=stdin is not None, stall_seconds=10) as stream:
@@ -110,7 +110,7 @@ def test_exec_without_the_right_is_refused(side: Any) -> None:
 
 
 def test_a_client_that_leaves_looks_like_a_clean_end_of_file(side: Any, context: EngineContext) -> None:
-    """The reason why nothing that an upload does may be final."""
+    """This is why an upload must never make a final change."""
     file = f"{side.folder}/half"
     with side.api.exec(
         POD, ["sh", "-c", f"cat > {file}; echo end >> {file}"], stdin=True, stall_seconds=5

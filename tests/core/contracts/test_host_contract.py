@@ -27,7 +27,7 @@ SHA = Algorithm.SHA256
 
 
 def program(host: HostRef, argv: Sequence[str], stdin: bytes) -> Result:
-    """What the fake runs is a process too, so that both are told the same."""
+    """The fake runs real processes too, so that both hosts get the same results."""
     done = subprocess.run([*host.prefix, *argv], input=stdin, capture_output=True, check=False)
     code = done.returncode if done.returncode >= 0 else 128 - done.returncode
     return Result(done.stdout, done.stderr, code)
@@ -39,7 +39,7 @@ class FakeSide:
         self.host: Host = self.fake
 
     def cut(self, at: int) -> HostRef:
-        """A place whose streams end at a byte, and nobody says so."""
+        """A host whose streams are silently truncated at byte `at`."""
         self.fake.faults.append(StreamFault(Loss.FALSE_SUCCESS, at))
         return HERE
 

@@ -1,4 +1,4 @@
-"""One contract, two API servers: what the lab's does through the real adapter, the fake does too."""
+"""The fake API server behaves like the lab's, which is reached through the real adapter."""
 
 from __future__ import annotations
 
@@ -165,7 +165,7 @@ def test_a_list_of_nothing_has_a_page_with_its_version(side: Any, named: Any) ->
 
 
 def seen(events: Iterator[Json]) -> list[tuple[str, str]]:
-    """What a watch told, without bookmarks."""
+    """The events of a watch, without bookmarks."""
     return [
         (event["type"], event["object"]["metadata"]["name"][-1])
         for event in events

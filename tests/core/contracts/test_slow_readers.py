@@ -1,4 +1,4 @@
-"""Backups into a repository that is slower than the database, through an API server that waits for nobody."""
+"""Backups into a repository slower than the database, through an API server that drops unread output."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def context(lab: Lab) -> EngineContext:
 
 
 class Slow:
-    """Takes so many megabytes in a second, as a repository far away does."""
+    """Consumes `rate` megabytes per second, like a remote repository."""
 
     def __init__(self, rate: float) -> None:
         self._rate = rate * 1e6
@@ -59,7 +59,7 @@ def together(context: EngineContext, size: int, rates: list[int], *, at_once: in
 
 
 def read_bare(context: EngineContext, size: int) -> int:
-    """The bytes that arrive from a process without the wrapper, which ends with Success."""
+    """The number of bytes received from an unwrapped process that ends with Success."""
     slow = Slow(1)
     with context.kubernetes.exec(
         POD, ["head", "-c", str(size), "/dev/zero"], stdin=False, stall_seconds=30

@@ -1,4 +1,4 @@
-"""What `doctor` makes of a finding of triage, and of an error."""
+"""How `doctor` turns triage findings and errors into checks."""
 
 from __future__ import annotations
 

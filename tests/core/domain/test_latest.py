@@ -19,7 +19,9 @@ SILENT: Reading[bool] = Unread("it does not answer")
 
 
 def entries(*identities: str, size: int = 1) -> list[SnapshotEntry]:
-    """Snapshots of one name, the oldest first here and last there; each has ``kind=value&...``."""
+    """Snapshots of one name, given oldest first and returned newest first, with ``kind=value&...``
+    identities.
+    """
     found = []
     for number, identity in enumerate(identities):
         tags = SnapshotTags("toy", "pg", "ns", "backup", proof=PROOF, identity=identity)
@@ -52,7 +54,7 @@ def test_one_identifier_that_agrees_is_enough() -> None:
 
 
 def test_a_copy_of_the_cluster_is_not_the_cluster() -> None:
-    """Staging made of production's volume has its system identifier."""
+    """A staging cluster cloned from production's volume has the same system identifier."""
     got = chosen(entries("system=1&uid=prod", "system=1&uid=staging"), "system=1&uid=prod", FULL)
 
     assert number(got) == 0

@@ -1,4 +1,4 @@
-"""What messages call the place behind ``--via``."""
+"""How messages name the target behind ``--via``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Quantities, what a pod uses of a ResourceQuota, and what a refusal by one says."""
+"""Quantities, a pod's use of a ResourceQuota, and the message of a quota rejection."""
 
 from __future__ import annotations
 

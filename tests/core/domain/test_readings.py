@@ -1,4 +1,4 @@
-"""What is said of a fact that is not known, and of evidence that is somebody else's."""
+"""The wording for unknown facts and for second-hand evidence."""
 
 from __future__ import annotations
 

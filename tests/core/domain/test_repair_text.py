@@ -1,4 +1,4 @@
-"""The plan of a repair, as a person reads and agrees to it."""
+"""The text of a repair plan, as shown for confirmation."""
 
 from __future__ import annotations
 

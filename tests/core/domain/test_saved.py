@@ -1,4 +1,4 @@
-"""Text as editors save it, and text that may be shown."""
+"""Decoding text as editors save it, and making text safe to display."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is usual for a dump, and which one is suspiciously small."""
+"""The usual size of a dump, and when one is suspiciously small."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ def entry(
         ([], None),
         ([entry(1, 70)], 70),
         ([entry(1, 70), entry(2, 10), entry(3, 30)], 30),
-        # of two in the middle the smaller: never a size that no dump had
+        # The lower median, so that the result is a size that a dump really had.
         ([entry(1, 70), entry(2, 10)], 10),
-        # the five newest count: what it was long ago is not what it is
+        # Only the five newest count.
         (
             [
                 entry(1, 10),

@@ -83,7 +83,7 @@ def test_latest_of_one_kind_ignores_the_others() -> None:
 
 
 def test_of_the_snapshots_of_one_time_the_first_that_is_wanted_decides() -> None:
-    """And a time decides before any wish does."""
+    """The snapshot's time takes precedence over that preference."""
     old, dump, files = snap(1), snap(2), snap(2, "physical", path="ns/pg/2-pgdata.tar")
     same = replace(dump, id="0" * 64)
     found = [SnapshotEntry(each, proven=True) for each in (dump, same, files, old)]

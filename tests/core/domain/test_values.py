@@ -1,4 +1,4 @@
-"""Small values say what they mean, and only that."""
+"""The small value types of the domain."""
 
 from __future__ import annotations
 

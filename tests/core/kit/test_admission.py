@@ -147,7 +147,7 @@ def test_a_missing_right_is_not_called_a_policy() -> None:
 
 
 class WithHelpers(ToyEngine):
-    """Its first act needs a helper pod that states no resources."""
+    """An engine whose first act needs a helper pod without resource requests."""
 
     @hookimpl
     def plan(self, context: Any, cluster: Any, report: Any, targets: Any) -> RepairPlan:

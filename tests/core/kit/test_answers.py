@@ -21,7 +21,7 @@ def test_what_a_shell_says_before_the_first_answer_is_nobodys() -> None:
 
 
 def test_only_a_whole_line_is_a_mark() -> None:
-    """A value may hold what other programs take for the end of a line, and words that look like a mark."""
+    """A value may contain Unicode line separators, and text that looks like a marker."""
     text = "@@ name 0\nx\u2028@@ disk 1\x0b@@ disk 2\nsaid @@ disk 3\n@@ disk x\n@@ DISK 4\n"
 
     assert split_answers(text) == {"name": Answer(0, text.removeprefix("@@ name 0\n").strip("\n"))}

@@ -1,4 +1,4 @@
-"""A helper pod: it says why it cannot run, and it is gone afterwards, whatever happened."""
+"""A helper pod reports why it cannot run, and is always removed afterwards."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ HELPER = Helper(
 
 
 class Kubelet(VirtualClock):
-    """Moves the pod on whenever somebody waits."""
+    """Advances the pod to its next status on every sleep."""
 
     def __init__(self, api: FakeKubernetes, *statuses: dict[str, Any]) -> None:
         super().__init__()
@@ -260,7 +260,7 @@ def test_one_that_does_not_go_is_named() -> None:
 
 
 def of_a_dead_run(name: str, cluster: ClusterRef, run: str) -> dict[str, Any]:
-    """Made by a process of this machine that is gone."""
+    """A helper pod created by a local process that no longer exists."""
     body = manifest("db", replace(HELPER, name=name, cluster=cluster), run)
     annotations = body["metadata"]["annotations"]
     key = "hasteward.prplanit.com/holder"
@@ -278,7 +278,7 @@ def test_those_of_dead_runs_on_the_same_cluster_are_found() -> None:
 
 
 def test_one_of_a_run_that_is_alive_is_no_leftover() -> None:
-    """Somebody looks at the same cluster from another terminal, or from another machine."""
+    """Another run may be inspecting the same cluster from another terminal or machine."""
     api, context = world({"phase": "Running"})
     mine = ClusterRef("toy", "db", "box")
     away = of_a_dead_run("there", mine, "8888")
@@ -293,7 +293,7 @@ def test_one_of_a_run_that_is_alive_is_no_leftover() -> None:
 
 @pytest.mark.parametrize(("phase", "found"), [("Running", []), ("Pending", []), ("Failed", ["dead"])])
 def test_one_that_holds_no_claim_is_left_until_it_has_ended(phase: str, found: list[str]) -> None:
-    """It may be somebody's at work, who needs no Lease to read a capture."""
+    """It may belong to a live run, because reading a capture takes no Lease."""
     api, context = world()
     mine = ClusterRef("toy", "db", "box")
     scratch = replace(HELPER, name="dead", cluster=mine, mounts=(), scratch=(Scratch("/scratch", 1),))

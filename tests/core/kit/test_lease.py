@@ -180,7 +180,7 @@ def test_work_is_refused_when_the_lease_could_not_be_renewed() -> None:
 
 
 class Forgetful(FakeKubernetes):
-    """One of its answers gets lost: what was asked for is done, and nobody is told."""
+    """Executes one request but loses its response."""
 
     lost = 1
 

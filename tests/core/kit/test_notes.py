@@ -1,4 +1,4 @@
-"""Notes that an engine adds to a plan of a shared part, and the small words around them."""
+"""Notes that an engine adds to the plan of shared code, and their wording."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ending what a dead run left, with a mark of our own: the script must not meet the streams of others."""
+"""Killing the streams of a dead run. The tests use their own marker, to spare other tests' streams."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ELSEWHERE = ("unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-
 
 @pytest.fixture
 def host(tmp_path: Path) -> HostProcesses:
-    """Its lock is nobody else's, so that its streams are marked as no others are."""
+    """A host with a private lock directory, which gives its streams a unique marker."""
     return HostProcesses(os.environ, tmp_path)
 
 
@@ -36,7 +36,7 @@ def streams(host: HostProcesses) -> Iterator[dict[str, subprocess.Popen[bytes]]]
     """Streams of this run, of a dead one, and of one in another PID namespace."""
 
     def start(run: str, *before: str) -> subprocess.Popen[bytes]:
-        # by its environment, so that only the shell itself carries the mark, and not what started it
+        # Pass the marker in the environment, so that only the inner shell has it in its argv.
         argv = [*before, "sh", "-c", 'exec sh -c "echo here; read never" "$MARK"']
         process = subprocess.Popen(
             argv,

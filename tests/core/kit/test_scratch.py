@@ -1,4 +1,4 @@
-"""The folder of a scratch server on this machine: nothing of it stays, whatever becomes of us."""
+"""The folder of a local scratch server is removed however the run ends."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from hasteward.ports.drill import DrillOptions
 from hasteward.streams.proof import Algorithm
 from hasteward.testing import RecordingReporter, VirtualClock
 
-#: what a server leaves behind: its process id
+#: A fake server that writes its PID file.
 SERVER = 'setsid sleep 1000 >/dev/null 2>&1 & echo $! >"$1/pid"'
 HERE = """
 import time
@@ -79,7 +79,7 @@ def test_server_and_folder_go_with_the_block(room: Path) -> None:
 
     assert Path(quarters.folder).parent == room
     assert path.startswith("/opt/some/bin:")
-    wait_for(lambda: is_gone(pid))  # a process that was killed ends when it is its turn
+    wait_for(lambda: is_gone(pid))  # a killed process may take a moment to exit
     assert list(room.iterdir()) == []
 
 

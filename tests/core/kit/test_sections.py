@@ -1,4 +1,4 @@
-"""Sections that are written one and all: what failed is not in the dump, and the others are proven."""
+"""Dump sections are written atomically: a failed one is omitted, and the others are proven."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def writing() -> tuple[SectionWriter, Sink]:
 
 
 def failing(writer: SectionWriter, write: Callable[[], None]) -> None:
-    """Something is written, then its database is gone."""
+    """Write part of a section, then fail as if its database were dropped."""
 
     def together() -> None:
         with writer.together():

@@ -1,4 +1,4 @@
-"""No lie in the repository: what the backup pipeline leaves behind when anything fails anywhere."""
+"""Whatever fails, the backup pipeline leaves no false backup in the repository."""
 
 from __future__ import annotations
 
@@ -122,7 +122,7 @@ def test_no_fault_of_the_stream_at_any_byte_makes_a_backup(
         world = fresh_world()
         world.kubernetes.faults.append(StreamFault(loss, at, match="toydump"))
         if loss is Loss.FALSE_SUCCESS and at == end:
-            continue  # everything arrived and Success is true: no fault at all
+            continue  # everything arrived, so the Success is true
         with pytest.raises(HastewardError) as caught:
             run_backup(world, cluster)
         assert caught.value.exit_code in {1, 22}, (loss, at, caught.value)

@@ -1,4 +1,4 @@
-"""Which snapshot is meant, and what its manifest must say before anybody believes it."""
+"""Selecting a snapshot, and validating its manifest."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A capture of a member's files: what is meant by a name, and the dump that is made of it."""
+"""Selecting a capture of a member's files, and converting it to a dump."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def with_capture() -> ToyWorld:
 
 
 class Told(ToyEngine):
-    """Says something else of itself."""
+    """A toy engine with a modified `EngineInfo`."""
 
     def __init__(self, **said: Any) -> None:
         super().__init__()
@@ -124,7 +124,7 @@ def test_it_is_made_once() -> None:
 
 
 def test_an_engine_that_makes_no_dump_of_files_says_how_to_get_at_them() -> None:
-    """Never the older dump in their place: it lacks what the files were captured for."""
+    """An older dump is never substituted: it lacks the data for which the files were captured."""
     world = with_capture()
     files = meant(world)
     unable = load_engine(ToyEngine(lacks=[Capability.EXTRACT]))
@@ -279,7 +279,7 @@ def _judge(each: Attempt) -> list[str]:
 
 
 def test_a_dump_of_a_capture_that_fails_or_is_killed_is_not_there() -> None:
-    """Every call fails in every way, every stream is lost everywhere, and we die before every call."""
+    """Fail every call in every way, cut every stream at every point, and kill the run before every call."""
     attempts = list(everything(with_capture, made))
 
     assert [text for each in attempts for text in _judge(each)] == []
@@ -300,7 +300,7 @@ def test_a_restore_of_a_capture_that_fails_or_is_killed_leaves_the_old_or_the_ne
 
 
 def test_files_in_the_format_of_a_dump_do_not_make_a_capture_of_every_dump() -> None:
-    """An engine may store both in one format; then the place tells."""
+    """An engine may store both in one format; then the path distinguishes them."""
     world = ToyWorld(engine=Told(capture=DumpLayout("toy.tar", "toy-1")))
     world.backup(world.engine)
 

@@ -25,7 +25,7 @@ CALLS = {
 
 
 def assert_all_is_well(world: Any, body: bytes, old: bytes, done: Any, verb: str) -> None:
-    """What holds after any fault, whatever it was."""
+    """Assert the invariants that hold after every fault."""
     assert done.code == table.KILLED or done.code in set(ExitCode), done.code
     errors = [line for line in done.err.splitlines() if line.startswith("error:")]
     assert len(errors) == (done.code not in {0, table.KILLED}), done.err

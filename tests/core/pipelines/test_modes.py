@@ -1,4 +1,4 @@
-"""The ways in which backups over exec fail elsewhere, one by one: none of them makes a backup here."""
+"""Known failure modes of backups over exec; none of them produces a backup."""
 
 from __future__ import annotations
 

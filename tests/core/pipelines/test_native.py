@@ -1,4 +1,4 @@
-"""A backup that the operator makes is asked for under the Lease, or under a lock of this machine."""
+"""A native backup is requested under the Lease, or under a local lock."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_a_dry_run_takes_no_lease(world: ToyWorld) -> None:
 
 
 class Hasty(ToyEngine):
-    """Does not ask whether the plan is agreed to."""
+    """An engine that does not ask for approval of its plan."""
 
     @hookimpl
     def native(self, context: EngineContext, cluster: Any) -> NativeOutcome:
@@ -58,7 +58,7 @@ def test_an_engine_that_did_not_ask_has_no_lease() -> None:
 
 
 class Local(ToyEngine):
-    """Has a program of the host that takes its time."""
+    """An engine that runs a slow program on the host."""
 
     locked: frozenset[HostRef] = frozenset()
 

@@ -1,4 +1,4 @@
-"""Observers are told of a run, and nothing that they do reaches it, but for a veto."""
+"""Observers are notified of a run, and can affect it only by a veto."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ HOOKS = ("before_run", "run_started", "phase", "run_finished")
 
 
 class Ear(ObserverSpec):
-    """Notes what it hears; `act` may do more, by hook."""
+    """Records the hook calls; `act` adds behaviour by hook name."""
 
     def __init__(self, **act: Callable[[], None]) -> None:
         self.heard: list[tuple[Any, ...]] = []
@@ -56,7 +56,7 @@ class Ear(ObserverSpec):
 
 
 class Terse(ObserverSpec):
-    """Hears one hook, and takes none of its arguments."""
+    """Implements one hook, without any of its arguments."""
 
     def __init__(self) -> None:
         self.heard = 0
@@ -75,7 +75,7 @@ def fail(error: BaseException) -> Callable[[], None]:
 
 @pytest.fixture
 def release() -> Iterator[threading.Event]:
-    """Lets whatever hangs go on once the test is over."""
+    """An event that releases hung observers after the test."""
     event = threading.Event()
     yield event
     event.set()
@@ -280,7 +280,7 @@ def test_a_misspelt_hook_is_no_observer() -> None:
     class Wrong(ObserverSpec):
         @hookimpl
         def run_startet(self, run: RunInfo) -> None:
-            """One letter off."""
+            """A misspelt hook name."""
 
     with pytest.raises(Exception, match="run_startet"):
         observer("wrong", Wrong())

@@ -25,8 +25,9 @@ PROD, STAGING = b"prod\n-- the end\n", b"staging\n-- the end\n"
 
 
 class Shared:
-    """Two clusters with one name and one repository; `who` is the one that is there now, by one identifier or
-    by two: ``1/a``.
+    """Two clusters that share a name and a repository.
+
+    `who` identifies the current one, by one identifier or by two: ``1/a``.
     """
 
     def __init__(self, world: Any, cluster: Any) -> None:
@@ -152,7 +153,7 @@ def test_a_server_made_anew_just_works_and_says_whose_it_has(shared: Shared) -> 
 
 
 def test_a_second_restore_into_a_new_server_is_no_question(shared: Shared, tmp_path: Path) -> None:
-    """One database after the other, or a restore that died: by then the server holds data."""
+    """When restoring database by database, or after a killed restore, the server already holds data."""
     shared.lineage = StoredLineage(tmp_path / "state" / "restored.json")
     shared.backup("1", PROD)
     shared.backup("9", STAGING)
@@ -172,7 +173,7 @@ def test_where_there_is_no_backup_at_all_that_is_said(shared: Shared) -> None:
 
 
 def test_a_cluster_that_was_upgraded_takes_its_own_with_one_line(shared: Shared, tmp_path: Path) -> None:
-    """One identifier that agrees is enough; and it is nobody's heir."""
+    """One matching identifier is enough, and no lineage is recorded."""
     remembered = tmp_path / "restored.json"
     shared.lineage = StoredLineage(remembered)
     shared.backup("1/a", PROD)
@@ -195,7 +196,7 @@ def test_nobody_agrees_where_the_server_could_not_be_asked(shared: Shared) -> No
 
 @pytest.mark.parametrize("later", ["1", ""])
 def test_old_snapshots_are_restored_with_one_line(shared: Shared, later: str) -> None:
-    """A cluster that nothing tells from others behaves as before, and there is nothing to say."""
+    """A cluster without any identifier is restored without a notice."""
     shared.backup("", PROD)
 
     assert shared.restore(later) == PROD

@@ -69,7 +69,7 @@ def test_the_plan_says_how_long_it_takes_where_a_drill_has_told(damaged: Any, cl
 
 
 class Reading(FakeRepository):
-    """Notes when data begin to come, and when they are let go of."""
+    """Records when a read starts and when it is released."""
 
     @contextlib.contextmanager
     def read(self, snapshot_id: str, path: str, *, stall_seconds: float) -> Iterator[Iterator[memoryview]]:
@@ -83,7 +83,7 @@ class Reading(FakeRepository):
 
 @pytest.fixture
 def told(damaged: Any) -> list[str]:
-    """The calls of the store from now on, and when the plan is shown."""
+    """Record the store's calls, and when the plan is shown."""
     calls: list[str] = []
     saved = damaged.repository
     damaged.repository = Reading(files=saved.files, listed=saved.listed, on_call=calls.append)
@@ -143,7 +143,7 @@ def test_no_fault_of_the_upload_at_any_byte_changes_the_live_data(
             assert error.exit_code in {1, 22}, (loss, at)
             assert world.servers.live == OLD
         else:
-            # the trailer of an upload is short: a fault past its end strikes nothing
+            # The trailer of an upload is short, so a fault past its end has no effect.
             assert loss in {Loss.CUT, Loss.STALL, Loss.NO_STATUS, Loss.KILLED}
             assert world.servers.live == body
 

@@ -27,13 +27,13 @@ MEMBERS = (Capability.TRIAGE, Capability.PLAN, Capability.HEAL)
 
 
 class Heals(ToyEngine):
-    """Takes no restore back."""
+    """An engine that cannot undo restores."""
 
     put_back = None  # type: ignore[assignment]
 
 
 class Gated(ToyEngine):
-    """A restore's gate is in its way, before it asks or after."""
+    """An engine whose undo is refused by a gate, before or after the approval."""
 
     asks = False
 
@@ -55,7 +55,7 @@ def after_a_restore(engine: ToyEngine) -> ToyWorld:
 
 @pytest.fixture
 def restored() -> ToyWorld:
-    """Of an engine without members."""
+    """A world after a restore, with an engine that has no members."""
     return after_a_restore(ToyEngine(lacks=MEMBERS))
 
 
@@ -81,7 +81,7 @@ def test_a_dry_run_takes_no_lease(restored: ToyWorld) -> None:
 
 
 def test_without_a_cluster_no_journal_is_looked_for(restored: ToyWorld) -> None:
-    """`--via` goes without Kubernetes, and an engine that heals nothing has no journal."""
+    """`--via` works without Kubernetes, and an engine that cannot repair has no journal."""
     context = restored.on_a_host().context()
     restored.approval.answer = False
 

@@ -78,7 +78,7 @@ def fails(world: ToyWorld, error: HastewardError) -> None:
 
 
 def tamper(world: ToyWorld, change: Callable[[bytes], bytes]) -> None:
-    """Somebody has stored other bytes under the same tags."""
+    """Replace a snapshot's bytes, keeping its tags."""
     snapshot = newest(world).snapshot
     data = change(world.repository.files[snapshot.id])
     world.repository.files[snapshot.id] = data

@@ -1,4 +1,4 @@
-"""What the pod is asked to run, word by word."""
+"""The exact argv that the pod is asked to run."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_a_consumer_is_wrapped_without_a_limit() -> None:
 
 
 def test_every_wrapper_leaves_room_for_arguments_in_the_address_of_a_request() -> None:
-    """Many a server and proxy refuses an address of more than 8 KiB."""
+    """Many servers and proxies reject URLs longer than 8 KiB."""
     for make in (wrapper.download_argv, wrapper.upload_argv):
         for fed in (False, True):
             words = make([], run="r" * 16, nonce="n" * 32, fed=fed)
@@ -60,7 +60,7 @@ def test_long_streams_look_for_what_is_quick_and_short_ones_for_what_starts_soon
 
 
 def spoken(argv: list[str], said: bytes, *, close: bool) -> bytes:
-    """What the wrapper answers. The standard input of a download is its lifeline: it stays open."""
+    """Run the wrapper and return its output. A download's stdin stays open, because EOF would stop it."""
     with subprocess.Popen(
         argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
     ) as process:

@@ -1,4 +1,4 @@
-"""Where the parts of a dump end, and the digest of everything up to there, however the dump comes."""
+"""The part boundaries of a dump and the digests up to them are independent of its chunking."""
 
 from __future__ import annotations
 

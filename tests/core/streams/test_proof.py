@@ -1,4 +1,4 @@
-"""The trailer is found only where it is, and never imitated."""
+"""The trailer is recognized only where it really is, and data cannot imitate it."""
 
 from __future__ import annotations
 
@@ -121,7 +121,7 @@ def test_the_last_bytes_alone(sizes: list[int]) -> None:
 
 @pytest.mark.parametrize("place", range(TRAILER_LENGTH))
 def test_a_damaged_trailer_proves_nothing_and_is_not_waited_for(place: int) -> None:
-    """One bit of it was wrong, and a backup hung for the five minutes of the stall deadline."""
+    """Otherwise one flipped bit would make a backup hang until the stall timeout."""
     whole = trailer()
     damaged = whole[:place] + bytes((whole[place] ^ 1,)) + whole[place + 1 :]
 

@@ -1,4 +1,4 @@
-"""The shell beside the database, run for real by every POSIX shell that is here."""
+"""The stream wrapper script, run by every installed POSIX shell."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ NONCE = "ab" * 16
 SHELLS = [shell for shell in (["dash"], ["bash"], ["busybox", "sh"]) if shutil.which(shell[0])]
 
 
-#: what the wrapper itself is made of
+#: the programs that the wrapper uses
 TOOLS = ("sh", "env", "grep", "head", "nice", "openssl", "sha256sum", "sleep", "tee", "wc")
 
 
@@ -121,7 +121,7 @@ def test_a_producer_dies_with_its_lifeline(shell: list[str]) -> None:
     process.stdin.close()
 
     assert process.wait(5) == 143, "its producer was asked to end, and the shell has buried it"
-    # the five seconds after which a producer that does not listen would be killed run out by themselves
+    # Allow for the five-second timer that would kill a producer that ignores the signal.
     deadline = time.monotonic() + 9
     while members_of(process.pid) and time.monotonic() < deadline:
         time.sleep(0.02)
@@ -152,7 +152,7 @@ def test_a_held_download_stays_till_its_reader_has_all_of_it(shell: list[str], s
 
 
 def test_an_answer_is_not_held_for_ever_where_the_server_has_died() -> None:
-    """Nobody closes its input then, and nobody looks for it: it stayed for an hour."""
+    """Nothing closes its stdin then, and no later run looks for it."""
     argv = download_argv(["echo", "all"], run="r", nonce=NONCE, mark=READ_MARK, short=True, held=True)
     process = start(SHELLS[0], argv)
     assert process.wait(10) == 0
@@ -163,7 +163,7 @@ def test_an_answer_is_not_held_for_ever_where_the_server_has_died() -> None:
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
 @pytest.mark.parametrize("how", ["closed", "ended"])
 def test_a_held_download_ends_without_a_reader(shell: list[str], how: str) -> None:
-    """Its trailer finds a pipe that is full, and nobody will ever make room in it."""
+    """The trailer blocks on a full pipe that is never read."""
     argv = download_argv(["head", "-c", "65500", "/dev/zero"], run="r", nonce=NONCE, short=True, held=True)
     process = start(shell, argv)
     assert process.stdin is not None
@@ -297,7 +297,7 @@ def test_what_is_no_pipe_is_copied_all_the_same(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("tool", ["perl", "tee"])
 def test_a_branch_that_was_killed_vouches_for_nothing(tool: str, tmp_path: Path) -> None:
-    """It may have left the same bytes out of the data and of its digest, and its producer saw nothing."""
+    """The same bytes may be missing from both data and digest, without the producer noticing."""
     path = an_image_without_perl(tmp_path)
     (tmp_path / tool).unlink(missing_ok=True)
     (tmp_path / tool).write_text(
@@ -310,7 +310,7 @@ def test_a_branch_that_was_killed_vouches_for_nothing(tool: str, tmp_path: Path)
     trailer = parse_trailer(out[-TRAILER_LENGTH:], NONCE)
     assert trailer is not None
     assert (out[:-TRAILER_LENGTH], trailer.digest) == (bytes(10), "none")
-    # it has written all before the branch was gone, or was told by SIGPIPE
+    # The producer either finished before the branch died, or got SIGPIPE.
     assert trailer.exit_status in {0, 141}
 
 
@@ -335,8 +335,8 @@ def test_a_fed_stream_gives_the_text_to_the_program_and_digests_only_data(shell:
         assert (out[:-TRAILER_LENGTH], err) == ((b"", b"pass word\\n\ndata\n") if sent else (data, b""))
 
 
-#: a first process: starts what it is given, does to it what the test says, and buries whoever is left to it;
-#: says how each of those ended
+#: A stand-in for PID 1: starts a command, disturbs it as the test says, reaps orphans and reports how each
+#: ended.
 ADOPT = r"""
 import ctypes, json, os, signal, subprocess, sys, time
 ctypes.CDLL(None).prctl(36, 1)
@@ -386,10 +386,10 @@ print(json.dumps(sorted(set(ends))))
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
 @pytest.mark.parametrize("how", ["whole", "held", "gone", "ended", "upload", "script"])
 def test_nobody_of_ours_who_was_killed_is_left_to_the_first_process(shell: list[str], how: str) -> None:
-    """PostgreSQL as process 1 takes such a one for a crashed backend, and ends all sessions."""
+    """PostgreSQL as PID 1 takes a killed orphan for a crashed backend, and ends all sessions."""
     endless = ["sh", "-c", "while :; do echo row; done"]
     producer = ["echo", "row"] if how in {"whole", "held"} else endless
-    # the mark of a short read: other tests end whatever has that of a stream
+    # Use the marker of a short read, because other tests kill processes with the stream marker.
     argv = download_argv(producer, run="r", nonce=NONCE, mark=READ_MARK, held=how != "whole")
     if how == "upload":
         argv = upload_argv(["wc", "-c"], run="r", nonce=NONCE, mark=READ_MARK)

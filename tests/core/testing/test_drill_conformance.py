@@ -1,4 +1,4 @@
-"""The conformance of restore drills finds each sin. `test_toy.py` has the engine without."""
+"""The drill conformance tests catch each deliberate engine fault. `test_toy.py` runs the correct engine."""
 
 from __future__ import annotations
 

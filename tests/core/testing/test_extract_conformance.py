@@ -1,4 +1,4 @@
-"""The conformance of making a dump of captured files finds each sin. `test_toy.py` has the engine without."""
+"""The extract conformance tests catch each deliberate engine fault. `test_toy.py` runs the correct engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The conformance of repairs and of stops finds each sin of an engine. `test_toy.py` has the one without."""
+"""The repair and stop conformance tests catch each deliberate fault.
+
+`test_toy.py` runs the correct engine.
+"""
 
 from __future__ import annotations
 
@@ -31,21 +34,21 @@ class Repairs(HealConformance):
 class Stops(StopConformance):
     engine = ToyEngine()
     hangs = ("hanging",)
-    stride = 3  # each sin shows at many places
+    stride = 3  # each fault shows at many points
 
     def world(self, state: str = HEALTHY) -> ToyWorld:
         return ToyWorld(state)
 
 
 def found(kit: Conformance, test: str) -> str:
-    """What the test says of the engine as it is now."""
+    """Run a conformance test that must fail, and return its message."""
     with pytest.raises((AssertionError, HastewardError)) as caught:
         getattr(kit, test)()
     return str(caught.value)
 
 
 def fenced(context: EngineContext, cluster: Any, *names: str) -> None:
-    """Fence these, and let all others go if there are none."""
+    """Fence these members; with no names, unfence all."""
     body, known = triage.fences(context, cluster)
     heal.set_fences(context, cluster, body, known | set(names) if names else set())
 
@@ -80,7 +83,7 @@ def the_fence_is_set_while_planning(patch: Patch) -> None:
 
 
 def the_journal_is_not_kept(patch: Patch) -> None:
-    """It fences on its own account before the walk begins."""
+    """The engine fences a member itself, before the journaled acts begin."""
     honest = ToyEngine.heal
 
     def walks(self: Any, context: EngineContext, cluster: Any, order: Any) -> None:

@@ -1,4 +1,4 @@
-"""The published conformance of `identify` finds an engine that guesses. `test_toy.py` has the honest one."""
+"""The `identify` conformance tests catch an engine that guesses. `test_toy.py` runs the correct one."""
 
 from __future__ import annotations
 

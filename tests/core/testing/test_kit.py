@@ -1,4 +1,4 @@
-"""The kit as it is handed out: names, faults, and a pytest plugin that costs nobody anything."""
+"""The public test kit: its names, its faults, and a pytest plugin that is cheap to import."""
 
 from __future__ import annotations
 

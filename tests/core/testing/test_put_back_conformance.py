@@ -1,4 +1,4 @@
-"""The conformance of taking a restore back finds each sin of an engine. `test_toy.py` has the one without."""
+"""The undo conformance tests catch each deliberate engine fault. `test_toy.py` runs the correct engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The toy keeps what every engine must: the tests that use it rest on that."""
+"""The toy engine passes all conformance tests, which the tests that use it rely on."""
 
 from __future__ import annotations
 

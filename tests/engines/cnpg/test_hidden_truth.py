@@ -1,8 +1,8 @@
-"""Verdicts and plans against a model that knows every member's true log (`hidden_model`).
+"""Checks verdicts and plans against `hidden_model`, which knows every member's true WAL.
 
-A verdict may say "undeterminable"; it may never say more than is true, and never more because less was read.
-A plan together with what it reads again before each act loses no commit that is not captured or given up by
-name, whatever happens between the look and the act.
+A verdict may be "undeterminable", but must never claim more than is true, nor more because less was read.
+A plan, with its rechecks before each act, must lose no commit that is not captured or explicitly discarded,
+whatever happens between triage and act.
 
 All hundred thousand: ``make test-long SWEEP=all PYTEST_ARGS="-k hundred_thousand"``.
 """

@@ -1,8 +1,7 @@
-"""Where a backup, a restore and an export can be struck: one table, which a driver for each world plays.
+"""The table of faults for backup, restore and export.
 
-`tests/core/pipelines/test_fault_sweep.py` plays all of it on fakes, `tests/scenarios` a sample (and
-`make test-long` all) on the lab. A point says what happens, and the exit statuses that are a true answer to
-it; what must hold beside them is the same for every point and is asserted by the drivers.
+`tests/core/pipelines/test_fault_sweep.py` runs it on fakes, `tests/scenarios/test_fault_sweep.py` on the lab.
+Each point names a fault and the acceptable exit codes; the drivers assert the invariants that all share.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Processes behind a prefix: the kit's proofs hold for them as for a pod, and nothing outlives a run."""
+"""Processes behind a command prefix: streams are proven as in a pod, and no process outlives a run."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def context(tmp_path: Path) -> EngineContext:
 
 
 def ssh(folder: Path) -> str:
-    """A program that treats its words as ssh does: joined by blanks, read by a shell."""
+    """A fake ssh that joins its arguments with spaces and passes them to a shell."""
     program = folder / "ssh"
     program.write_text('#!/bin/sh\nshift\nexec sh -c "$*"\n')
     program.chmod(0o755)
@@ -193,7 +193,7 @@ with host.run(HostRef(), argv, stall_seconds=30) as stream:
     assert running(str(mark)) == []
 
 
-#: prints its input, then where its second line is to be seen in this machine's processes
+#: Prints its input, then the host processes in which its second line is visible.
 LOOK = """
 import pathlib, sys
 text = sys.stdin.buffer.read()
@@ -233,7 +233,7 @@ def test_a_fed_producer_fails_and_dies_as_any_other(context: EngineContext) -> N
 
 
 def test_orphans_on_a_host_are_only_those_of_this_very_lock(context: EngineContext) -> None:
-    """A host shows everybody's processes: streams into pods of it, and those of other prefixes."""
+    """A host shows all processes, including streams into its pods and those of other prefixes."""
     theirs = [
         start_stream(STREAM_MARK),
         start_stream(stream_mark(HostRef(("env", "A=1")), context.host)),

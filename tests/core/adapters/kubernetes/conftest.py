@@ -36,7 +36,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def serve(certificates: Path) -> Iterator[Callable[..., Any]]:
-    """Start a server with a play; it is stopped, and its assertions raised, at the end of the test."""
+    """Start a server with a connection handler; at teardown it is stopped and its assertions are raised."""
     servers: list[Any] = []
 
     def start(play: Any, *, tls: bool = True, ask_client: bool = False) -> Any:
@@ -54,7 +54,7 @@ def serve(certificates: Path) -> Iterator[Callable[..., Any]]:
 
 @pytest.fixture
 def api(serve: Callable[..., Any], certificates: Path) -> Callable[..., Any]:
-    """A client of a new server that acts the given play."""
+    """A client for a new server with the given connection handler."""
     from kubernetes.client import Configuration
 
     from hasteward.adapters.kubernetes.rest import KubernetesApi

@@ -1,6 +1,6 @@
-"""An API server reduced to exec: raw TLS sockets, so that it can cut, stall and lie at any byte.
+"""A minimal exec server on raw TLS sockets, which can cut, stall or falsify a stream at any byte.
 
-A test gives it a play: a function that is called with a `Peer` for every connection.
+A test supplies a `play`: a handler that is called with a `Peer` for every connection.
 """
 
 from __future__ import annotations
@@ -76,12 +76,12 @@ def _named(name: str) -> x509.Name:
 
 @dataclass
 class Peer:
-    """One connection, seen from the server. Channel data, statuses and accidents are methods."""
+    """The server's side of one connection, with methods to send data and statuses and to inject faults."""
 
     sock: socket.socket
     path: str = ""
     headers: dict[str, str] = field(default_factory=dict)
-    #: as they came: some headers come more than once
+    #: the raw header lines, because a header may be repeated
     lines: list[str] = field(default_factory=list)
     rest: bytes = b""
 
@@ -134,7 +134,7 @@ class Peer:
         self.linger()
 
     def linger(self) -> None:
-        """Wait for the client to leave, so that our last words are not lost in a reset."""
+        """Wait for the client to disconnect, so that a reset does not discard our last frames."""
         with contextlib.suppress(OSError, Gone):
             while True:
                 self.rest = b""
@@ -199,7 +199,7 @@ Play = Callable[[Peer], None]
 
 
 class Server:
-    """Accepts connections and lets each play its part in a thread of its own."""
+    """Accepts connections and runs the handler for each in its own thread."""
 
     def __init__(self, play: Play, certificates: Path | None, *, ask_client: bool = False) -> None:
         self._play = play
@@ -227,7 +227,7 @@ class Server:
                 sock, _ = self._listener.accept()
             except OSError:
                 return
-            # As servers written in Go do; else small last words wait for an ACK and die in a reset.
+            # Like Go servers; otherwise a small last frame waits for an ACK and is lost in a reset.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             thread = threading.Thread(target=self._serve, args=(sock,))
             self._threads.append(thread)
@@ -261,10 +261,10 @@ class Server:
 
 @dataclass
 class Kubelet:
-    """A play that runs the given argv here, with accidents: what a runtime really does to a stream.
+    """A handler that runs the requested command locally, with the stream faults of a real runtime.
 
-    `cut` ends stdout after so many bytes, by `accident` ("fin", "reset" or "success", a false one); `flip`
-    turns one bit of stdout; `swallow` loses stdin from that byte on, as a runtime that was restarted.
+    `cut` ends stdout after that many bytes, by `accident` ("fin", "reset" or a false "success"); `flip` flips
+    one bit of stdout; `swallow` drops stdin from that byte on, as a restarted runtime does.
     """
 
     cut: int | None = None
@@ -304,7 +304,7 @@ class Kubelet:
             peer.frame(struct.pack("!H", 1000), opcode=8)
         finally:
             with contextlib.suppress(OSError):
-                # The reader below ends when the client leaves; after an accident it ends now.
+                # The reader below normally ends when the client disconnects; after a fault, end it now.
                 if self.cut is not None:
                     peer.sock.shutdown(socket.SHUT_RD if self.accident == "reset" else socket.SHUT_RDWR)
             feeder.join()
@@ -323,7 +323,7 @@ class Kubelet:
                 stdin.write(keep)  # type: ignore[attr-defined]
                 stdin.flush()  # type: ignore[attr-defined]
             stdin.close()  # type: ignore[attr-defined]
-        # Also when the process no longer reads: what it said must not be lost in a reset.
+        # Even if the process has stopped reading, its output must not be lost in a reset.
         peer.linger()
 
     def _have_accident(self, peer: Peer) -> None:

@@ -1,4 +1,4 @@
-"""One table of kubeconfigs, two readers: kubectl and we knock at the same door as the same person."""
+"""For each kubeconfig in the table, hasteward and kubectl reach the same server as the same user."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ POD = PodRef("db", "pg-1", "postgres")
 
 
 class Porter:
-    """Lets everybody in, and notes who they say they are."""
+    """Accepts every request and records its credentials."""
 
     def __init__(self) -> None:
         self.seen: list[list[tuple[str, str]]] = []
@@ -46,7 +46,7 @@ class Porter:
 
 @dataclass
 class Folder:
-    """What a case writes its files into."""
+    """The directory for a case's files."""
 
     path: Path
     server: str

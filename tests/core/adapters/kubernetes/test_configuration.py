@@ -1,4 +1,4 @@
-"""Finding the cluster and our credentials, and saying so when they cannot be had."""
+"""Loading the server address and credentials, and the errors when that fails."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def credential(**status: str) -> str:
 
 
 class Doorman:
-    """A play that notes the Authorization header and lets everybody in."""
+    """A handler that accepts every request and records its Authorization header."""
 
     def __init__(self) -> None:
         self.seen: list[str | None] = []
@@ -371,7 +371,7 @@ def test_the_default_rules_are_those_of_kubectl(tmp_path: Path, monkeypatch: pyt
 
 
 def test_in_a_pod_a_kubeconfig_comes_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As with kubectl: the service account is who we are when nobody said otherwise."""
+    """As in kubectl, the service account is only the fallback."""
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     monkeypatch.setenv("KUBECONFIG", str(write(tmp_path, "https://one", {"token": "t"})))
     assert load().configuration.host == "https://one"
@@ -425,7 +425,7 @@ def test_a_token_that_cannot_be_sent_is_not_shown(tmp_path: Path) -> None:
 def test_a_certificate_is_not_refused_for_its_form(
     serve: Connect, certificates: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Python 3.13 does, and kubectl takes it: these have no key identifiers."""
+    """Python 3.13 rejects certificates without key identifiers, but kubectl accepts them."""
     usual = ssl.create_default_context
 
     def strict(**options: Any) -> ssl.SSLContext:
@@ -480,7 +480,7 @@ def test_an_http_proxy_is_gone_through_and_the_environment_is_not_asked_twice(
     authority = {"certificate-authority": str(certificates / "ca.pem")}
     use(write(tmp_path, target.url, {"token": "t"}, **authority, **{"proxy-url": through.url}))
     assert len(tunnels) == 2
-    # a proxy that the kubeconfig names is meant, whatever the environment says of others
+    # A proxy in the kubeconfig takes precedence over NO_PROXY.
     monkeypatch.setenv("NO_PROXY", "*")
     use(write(tmp_path, target.url, {"token": "t"}, **authority, **{"proxy-url": through.url}))
     assert len(tunnels) == 4

@@ -1,4 +1,4 @@
-"""The frame pump against a server that does everything wrong a server can do."""
+"""The exec client against a server that misbehaves in every way."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def run(api: Any, *argv: str, stall: float = STALL) -> Any:
 
 
 def drain(stream: ExecStream) -> tuple[bytes, bytes, list[ExitStatus]]:
-    """Everything until the connection closes in good order."""
+    """Read all output and statuses until the connection closes normally."""
     out = {Channel.STDOUT: bytearray(), Channel.STDERR: bytearray()}
     statuses = []
     while (frame := stream.receive()) is not None:

@@ -1,4 +1,4 @@
-"""Writing to a process that is slow, deaf, chatty or gone."""
+"""Writing to a process that reads slowly or not at all, writes a lot, or has exited."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def run(api: Any, *argv: str, stall: float = STALL) -> Any:
 
 
 def drain(stream: ExecStream) -> tuple[bytes, bytes, list[ExitStatus]]:
-    """Everything until the connection closes in good order."""
+    """Read all output and statuses until the connection closes normally."""
     out = {Channel.STDOUT: bytearray(), Channel.STDERR: bytearray()}
     statuses = []
     while (frame := stream.receive()) is not None:

@@ -101,7 +101,7 @@ def test_random_fragments_and_random_reads_give_the_same_messages(
 
 
 def streams(found: list[object]) -> list[object]:
-    """The same where it does not matter how messages of channel 1 that follow each other are cut."""
+    """Like `decode`, with consecutive messages of channel 1 joined."""
     joined: list[object] = []
     for item in found:
         before = joined[-1] if joined else None

@@ -261,7 +261,7 @@ def test_a_read_that_stays_throttled_is_tried_ten_times(server: Api, client: Kub
 def test_a_write_that_was_put_off_is_sent_again(
     server: Api, client: KubernetesApi, slept: list[float]
 ) -> None:
-    """Nothing was done yet: a busy server must not end a repair."""
+    """The server has not executed the write, and throttling must not abort a repair."""
     for write in (
         lambda: client.create(PODS, "db", {}),
         lambda: client.replace(PODS, "db", "x", {}),
@@ -420,7 +420,7 @@ def test_a_leader_may_renew_beside_the_main_thread(server: Api, client: Kubernet
         try:
             for _ in range(15):
                 client.replace(LEASES, "db", "l", {})
-        except Exception as error:  # noqa: BLE001 - told below
+        except Exception as error:  # noqa: BLE001 - asserted below
             failures.append(error)
 
     threads = [threading.Thread(target=renew) for _ in range(3)]

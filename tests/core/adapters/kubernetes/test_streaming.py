@@ -1,4 +1,4 @@
-"""Proven streams end to end: the wrapper runs for real, the connection has the accidents."""
+"""Proven streams end to end: the real wrapper over a connection with injected faults."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ def dump(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def context(api: Connect) -> Callable[..., EngineContext]:
-    """An engine's context on a kubelet with the given accidents."""
+    """An engine context on a kubelet with the given faults."""
 
     def build(**accidents: Any) -> EngineContext:
         unused: Any = None
         return EngineContext(
-            # Plain TCP: the kubelet reads and writes from two threads, which TLS does not stand.
+            # Plain TCP: the kubelet reads and writes from two threads, which TLS sockets do not support.
             kubernetes=api(Kubelet(**accidents), tls=False),
             clock=unused,
             reporter=unused,

@@ -29,7 +29,7 @@ def served(
     tls: str = "",
     failed: list[BaseException] | None = None,
 ) -> Iterator[TlsSocket]:
-    """Our end of a connection; `serve` plays the other in a thread. How that failed is raised or told."""
+    """Our end of a connection; `serve` runs the other end in a thread, and its errors are passed on."""
     ours, theirs = socket.socketpair()
     server, client = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.create_default_context()
     server.load_cert_chain(certificates / "server.pem")
@@ -82,7 +82,7 @@ def test_every_byte_before_the_end_is_read(certificates: Path, tls: str, farewel
     def serve(sock: ssl.SSLSocket) -> None:
         sock.sendall(data)
         if farewell:
-            # Says that nothing follows, and hears the same from nobody, which only some Pythons report.
+            # Send close_notify; only some Python versions raise when it is not answered.
             with suppress(ssl.SSLError):
                 sock.unwrap()
 
@@ -92,7 +92,7 @@ def test_every_byte_before_the_end_is_read(certificates: Path, tls: str, farewel
 
 
 def test_what_waits_for_room_goes_while_the_answer_is_read(certificates: Path) -> None:
-    """The other side reads nothing until it has spoken; then the whole of what was sent must come."""
+    """The peer reads nothing until it has written; then everything that was sent must arrive."""
     spoken = threading.Event()
     got = hashlib.sha256()
 
@@ -112,7 +112,7 @@ def test_what_waits_for_room_goes_while_the_answer_is_read(certificates: Path) -
         wire, size = Wire(sock), 0
         sent = hashlib.sha256()
         while count := wire.write(memoryview(part)):
-            # All or nothing: what has been sealed cannot be sealed again.
+            # Writes are all or nothing, because an encrypted record cannot be encrypted again.
             assert count == len(part)
             sent.update(part)
             size += count
@@ -131,7 +131,7 @@ def test_what_waits_for_room_goes_while_the_answer_is_read(certificates: Path) -
 def test_a_record_that_was_changed_on_the_way_is_no_data(certificates: Path) -> None:
     def serve(sock: ssl.SSLSocket) -> None:
         sock.sendall(b"whole")
-        # Past TLS: bytes that nobody sealed.
+        # Bypass TLS and write a forged record.
         os.write(sock.fileno(), b"\x17\x03\x03\x00\x20" + bytes(32))
 
     with served(certificates, serve) as sock:

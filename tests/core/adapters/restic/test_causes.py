@@ -153,7 +153,7 @@ def twin(cheap_repository: Callable[[Path, str], Path], scratch: Path) -> Path:
 def test_a_password_that_another_repository_needs_is_not_replaced(
     hasteward: Hasteward, tmp_path: Path, twin: Path, more: str, other: str
 ) -> None:
-    # in the other cases it cannot be opened, as if its volume were not mounted
+    # In the other cases it cannot be opened, as if its volume were not mounted.
     if more.endswith('/far"'):
         (tmp_path / "far").symlink_to(twin)
     (tmp_path / "link").symlink_to("password")

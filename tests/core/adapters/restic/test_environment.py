@@ -41,7 +41,7 @@ def test_no_variable_of_restic_changes_what_a_command_means() -> None:
 def test_with_credentials_of_its_own_a_repository_gets_nobody_elses(
     monkeypatch: pytest.MonkeyPatch, program: Program, tmp_path: Path
 ) -> None:
-    """Two repositories of one process may lie with the same provider, under two accounts."""
+    """Two repositories of one process may use different accounts with the same provider."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "ours")
     monkeypatch.setenv("RESTIC_REST_USERNAME", "joe")
     stand_in = tmp_path / "restic"

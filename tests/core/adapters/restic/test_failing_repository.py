@@ -1,6 +1,4 @@
-"""``verify`` and ``run`` as somebody starts them, killed, on a full disk, and with a repository whose server
-fails or is silent: the next one completes.
-"""
+"""``verify`` and ``run`` with kills, a full disk and a failing repository; the next run succeeds."""
 
 from __future__ import annotations
 
@@ -46,7 +44,7 @@ ACCIDENTS = [
 
 
 class Desk:
-    """A folder of papers, and hasteward on this machine."""
+    """A directory of documents, and a local hasteward."""
 
     def __init__(self, folder: Path, location: Path, environment: dict[str, str]) -> None:
         self.folder, self.location = folder, location
@@ -74,14 +72,14 @@ class Desk:
         )
 
     def does(self, *words: str, status: int = 0, **environment: str) -> Any:
-        """What it answers."""
+        """Run a command and return its JSON answer."""
         child = self.start(*words, **environment)
         said, errors = child.communicate()
         assert child.returncode == status, said + errors
         return json.loads(said)
 
     def broken(self, accident: str, step: tuple[str, str, int], *words: str) -> int:
-        """Begin a command to which that happens; how it has ended."""
+        """Run a command with a fault at `step`, and return its exit code."""
         struck = self.backend.strike(step, code=500 if accident == "answers 500" else 0)
         child = self.start(*words, HASTEWARD_STALL_TIMEOUT="10")
         while not struck.reached.wait(0.1):
@@ -93,7 +91,7 @@ class Desk:
         return child.returncode
 
     def scratch(self) -> list[str]:
-        """What drills have left, after a moment: who tidies up outlives them."""
+        """The drills' leftover folders, after waiting for the cleanup process that outlives a drill."""
         end = time.monotonic() + 10
         while (left := [one.name for one in (self.folder / "tmp").iterdir()]) and time.monotonic() < end:
             time.sleep(0.1)
@@ -132,7 +130,7 @@ def test_a_full_disk_fails_the_drill_and_not_the_backup_and_one_in_the_repositor
         while file.write(bytes(4096)):
             pass
 
-    # who is there at the same time fills a disk after the drill has looked whether there is room
+    # Simulates another process that fills the disk after the drill has checked for space.
     failed = desk.does("verify", *desk.where, *store, status=1, TMPDIR=str(small_repository.parent))
     untold = desk.does("verify", *desk.where, *store)
 

@@ -1,4 +1,4 @@
-"""Kill -9 of the process that saves, at any moment before the word, never leaves a snapshot."""
+"""SIGKILL of the saving process at any moment before the commit never leaves a snapshot."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class Killer:
         """Snapshots and locks found, processes left, and how many process groups there were to end."""
         chance = random.Random(number)  # noqa: S311 (moments, not secrets)
         location = Path(copytree(self.template, self.scratch / f"killed-{number}"))
-        # half of them while writing without end, half between the last byte and the word
+        # Kill half of them while they write, and half between the last byte and the commit.
         after_end = number % 2 == 1
         blocks = chance.randint(1, 60) if after_end else 1_000_000
         child = subprocess.Popen(
@@ -87,7 +87,7 @@ class Killer:
         child.kill()
         child.wait()
         child.stdout.close()
-        # one that was only just started is looked for again
+        # Look again for a process that has only just started.
         groups |= self.processes.groups(location)
         left = self.processes.wait_until_gone(groups)
         found = [*(location / "snapshots").iterdir(), *(location / "locks").iterdir()]
@@ -121,7 +121,7 @@ def test_no_process_of_a_save_was_told_the_password_and_the_helper_no_other_secr
     processes: Any,
 ) -> None:
     with open_at(location).save("shop/pg/dump.sql", tags, datetime.now(UTC), stall_seconds=20) as stream:
-        stream.write(b"x" * 3_000_000)  # more than the pipe holds: all of them run
+        stream.write(b"x" * 3_000_000)  # more than the pipe holds, so all processes have started
         told = [processes.told(pid) for pid in processes.members(processes.groups(location))]
     assert len(told) == 2  # restic and the shell
     assert not [text for text in told if b"correct horse battery" in text]

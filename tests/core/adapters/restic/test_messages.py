@@ -1,4 +1,4 @@
-"""Restic's list of snapshots: read as restic prints it, and without holding it as a whole."""
+"""Parsing restic's snapshot list incrementally."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ def test_a_wrong_password_does_not_open(open_at: Callable[..., ResticRepository]
 def test_a_cache_that_another_restic_is_just_making_is_read_again(
     open_at: Callable[..., ResticRepository], location: Path, environment: dict[str, str]
 ) -> None:
-    """A backup lists and opens at once; the first ever could fail with `strconv.ParseUint: parsing ""`."""
+    """A backup lists and opens concurrently; with a new cache, restic can fail on an empty version file."""
     repository = open_at(location)
     known = repository.open()
     version = Path(environment["XDG_CACHE_HOME"], "restic", known.id, "version")
@@ -59,7 +59,7 @@ def test_a_cache_that_another_restic_is_just_making_is_read_again(
     os.mkfifo(version)
     repository.prefetch("open")
     with version.open("wb"):
-        # restic has it open now, and finds nothing in it
+        # By now restic has opened the file and found it empty.
         version.with_suffix(".new").write_bytes(written)
         version.with_suffix(".new").replace(version)
     assert repository.open() == known

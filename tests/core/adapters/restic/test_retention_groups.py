@@ -1,4 +1,4 @@
-"""What retention later rests on, shown with restic's own command line."""
+"""The restic behaviour that retention relies on, shown with restic's own command line."""
 
 from __future__ import annotations
 

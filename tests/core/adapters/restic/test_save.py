@@ -34,7 +34,7 @@ NOWHERE = "rest:http://somebody:hunter22@127.0.0.1:9/repository"
 
 
 def write_until_told(stream: Any, data: bytes | None = None) -> None:
-    """Write until the store says no; 20 s of that is a hang. Random, or restic would store it only once."""
+    """Write until the store fails, for at most 20 s. The data is random, to defeat deduplication."""
     end = time.monotonic() + 20
     while time.monotonic() < end:
         stream.write(os.urandom(65536) if data is None else data)
@@ -193,7 +193,7 @@ def test_a_killed_helper_saves_nothing_and_is_an_error(
     saved_files: Callable[[Path], int],
 ) -> None:
     with repository.save(PATH, tags, NOW, stall_seconds=60) as stream:
-        stream.write(b"x" * 3_000_000)  # more than the pipe holds: the helper is there
+        stream.write(b"x" * 3_000_000)  # more than the pipe holds, so the helper has started
         groups = processes.groups(location)
         (helper,) = {pid for pid in processes.members(groups) if b"/dev/fd/" in processes.told(pid)} - {
             stream._process.pid

@@ -1,4 +1,4 @@
-"""Two repositories on real servers in one run: each is shown its own credentials, and no others."""
+"""Two repositories on real servers in one run: each receives only its own credentials."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_between_two_accounts_of_s3_each_of_which_sees_its_own_bucket(
         source, target = (asked(f"s3:{url}/bucket-of-{name}/pg", S3[name]) for name in S3)
         run(InitRequest(source)).result()
         fill(program, source, tags)
-        # the second may not make its bucket: that is the administrator's work
+        # The second account may not create its bucket, so the administrator does.
         run(InitRequest(asked(f"s3:{url}/bucket-of-second/other", S3["first"]))).result()
         run(InitRequest(target, like=source)).result()
 

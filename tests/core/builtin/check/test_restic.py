@@ -1,6 +1,4 @@
-"""Every kind of file of a repository, damaged in every way: `check` says so, and tells the truth about what
-still restores.
-"""
+"""Damages every kind of repository file in every way: `check` reports it, and which backups still restore."""
 
 from __future__ import annotations
 
@@ -132,7 +130,7 @@ def _lacking(location: Path, program: Program, tmp_path: Path) -> dict[str, str]
     return lacks
 
 
-#: by size: packs of data and of trees, an index that other backups need and one of a manifest
+#: File kinds by size rank: data and tree packs, an index that other backups need, and a manifest's index.
 KINDS = [
     ("data", -1),
     ("data", 0),
@@ -143,7 +141,7 @@ KINDS = [
     ("snapshots", 0),
 ]
 WAYS = ["flip", "cut", "remove"]
-#: each kind once, and each way; the others take a minute
+#: Each kind and each damage once; the full matrix takes a minute.
 QUICK = {("data", -1, "flip"), ("data", 6, "cut"), ("index", -1, "remove"), ("snapshots", 0, "remove")}
 
 
@@ -424,7 +422,7 @@ def test_a_file_in_snapshots_that_is_never_delivered_is_named(
     monkeypatch: pytest.MonkeyPatch,
     tmp_path: Path,
 ) -> None:
-    """Without it restic lists no snapshot at all, so nothing can be said of the others."""
+    """restic then lists no snapshots at all, so the others cannot be checked."""
     name = _files(location, "snapshots")[0].name
     backend.unreadable = frozenset({name})
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "empty"))
@@ -451,7 +449,7 @@ def test_a_listing_of_the_keys_that_stalls_is_reported_as_a_stall(tmp_path: Path
 def test_a_snapshot_without_its_tree_is_found_where_restic_interleaves_its_output(
     tmp_path: Path, program: Program
 ) -> None:
-    """Restic does so in one of some twenty runs on a busy machine."""
+    """That happens in about one run in twenty on a busy machine."""
     tree, lacks_data, lacks_tree = "a" * 64, "b" * 64, "c" * 64
     script = tmp_path / "restic"
     script.write_text(

@@ -1,4 +1,4 @@
-"""Copying on real restic: what arrives, in which order, and what is there when something breaks."""
+"""Copying with real restic: what arrives, in which order, and what is left after a failure."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def target(other_template: Path, tmp_path: Path) -> Path:
 def back_up(
     repository: ResticRepository, tags: SnapshotTags, day: int, data: bytes, *, verified: bool = False
 ) -> None:
-    """What a run leaves: the manifest, then the data, and perhaps what a drill says of it."""
+    """Save a run's snapshots: the manifest, the data, and optionally a drill's verdict."""
     time = WHEN + timedelta(days=day)
     tags = replace(tags, run=f"r{day}", job=f"j{day}")
     kinds = [(manifest_path(PATH), replace(tags, type="manifest"), b"manifest %d" % day), (PATH, tags, data)]
@@ -149,7 +149,7 @@ def test_what_no_repository_can_be_given_is_an_error(
 
 @dataclass
 class Remote:
-    """A target behind restic's REST protocol, where accidents can be made to happen."""
+    """A target behind restic's REST protocol, with injectable faults."""
 
     backend: Backend
     folder: Path

@@ -1,4 +1,4 @@
-"""What a copy has to bring, and in which order."""
+"""Which snapshots a copy transfers, and in which order."""
 
 from __future__ import annotations
 

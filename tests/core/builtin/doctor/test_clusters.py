@@ -14,7 +14,7 @@ ALWAYS = {"system", "python", "restic", "repository", "kubernetes", "rights", "e
 
 
 def of_engines(cli: Any) -> tuple[int, list[dict[str, Any]]]:
-    """The status, and what is not said of every place."""
+    """The exit code, and the checks other than the generic ones."""
     done = cli("doctor", "-n", "db", "-o", "json")
     return done.code, [one for one in done.data["checks"] if one["name"] not in ALWAYS]
 

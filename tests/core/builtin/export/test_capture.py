@@ -42,7 +42,7 @@ def capture(cli: Any) -> str:
 def test_raw_exports_by_its_id_whatever_else_a_repair_has_saved_of_a_member(
     cli: Any, there: tuple[str, ...], tmp_path: Path
 ) -> None:
-    """WAL, for example, that an archive will never have."""
+    """For example WAL that never reached the archive."""
     snapshot, target = saved(cli, "2-wal.tar"), tmp_path / "wal.tar"
 
     done = cli("export", *there, "-i", "2", "--raw", "--snapshot", snapshot[:8], "-o", str(target))

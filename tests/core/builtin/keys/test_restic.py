@@ -1,4 +1,4 @@
-"""Keys of a real repository, and the places where their passwords are kept."""
+"""Keys of a real repository, and the files that hold their passwords."""
 
 from __future__ import annotations
 

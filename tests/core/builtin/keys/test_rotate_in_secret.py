@@ -29,7 +29,7 @@ BINDING = {
     "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "hasteward-password"},
     "subjects": [{"kind": "ServiceAccount", "name": "hasteward-backup", "namespace": "db"}],
 }
-#: a rotation reads the Secret so often, or writes it
+#: the number of reads and writes of the Secret in one rotation
 CALLS = 9
 
 
@@ -137,7 +137,7 @@ def test_killed_at_any_step_the_secret_opens_the_repository_and_the_next_run_end
     open_at: Callable[..., ResticRepository],
 ) -> None:
     if isinstance(step, int):
-        # the server carries out what it was asked for when the one who asked is gone
+        # The server still executes the request after its client has been killed.
         cluster.lab.add_fault("delay", resource="secrets", nth=step, seconds=1.5)
     else:
         accident = backend.strike(*STORE[step])
@@ -155,7 +155,7 @@ def test_killed_at_any_step_the_secret_opens_the_repository_and_the_next_run_end
 
     open_at(location, password=cluster.passwords()["password"]).open()
     for _ in range(2):
-        # what is left of one that was killed late is ended by the first, and the second replaces it again
+        # After a late kill, the first run finishes that rotation and the second rotates again.
         ended = rotating()
         _, said = ended.communicate()
         assert ended.returncode == 0, said

@@ -1,4 +1,4 @@
-"""Another password for a repository: whatever step is the last one before a kill, nobody is locked out."""
+"""Rotating a repository's password never locks the user out, wherever it is killed."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from hasteward.ports.keys import Key
 
 
 class Killed(BaseException):
-    """The process is gone."""
+    """Simulates SIGKILL."""
 
 
 @dataclass
 class World:
-    """A repository's keys, and the place of a password. The process is killed after `last` acts."""
+    """A repository's keys and the stored password. The process is killed after `last` acts."""
 
     opens: dict[str, str] = field(default_factory=lambda: {"k0": "old", "kx": "somebody else's"})
     place: dict[str, str] = field(default_factory=lambda: {"": "old"})

@@ -20,7 +20,7 @@ Env = pytest.MonkeyPatch
 
 @pytest.fixture
 def hook(tmp_path: Path, monkeypatch: Env) -> Callable[..., Path]:
-    """Configures a program for a moment; the path of what it has written, one line per call."""
+    """Configure a hook program for a moment; returns the file to which it appends a line per call."""
 
     def made(moment: str, script: str = "") -> Path:
         seen = tmp_path / moment
@@ -189,7 +189,7 @@ def test_a_run_that_was_started_by_a_hook_runs_no_hooks(
 
 
 class Receiver:
-    """A web server that notes what it is told, and answers with `status`."""
+    """A web server that records requests and answers with `status`."""
 
     def __init__(self) -> None:
         self.status = 200
@@ -206,7 +206,7 @@ class Receiver:
                 self.end_headers()
 
             def log_message(self, *_: object) -> None:
-                """Quiet."""
+                """Suppress request logging."""
 
         self.server = HTTPServer(("127.0.0.1", 0), Handler)
         self.thread = threading.Thread(target=self.server.serve_forever, kwargs={"poll_interval": 0.02})

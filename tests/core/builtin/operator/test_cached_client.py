@@ -279,7 +279,7 @@ def test_a_list_that_expires_between_two_pages_is_repeated(site: Site) -> None:
 
 
 class Odd(FakeKubernetes):
-    """Its watches return invalid events."""
+    """An API server whose watches return invalid events."""
 
     events: list[Any]
 
@@ -356,7 +356,7 @@ def test_a_watch_reports_changes_until_the_server_ends_it(site: Site) -> None:
 
 
 class Many(FakeKubernetes):
-    """It has ten thousand clusters, which are created on demand to save memory."""
+    """An API server with ten thousand clusters, which are created on demand to save memory."""
 
     def pages(self, resource: Resource, namespace: str, *, labels: str = "") -> Iterator[Page]:
         spec = {"instances": 3, "storage": {"size": "10Gi"}, "parameters": {"a": "b" * 500}}

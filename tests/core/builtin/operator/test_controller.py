@@ -390,7 +390,7 @@ def test_without_the_capability_triage_there_are_no_triages() -> None:
 
 
 def test_frequent_backups_do_not_keep_a_member_from_being_repaired() -> None:
-    """Each one holds the Lease, and the five minutes began again whenever a triage saw that."""
+    """Each backup holds the Lease; a triage that sees it must not restart the five-minute wait."""
     stage = Stage(backupSchedule="*/3 * * * *", triageSchedule="* * * * *", mode="repair")
     stage.toy.harm("torn", "box-3")
     stage.runs.ends = lambda task: None if task.kind is Kind.BACKUP else ExitCode.OK

@@ -46,9 +46,9 @@ POLICY = {
     "verifySchedule": "30 13 * * *",
     "pruneSchedule": "30 21 * * *",
 }
-#: a policy with which the backups come into the second repository by copies
+#: a policy that fills the second repository by copying
 COPIED = {"repositories": ["near"], "copyTo": ["far"]}
-#: the hours of a day; a time that lies between two of them is made up for in the second one
+#: The hours to simulate; tasks due between two of them are caught up in the later one.
 WHOLE_DAY = (0, 8, 9, 10, 11, 14, 16, 18, 20, 22)
 T = TypeVar("T")
 #: seconds for the tasks of an hour, on a busy machine
@@ -75,7 +75,7 @@ class Database:
 
 
 def patiently(act: Callable[[], T]) -> T:
-    """On a busy machine, a database may be restarted because it has not answered its probes in time."""
+    """Retry `act`: on a busy machine a database may be restarted after failed probes."""
     end = time.monotonic() + PATIENCE
     while True:
         try:
@@ -196,7 +196,7 @@ def galera(lab: Lab) -> Database:
     ref = ClusterRef("galera", lab.namespace, "mariadb")
 
     def refuse_to_start() -> None:
-        """The file that starts a new cluster was left on a member, whose pod is then replaced."""
+        """Leave a stale bootstrap file on a member, then replace its pod."""
         path = "/etc/mysql/mariadb.conf.d/1-bootstrap.cnf"
         lab.chaos.put("mariadb-2", path, '[galera]\nwsrep_new_cluster="ON"\n')
         lab.client.call("DELETE", f"/api/v1/namespaces/{lab.namespace}/pods/mariadb-2")
@@ -332,7 +332,7 @@ def live(day: Day, hours: Collection[int], backups: list[int], *, broken: int = 
 def tells_one_story(
     day: Day, one: Database, measured: dict[str, float], backups: int, *, broken: bool, whole: bool
 ) -> None:
-    """Annotations, Events and metrics agree about a database that was backed up this many times."""
+    """Assert that annotations, Events and metrics agree on a database's backups."""
     annotations, copied = day.annotations(one), one.policy == "copied"
     assert annotations.get("last-triage-result") == ("healthy" if one.triaged else None)
     events = {
@@ -351,8 +351,9 @@ def tells_one_story(
 
 
 def restore_all(day: Day, hours: list[int]) -> None:
-    """Both repositories have the backups of two hours. Restore the first from one of them, and the second
-    from the other one. Each contains the data of its hour. A backup before a repair counts like any other.
+    """Restore one hour's backup from each repository, and check that it has that hour's data.
+
+    A backup taken before a repair counts like any other.
     """
     for number, repository in enumerate(("near", "far")):
         for one in day.databases:

@@ -136,7 +136,7 @@ def test_a_database_that_names_a_policy_is_backed_up_and_triaged(lab: Lab) -> No
 def test_the_operator_may_read_the_lease_and_the_journal_of_a_cluster(lab: Lab) -> None:
     """A role may grant a right only in another namespace than that of the database."""
     replica = next(pod for pod in lab.pods if pod != lab.primary)
-    # the Lease is not read while a backup of the operator's own holds it
+    # The Lease is not read while one of the operator's own backups holds it.
     annotate(lab, "backup-schedule=never")
     lab.clear_audit()
     lab.stop(replica)
@@ -160,7 +160,7 @@ def read_there(lab: Lab) -> list[dict[str, Any]]:
 
 
 def test_the_operator_also_works_without_jobs(lab: Lab) -> None:
-    # it does not know the Jobs of its predecessor: beside one, its backup would fail and wait ten minutes
+    # It does not see its predecessor's Jobs; next to one, its backup would fail and wait ten minutes.
     annotate(lab, "backup-schedule=never")
     objects = list(yaml.safe_load_all(kubectl(lab, "kustomize", str(DEPLOY / "operator-inside"))))
     (deployment,) = (one for one in objects if one["kind"] == "Deployment")

@@ -106,7 +106,7 @@ def test_a_prune_or_check_uses_its_repository_exclusively(alone: Kind) -> None:
 
 
 def test_no_later_task_uses_what_an_earlier_one_waits_for() -> None:
-    """Otherwise the prune might never start."""
+    """Otherwise the prune might starve."""
     running, prune, behind = task(Kind.VERIFY), task(Kind.PRUNE, None), check()
     waiting = queue(running)
     waiting.start(NOW)

@@ -121,7 +121,7 @@ class Race:
         return controller, changes
 
     def happens(self, chance: float) -> bool:
-        # only in this thread, because the order of events in others cannot be repeated
+        # Only in this thread, because the order of events in others is not reproducible.
         return not self.quiet and threading.get_ident() == self.thread and self.dice.random() < chance
 
     def meanwhile(self) -> None:
@@ -168,7 +168,7 @@ class Race:
 
 
 class Chaos(Race):
-    """The same after an hour in which the clock, the API server and the objects were disturbed."""
+    """A `Race` after an hour in which the clock, the API server and the objects were disturbed."""
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)

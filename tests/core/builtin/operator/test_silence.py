@@ -1,4 +1,4 @@
-"""Whatever keeps a run from succeeding shows within 15 minutes; and nothing shows if nothing does."""
+"""Anything that keeps a run from succeeding raises an alert within 15 minutes; otherwise none fires."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def waiting(reason: str, message: str) -> Fate:
 
 @dataclass(frozen=True)
 class Obstacle:
-    """`named` is what `get status` says about it. `alert` is "" for that of the kind of task."""
+    """`named` is what `get status` says about it. `alert` is "" for the default alert of the task's kind."""
 
     put: Callable[[FastOperator, Kind], object]
     named: str
@@ -155,7 +155,7 @@ def cell(name: str, kind: Kind) -> dict[str, Any]:
         assert [text for one in reasons for text in site.events(one) if obstacle.named in text], kind
     if name != "operator-dead":
         site.restart()
-        # the alerts of a task go on at once, the others when their cause has been seen for long enough
+        # A task's alerts fire at once, the others once their cause has persisted.
         site.wait(9 if obstacle.alert else 1)
         times.append(len(site.scrapes) - 1)
     which = f'alertname="{obstacle.alert}"' if obstacle.alert else f'promise="{kind}"'

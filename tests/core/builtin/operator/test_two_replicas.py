@@ -1,4 +1,4 @@
-"""Two processes of `hasteward serve` on a real database, and accidents that only two processes show."""
+"""Two `hasteward serve` processes on a real database, with faults that need two processes."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ class Stage:
         return due
 
     def goes_on(self, since: datetime | None = None) -> None:
-        """The next backup is made, once, and nobody has left anything behind."""
+        """Assert that the next backup is made exactly once, and that nothing is left behind."""
         since = self.next(0) if since is None else since
         self.until(lambda: self.succeeded("backup", since))
         self.until(lambda: self.succeeded("copy", since))
@@ -219,7 +219,7 @@ def test_backups_go_on_after_failures_of_the_api_server(stage: Stage) -> None:
 @pytest.mark.long
 def test_a_change_is_noticed_within_90_seconds_although_all_watches_are_silent(stage: Stage) -> None:
     stage.lab.add_fault("watch-blackhole")
-    # those that are open stay silent
+    # The watches that are already open stay silent.
     stage.lab.clear_faults()
 
     stage.annotate(heal_timeout="soon")

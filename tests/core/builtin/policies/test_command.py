@@ -34,7 +34,7 @@ def found(name: str, **annotations: str) -> FoundCluster:
 
 @pytest.fixture
 def shelf(cli: Any) -> Any:
-    """A cluster that the operator has looked after, one that it has not yet, one without a policy."""
+    """Three clusters: one that the operator has served, one that it has not yet, one without a policy."""
     now = cli.world.clock().now()
     policy(cli, "daily", backupSchedule="0 2 * * *", repositories=["main"], verifySchedule="0 4 * * 0")
     cli.toy.clusters = Known(
@@ -157,7 +157,7 @@ def test_no_way_to_write_yaml_shows_a_secret(cli: Any, monkeypatch: pytest.Monke
 
 
 def interrupted(cli: Any, **changes: Callable[[], None]) -> None:
-    """A watch is interrupted after a minute; `changes` happen before, by the second: ``at_15``."""
+    """Interrupt a watch after a minute; `changes` happen at the second in their name, as in ``at_15``."""
 
     def interrupt() -> None:
         raise KeyboardInterrupt

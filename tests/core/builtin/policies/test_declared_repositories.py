@@ -35,7 +35,7 @@ def keep(cli: Any, name: str, **values: str) -> None:
 
 @pytest.fixture
 def calls(cli: Any) -> list[str]:
-    """What the API server was asked for; a repository in S3 is declared there."""
+    """Declare an S3 repository, and return the list that records the API calls."""
     made: list[str] = []
     cli.kubernetes.on_call = made.append
     keep(cli, "restic", password=f"{HUSH}\n", other="x")
@@ -52,7 +52,7 @@ def test_location_password_and_credentials_are_those_of_the_object(cli: Any, cal
     assert (done.code, done.err) == (0, "")
     (asked,) = cli.asked
     assert (asked.location, cli.secrets[0].value.strip()) == ("s3:https://store/bucket", HUSH)
-    # text stays text, and what is no variable of this backend is left out
+    # Values are not expanded, and variables of other backends are left out.
     assert asked.credentials == {"AWS_ACCESS_KEY_ID": "me", "AWS_SECRET_ACCESS_KEY": "$(id) é"}
     assert calls == ["get backuprepositories", "get secrets", "get secrets"]
 

@@ -1,4 +1,4 @@
-"""The definitions of the custom resources say what the models say, and refuse what would not work."""
+"""The CustomResourceDefinitions match the models, and reject invalid objects."""
 
 from __future__ import annotations
 

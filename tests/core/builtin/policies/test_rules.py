@@ -1,4 +1,4 @@
-"""What a BackupPolicy and the annotations on a database come to, however they are written."""
+"""The effective policy from a BackupPolicy and a database's annotations."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ PLAIN = ClusterPolicy(
 
 
 def read(spec: PolicySpec | None = SPEC, **annotations: str) -> ClusterPolicy | None:
-    """What `default` and the annotations come to; names with ``_`` for ``-``."""
+    """The effective policy from `default` and the annotations, whose names use ``_`` for ``-``."""
     named = {"policy": "default"} | {name.replace("_", "-"): value for name, value in annotations.items()}
     given = {PREFIX + name: value for name, value in named.items()}
     return cluster_policy({} if spec is None else {"default": spec}, given, WHO)

@@ -1,4 +1,4 @@
-"""When something is due: what people type, where clocks change, and how ``H`` spreads."""
+"""Schedules: the accepted syntax, daylight saving changes, and how ``H`` spreads times."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain.errors import InvalidInput
 
 MINUTE, DAY = timedelta(minutes=1), timedelta(days=1)
-#: an hour, half an hour and a whole day; at noon of UTC, at midnight, and over the end of a day
+#: Zones that shift by an hour, half an hour or a day: at noon UTC, at midnight, and across midnight.
 ZONES = (
     "Etc/UTC",
     "Europe/Berlin",
@@ -47,7 +47,7 @@ def runs(schedule: Schedule, since: str, count: int) -> list[str]:
     return found
 
 
-# --- what people type -------------------------------------------------------------------------------------
+# --- syntax ---
 
 
 @pytest.mark.parametrize(
@@ -158,7 +158,7 @@ def test_a_thousand_names_are_spread_over_the_whole_hour_and_week() -> None:
     minutes, days = Counter(text[0] for text in texts), Counter(text[4] for text in texts)
     assert (len(minutes), len(days)) == (60, 7)
     assert max(minutes.values()) < 40
-    assert len({(text[0], text[4]) for text in texts}) > 350  # a minute does not decide on the day
+    assert len({(text[0], text[4]) for text in texts}) > 350  # minute and day are independent
 
 
 def test_where_the_minute_is_spread_so_is_the_second() -> None:
@@ -201,18 +201,18 @@ def test_without_a_name_the_times_are_those_of_an_empty_one() -> None:
     assert Schedule.parse("H H * * *") == Schedule.parse("H H * * *", name="")
 
 
-# --- where clocks change ----------------------------------------------------------------------------------
+# --- daylight saving time ---
 
 
 def test_a_time_that_is_skipped_comes_an_hour_later_and_only_once() -> None:
-    """At 2 o'clock of 29 March it is 3 o'clock in Berlin."""
+    """On 29 March, clocks in Berlin jump from 02:00 to 03:00."""
     schedule = Schedule.parse("30 2 * * *", "Europe/Berlin")
 
     assert runs(schedule, "2026-03-28T00:00Z", 3) == ["28. 02:30+0100", "29. 03:30+0200", "30. 02:30+0200"]
 
 
 def test_a_time_that_comes_twice_counts_the_first_time() -> None:
-    """At 3 o'clock of 25 October it is 2 o'clock again in Berlin."""
+    """On 25 October, clocks in Berlin go back from 03:00 to 02:00."""
     schedule = Schedule.parse("30 2 * * *", "Europe/Berlin")
 
     assert runs(schedule, "2026-10-24T00:00Z", 3) == ["24. 02:30+0200", "25. 02:30+0200", "26. 02:30+0100"]
@@ -227,7 +227,7 @@ def test_what_runs_every_hour_runs_every_hour_also_when_clocks_change() -> None:
 
 @pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/New_York"])
 def test_the_time_zone_of_the_machine_means_nothing(monkeypatch: pytest.MonkeyPatch, zone: str) -> None:
-    """Where it is tomorrow already, or yesterday still."""
+    """Uses zones in which the date differs from UTC's."""
     schedule = Schedule.parse("30 * * * *")
     monkeypatch.setenv("TZ", zone)
     time.tzset()
@@ -291,7 +291,7 @@ def test_each_time_that_is_named_comes_exactly_once(
     while (moment := schedule.next(moment)) < ends:
         ran.append(moment.astimezone(place).replace(tzinfo=None, fold=0))
 
-    # in UTC, cron itself tells what is named
+    # In UTC there are no clock changes, so the schedule itself gives the expected times.
     begin, stop = (one.astimezone(place).replace(tzinfo=None, fold=0) for one in (day, ends))
     named = []
     for one in CronSim(schedule.text, begin - DAY):

@@ -1,4 +1,4 @@
-"""`hasteward prune`: its options, its lists, and what it refuses. That it removes is in adapters/restic."""
+"""`hasteward prune`: its options, lists and refusals. test_restic.py tests the actual removal."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_json_has_the_same_lists(days: Any) -> None:
 @pytest.mark.parametrize(
     ("options", "stay"),
     [
-        (("--keep-last", "1"), "01234"),  # the days keep them
+        (("--keep-last", "1"), "01234"),  # kept by the daily rule
         ((*ONLY_LAST, "0", "--keep-within", "25h"), "0124"),
         ((*ONLY_LAST, "0", "--keep-yearly", "1"), "014"),
         ((*ONLY_LAST, "1", "--min-backups", "3"), "01234"),

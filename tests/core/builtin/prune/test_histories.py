@@ -1,7 +1,7 @@
-"""Whatever happened to a repository, and whatever the policy: no prune takes the last good backup.
+"""No prune removes the last good backup, whatever the history and the policy.
 
-Each history is a row of random acts on two repositories: backups and repairs of clusters that share one name,
-unproven snapshots, drills, copies, clocks that jump, clusters that change, and prunes with any policy.
+Each history is a random sequence of events on two repositories: backups and repairs of clusters that share a
+name, unproven snapshots, drills, copies, clock jumps, cluster changes, and prunes with any policy.
 """
 
 from __future__ import annotations
@@ -61,12 +61,12 @@ class History:
             self.now += timedelta(hours=self.chance.choice([1, 12, 24, 24, 200]))
             self.chance.choice([*acts, self.jump, self.change, self.prune, self.prune])()
 
-    # -- what happens --------------------------------------------------------------------------------------
+    # -- events --
 
     def save(self, *files: tuple[str, str], proven: float = 1.0, ago: timedelta = timedelta()) -> None:
-        """The snapshots of one run, each with its manifest as often as `proven` says."""
+        """Save the snapshots of one run; each gets its manifest with probability `proven`."""
         run, store, time = self.number(), self.chance.choice(self.stores), self.now - ago
-        # a cluster that cannot be asked who it is is backed up all the same
+        # A cluster whose identity cannot be read is backed up anyway.
         whose = to_tag(self.chance.choice([*self.clusters, *self.clusters, {}]))
         for kind, file in files:
             path, job = f"shop/pg/{file}", f"{time:%Y%m%dT%H%M%SZ}"
@@ -77,15 +77,15 @@ class History:
             store.append(Snapshot(self.number(), time, path, tags, self.number(), made=self.now))
 
     def back_up(self) -> None:
-        """Dated as it should be, most often."""
+        """Save a backup, occasionally with a wrong date."""
         self.save(DUMP, ago=timedelta(days=self.chance.choice([0] * 18 + [90, -90])))
 
     def fail(self) -> None:
-        """As other tools leave it, or somebody who removed a manifest."""
+        """Save a snapshot without a manifest, as other tools would."""
         self.save(DUMP, proven=0)
 
     def repair(self) -> None:
-        """One job with a backup and what two members hold."""
+        """Save one job with a backup and the captures of two members."""
         self.save(DUMP, ("diverged", "1-dump.sql"), ("diverged", "2-dump.sql"), proven=0.9)
 
     def drill(self) -> None:
@@ -100,7 +100,7 @@ class History:
             store.append(Snapshot(self.number(), self.now, path, tags, self.number()))
 
     def copy(self) -> None:
-        """All that the other repository lacks; ids are new, trees are not."""
+        """Copy what the other repository lacks; snapshot IDs change, trees do not."""
         source, target = self.chance.sample(self.stores, 2)
         there = {(one.tree, one.path) for one in target}
         target += [replace(one, id=self.number()) for one in source if (one.tree, one.path) not in there]
@@ -109,7 +109,7 @@ class History:
         self.now += timedelta(days=self.chance.choice([-400, -30, -1, 1, 30, 400]))
 
     def change(self) -> None:
-        """A major upgrade, an object that is made anew, or another cluster altogether."""
+        """Change a cluster's identity: a major upgrade, a recreated object, or a different cluster."""
         place, new = self.chance.randrange(3), self.number()
         kinds = self.chance.choice([("uid",), ("system",), ("uid", "system")])
         self.clusters[place] = self.clusters[place] | dict.fromkeys(kinds, new)
@@ -136,7 +136,7 @@ class History:
             assert alone <= kept, "something good was pushed out by what is worth less"
 
     def good(self, one: SnapshotEntry, among: Iterable[SnapshotEntry]) -> bool:
-        """No drill found a difference, and it is not dated before what was there when it was made."""
+        """Whether no drill found a difference, and it is not dated before snapshots that already existed."""
         if one.verdict is not None and one.verdict.result == "differs":
             return False
         time, made = one.snapshot.time, one.snapshot.made or self.now
@@ -146,7 +146,7 @@ class History:
 
 
 def require_good_backups(before: Sequence[SnapshotEntry], after: Sequence[SnapshotEntry]) -> None:
-    """Of each cluster that had a proven or a verified backup there still is one, with all that says so."""
+    """Assert that each cluster with a proven or verified backup keeps one, with its manifest and verdict."""
     remaining = {one.snapshot.id: one for one in after}
     for wanted in ("proven", "verified"):
         had: dict[str, set[str]] = defaultdict(set)

@@ -1,4 +1,4 @@
-"""`prune` on real repositories: its count beside restic's own, what it removes, and how it bears trouble."""
+"""`prune` on real repositories: agreement with restic's counting, what it removes, and failures."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ ONLY_LAST = ("--keep-last", "1", "--keep-daily", "0", "--keep-weekly", "0", "--k
 
 
 class Store:
-    """A repository in a folder, restic as somebody else would run it, and `prune` through the app."""
+    """A local repository, with direct access to restic and to `prune` through the app."""
 
     def __init__(self, location: Path, program: Program, environment: Mapping[str, str]) -> None:
         self.location = location
@@ -63,7 +63,7 @@ class Store:
         return done.stdout
 
     def save(self, name: str, hours: int, *, cluster: str = "pg", proven: bool = True) -> None:
-        """A snapshot so old, as a run called `name` would leave it."""
+        """Save a snapshot that is `hours` old, as a run called `name` would."""
         path, time = f"shop/{cluster}/dump.sql", f"{NOW - timedelta(hours=hours):%Y-%m-%d %H:%M:%S}"
         common = ["engine=toy", f"cluster={cluster}", "namespace=shop", f"run={name}", "proof=commit-1"]
         for kind, place in (("manifest", manifest_path(path)), ("backup", path))[not proven :]:
@@ -84,13 +84,13 @@ class Store:
             )
 
     def prune(self, policy: Policy, *, place: str = "", stall: float = 20, **wanted: Any) -> Finished:
-        """`wanted` is for the request, or `dry_run` and `agreed`."""
+        """Run prune; `wanted` holds request fields, plus `dry_run` and `agreed`."""
         how = {name: wanted.pop(name) for name in ("dry_run", "agreed") if name in wanted}
         request = RepositoryRequest(place or str(self.location), PasswordText(PASSWORD), stall_seconds=stall)
         return run(PruneRequest(request, policy, **wanted), confirmation=Confirmation(**how))
 
     def types(self) -> list[str]:
-        """Of every snapshot that is there."""
+        """The type tags of all snapshots."""
         tags = [one["tags"] for one in json.loads(self.restic("snapshots", "--json", "--no-lock"))]
         return sorted(tag.removeprefix("type=") for each in tags for tag in each if tag.startswith("type="))
 
@@ -100,7 +100,7 @@ class Store:
 
 @pytest.fixture(autouse=True)
 def surroundings(environment: dict[str, str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """The cache of the other tests, and nothing remembered of them."""
+    """Share restic's cache with the other tests, but not hasteward's state."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     for name, value in environment.items():
         monkeypatch.setenv(name, value)
@@ -124,12 +124,12 @@ def three(
 
 @pytest.fixture
 def store(three: Path, tmp_path: Path, program: Program, environment: dict[str, str]) -> Store:
-    """A copy of it."""
+    """A private copy of `three`."""
     return Store(Path(copytree(three, tmp_path / "three")), program, environment)
 
 
 def as_restic_counts(store: Store, policy: Policy) -> dict[str, set[str]]:
-    """Why restic would keep each snapshot, in our words."""
+    """Restic's reasons for keeping each snapshot, translated into ours."""
     asked = {
         "last": policy.last,
         "daily": policy.daily,
@@ -196,7 +196,7 @@ def test_several_clusters_have_to_be_agreed_to(store: Store) -> None:
 
 
 def test_what_a_run_that_was_cut_short_has_left_goes_with_the_next(store: Store) -> None:
-    """It ended after the data and before the manifests: the policy finds nothing to remove any more."""
+    """It stopped after the data and before the manifests, so the policy alone would remove nothing."""
     store.restic("forget", *[one.id for one in store.prune(LAST_ONE, dry_run=True).result().removed])
     assert store.types() == ["backup"] + ["manifest"] * 3
 
@@ -206,7 +206,7 @@ def test_what_a_run_that_was_cut_short_has_left_goes_with_the_next(store: Store)
 
 @needs("restic-rest-server")
 def test_a_store_that_lets_nothing_be_removed_is_named(store: Store) -> None:
-    """Restic 0.18 says that it has removed them."""
+    """Restic 0.18 reports the snapshots as removed although they remain."""
     with rest_server(store.location.parent, options=["--append-only"]) as url:
         done = store.prune(LAST_ONE, place=f"rest:{url}/{store.location.name}/")
 
@@ -221,7 +221,7 @@ def test_what_a_store_that_failed_half_way_still_has_the_next_run_removes(store:
     asked: list[str] = []
 
     def trouble(method: str, path: str) -> int:
-        """One snapshot can be removed."""
+        """Allow only one snapshot to be deleted."""
         if method != "DELETE" or path.startswith("/locks/"):
             return 0
         asked.append(path)
@@ -238,7 +238,7 @@ def test_what_a_store_that_failed_half_way_still_has_the_next_run_removes(store:
     assert store.types() == ["backup", "manifest"]
 
 
-#: while the snapshots go, and while restic frees their data
+#: Kill points: while snapshots are forgotten, and while restic frees their data.
 MOMENTS: tuple[Callable[[int, bool], bool], ...] = (
     lambda snapshots, _: snapshots < 6,
     lambda snapshots, locked: snapshots == 2 and locked,
@@ -248,7 +248,7 @@ MOMENTS: tuple[Callable[[int, bool], bool], ...] = (
 def test_killed_at_any_moment_it_leaves_what_the_next_run_completes(
     store: Store, three: Path, open_at: Callable[..., ResticRepository], processes: Any
 ) -> None:
-    """Restic dies with it, as when the machine does: nobody removes its lock."""
+    """Restic is killed too, as in a machine crash, so its lock remains."""
     for reached in MOMENTS:
         rmtree(store.location)
         copytree(three, store.location)
@@ -280,7 +280,7 @@ def state(location: Path) -> tuple[int, bool]:
 def test_a_full_disk_is_freed_as_far_as_that_needs_no_room(
     small_repository: Path, program: Program, environment: dict[str, str], tmp_path: Path
 ) -> None:
-    """A pack that is half in use would have to be written anew."""
+    """A partly used pack would have to be rewritten, which needs space."""
     store = Store(small_repository, program, environment)
     launcher = ResticRepository(str(small_repository), SECRET, program, environment, patience=20).launcher
     both = [str(tmp_path / name) for name in "ab"]

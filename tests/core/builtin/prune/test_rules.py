@@ -1,4 +1,4 @@
-"""What a policy keeps, case by case. What holds for every history is in test_retention_histories.py."""
+"""What a policy keeps, case by case. test_histories.py has the invariants for all histories."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def one(
     path: str = "shop/pg/dump.sql",
     cluster: str = "pg",
 ) -> SnapshotEntry:
-    """A snapshot called `name` that is so old; `made` is when it was really written."""
+    """A snapshot called `name` of the given age; `made` is its true age, if its date is wrong."""
     tags = SnapshotTags("toy", cluster, "shop", kind, job=job, identity=to_tag(whose or {}))
     written = None if made is None else NOW - made
     snapshot = Snapshot(name * 8, NOW - ago, path, tags, "tree", made=written)
@@ -182,7 +182,7 @@ def test_a_cluster_that_changed_goes_on_with_its_count_and_a_copy_beside_it_does
     assert kept(*upgraded, last=1) == {"a": ("last", "newest proven"), "b": ("newest proven",)}
     assert set(kept(*upgraded, last=2)) == {"a", "b"}
     assert set(kept(*copied, last=2)) == {"a", "e", "d", "b"}
-    # of one second are two clusters that are backed up by the same clock
+    # Two identities backed up in the same second are two clusters.
     assert set(kept(*upgraded, one("f", DAY, whose=after), last=2)) == {"a", "f", "b", "c"}
 
 
@@ -193,7 +193,7 @@ def test_what_does_not_say_whose_it_is_ages_with_the_cluster_that_came_after_it(
     other = [one("a", 0 * DAY, whose=there), one("d", 1 * DAY, whose=there)]
 
     assert set(kept(*new, *old, last=2)) == {"b", "c", "x"}
-    # the nameless ones do not make one cluster of two that have nothing in common
+    # Snapshots without an identity do not merge two unrelated clusters.
     assert set(kept(*other, *new, *old, last=2)) == {"a", "d", "b", "c", "x"}
 
 
@@ -250,13 +250,13 @@ def test_what_is_dated_before_a_snapshot_that_was_there_pushes_nothing_out() -> 
     before_it = one("e", 5.1 * DAY, made=3 * DAY)
 
     assert set(kept(newest, good, backdated, daily=2)) == {"a", "b", "c"}
-    # a run may wait for an answer, or for a member to stop, before it saves anything
+    # A run may wait for a confirmation, or for a member to stop, before it saves anything.
     assert set(kept(good, waited, one("f", 7 * DAY, made=7 * DAY), last=2)) == {"b", "d"}
     assert set(kept(newest, good, before_it, daily=2)) == {"a", "e"}
 
 
 def test_a_job_is_worth_as_much_as_its_best_snapshot_and_as_old() -> None:
-    """Whatever joins it later cannot make it look older."""
+    """A snapshot that joins the job later cannot make it look older."""
     found = [
         one("a", 1 * DAY, job="2"),
         one("b", 2 * DAY, job="1"),

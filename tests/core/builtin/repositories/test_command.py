@@ -1,4 +1,4 @@
-"""A second repository on a command line: by its name in the configuration file, or by its place."""
+"""A second repository on the command line: by its name in the configuration file, or by its location."""
 
 from __future__ import annotations
 

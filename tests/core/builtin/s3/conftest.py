@@ -1,4 +1,4 @@
-"""A bucket whose files are locked, and the two who may use it, each by the policy that we ship."""
+"""An object-locked bucket and its two accounts, each with the shipped policy."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ BUCKET = "my-backups"
 
 @dataclass(frozen=True)
 class Locked:
-    """`url` is the server's. `root` may do everything but remove what is locked."""
+    """`url` is the server's. `root` may do everything except delete locked objects."""
 
     url: str
     root: Any
@@ -53,7 +53,7 @@ def _client(kind: str, url: str, key: str, secret: str) -> Any:
 
 
 class Aws:
-    """Carries out the `aws` commands of the page: their words are those of the library, spelled otherwise."""
+    """Runs the manual's `aws` commands by translating them into calls of the client library."""
 
     def __init__(self, url: str, folder: Path) -> None:
         self._folder = folder
@@ -79,7 +79,7 @@ class Aws:
 
 @pytest.fixture(scope="session")
 def locked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Locked]:
-    """Set up by the commands of the page."""
+    """A bucket set up with the manual's commands."""
     folder = tmp_path_factory.mktemp("checkout")
     shutil.copytree(ROOT / "deploy" / "s3", folder / "deploy" / "s3")
     commands = re.findall(r"^\$ ((?:sed|aws) .*)$", PAGE.read_text(encoding="utf-8"), re.MULTILINE)
@@ -110,7 +110,7 @@ def environment(tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
 
 
 def _until_known(locked: Locked) -> None:
-    """The server learns of new accounts a moment later."""
+    """Wait until the server knows the new accounts."""
     for credentials in (locked.backup, locked.administrator):
         for _ in range(100):
             try:

@@ -31,14 +31,14 @@ class _Empty(BaseHTTPRequestHandler):
         self.wfile.write(b"<ListVersionsResult/>")
 
     def do_PUT(self) -> None:
-        """As MinIO before 2025 and Storj answer."""
+        """Answer as Storj and MinIO before 2025 do."""
         body = self.rfile.read(int(self.headers["Content-Length"]))
         digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
         self.send_response(200 if self.headers["Content-MD5"] == digest else 400)
         self.end_headers()
 
     def log_message(self, *_arguments: object) -> None:
-        """Nobody reads it."""
+        """Suppress request logging."""
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Backups in a locked bucket outlive whoever has the credentials that made them."""
+"""Backups in a locked bucket survive an attacker who has the backup credentials."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ TAGS = SnapshotTags("cnpg", "pg", "db", "backup", job="j", run="r", proof="commi
 
 
 class Repository:
-    """One repository in the locked bucket, used with the credentials of one or the other."""
+    """A repository in the locked bucket, usable with either account."""
 
     def __init__(self, locked: Any, program: Program, environment: Mapping[str, str], name: str) -> None:
         self.locked, self._program, self._environment = locked, program, environment
@@ -44,7 +44,7 @@ class Repository:
         )
 
     def save(self, data: bytes, when: datetime | None = None) -> str:
-        """A backup, with the credentials that are meant for it."""
+        """Save a backup with the backup account."""
         at = when or datetime.now(UTC)
         with self.by(self.locked.backup).save("db/pg/x.sql", TAGS, at, stall_seconds=60) as stream:
             stream.write(data)
@@ -94,14 +94,14 @@ def _overwritten(repository: Repository, thief: Any) -> None:
 
 
 def _hidden(repository: Repository, _thief: Any) -> None:
-    """By the administrator's account, which the thief has as well."""
+    """Delete every file with the administrator's account, as an attacker who has it could."""
     administrator = repository.locked.client(repository.locked.administrator)
     for key in repository.files():
         administrator.delete_object(Bucket=BUCKET, Key=key)
 
 
 def _pruned(repository: Repository, _thief: Any) -> None:
-    """With snapshots of the future, which push out all others."""
+    """Save a snapshot dated in the future, then prune all others."""
     repository.save(b"nothing", datetime.now(UTC) + timedelta(days=900))
     done = repository.restic(repository.locked.administrator, "forget", "--keep-last=1", "--prune")
     assert done.returncode == 0, done.stderr
@@ -112,7 +112,7 @@ def test_one_command_brings_every_snapshot_back(
     repository: Repository, attack: Callable[[Repository, Any], None]
 ) -> None:
     taken = {repository.save(b"one" * 9000), repository.save(b"two" * 9000)}
-    time.sleep(1.1)  # the store tells times to the second
+    time.sleep(1.1)  # the store's timestamps have a resolution of one second
     before = datetime.now(UTC)
     time.sleep(1.1)
     thief = repository.locked.client(repository.locked.backup)
@@ -133,7 +133,7 @@ def test_one_command_brings_every_snapshot_back(
 
 
 def test_what_a_prune_keeps_is_locked_as_long_as_a_new_file(repository: Repository) -> None:
-    """Without that a new snapshot would rest on old files that anybody may remove."""
+    """Otherwise a new snapshot would depend on old files whose locks have expired."""
     repository.save(b"old data")
     bucket = Bucket(repository.location, repository.locked.administrator)
     lock = bucket.lock()

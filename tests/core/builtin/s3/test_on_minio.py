@@ -1,4 +1,4 @@
-"""Locks and `recover` on MinIO, which answers otherwise than SeaweedFS, with the real command and restic."""
+"""Locks and `recover` on MinIO, whose responses differ from SeaweedFS's; real command and restic."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ DEPLOY = Path(__file__).parents[4] / "deploy" / "s3"
 REGION = "eu-north-7"
 PASSWORD = "correct horse battery"
 LOCK = ObjectLock("COMPLIANCE", 30)
-#: what restic's manual asks for
+#: the permissions that restic's manual lists
 MINIMAL = ["s3:ListBucket", "s3:GetBucketLocation", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
 
 
@@ -86,7 +86,7 @@ class Store:
 
 
 class Repository:
-    """One in a bucket, which a configuration file calls `vault`."""
+    """A repository in a bucket, named `vault` in a configuration file."""
 
     def __init__(self, store: Store, home: Path, bucket: str = "locked") -> None:
         self.store, self.home, self.bucket, self.prefix = store, home, bucket, uuid4().hex
@@ -172,7 +172,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
 
 @pytest.fixture(autouse=True)
 def own_surroundings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Whatever goes wrong, the machine's own credentials and its metadata service are left alone."""
+    """Keep the tests away from the host's own credentials and metadata service."""
     for name in [name for name in os.environ if name.startswith(("AWS_", "MINIO_", "RESTIC_"))]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -186,7 +186,7 @@ def repository(store: Store, tmp_path: Path) -> Repository:
 
 @pytest.fixture
 def agent(store: Store) -> Iterator[str]:
-    """Hands out the administrator's keys, as the agent of a cloud or its STS does."""
+    """Serves the administrator's keys, as a cloud's credential agent or STS does."""
     key, secret = store.accounts["administrator"].values()
     given = {"AccessKeyId": key, "SecretAccessKey": secret, "Expiration": "2999-01-01T00:00:00Z"}
 
@@ -209,7 +209,7 @@ def agent(store: Store) -> Iterator[str]:
             self.wfile.write(text.encode())
 
         def log_message(self, *_arguments: object) -> None:
-            """Nobody reads it."""
+            """Suppress request logging."""
 
     with HTTPServer(("127.0.0.1", 0), Agent) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.05,))

@@ -1,4 +1,4 @@
-"""`prune` in a bucket that locks its files: who may, and what it does for the files that stay."""
+"""`prune` in an object-locked bucket: the permissions it needs, and the locks of the files it keeps."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``recover`` that is killed, or whose bucket fails, is full or cut off half way: the next one completes."""
+"""After ``recover`` is killed, or its bucket fails or fills up midway, the next run completes."""
 
 from __future__ import annotations
 
@@ -31,8 +31,9 @@ CUT = -1
 
 
 class Between(ThreadingHTTPServer):
-    """Passes requests on to an S3 server. After the first copies `trouble` is the answer to each further one:
-    a status, or a connection that is cut.
+    """A proxy for an S3 server.
+
+    After the first copies, each further one gets `trouble`: an HTTP status or a cut connection.
     """
 
     daemon_threads = True
@@ -45,7 +46,7 @@ class Between(ThreadingHTTPServer):
         self.reached = threading.Event()
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """A client that was ended has nothing to say."""
+        """Ignore errors from killed clients."""
 
 
 class _Request(BaseHTTPRequestHandler):
@@ -53,7 +54,7 @@ class _Request(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def log_message(self, *_words: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
     def _pass_on(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
@@ -64,7 +65,7 @@ class _Request(BaseHTTPRequestHandler):
                 self._fail()
                 return
         there = http.client.HTTPConnection(self.server.behind, timeout=60)
-        # the host belongs to what is signed
+        # Keep the Host header, which is signed.
         there.request(self.command, self.path, body, dict(self.headers))
         answer = there.getresponse()
         self._say(answer.status, answer.read(), answer.headers)
@@ -113,7 +114,7 @@ def test_what_was_not_brought_back_the_next_run_brings(
     with repository.save("db/pg/x.sql", TAGS, datetime.now(UTC), stall_seconds=60) as stream:
         stream.write(b"data" * 9000)
         taken = stream.commit().snapshot_id
-    time.sleep(1.1)  # the store tells times to the second
+    time.sleep(1.1)  # the store's timestamps have a resolution of one second
     before = datetime.now(UTC)
     time.sleep(1.1)
     thief = locked.client(locked.administrator)
@@ -124,7 +125,7 @@ def test_what_was_not_brought_back_the_next_run_brings(
     location = f"s3:http://127.0.0.1:{between.server_port}/{place}"
     own = {**os.environ, **environment, **locked.administrator, "RESTIC_PASSWORD": PASSWORD}
     own["HASTEWARD_BACKUPS_PATH"] = location
-    # where it is killed the server is silent, for as long as that takes
+    # For the kill case, the server stays silent until the process is dead.
     between.trouble = CUT if isinstance(trouble, str) else trouble
     child = subprocess.Popen(command, env=own, stderr=subprocess.PIPE, text=True)
     assert between.reached.wait(60), child.communicate()

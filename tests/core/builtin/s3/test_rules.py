@@ -1,4 +1,4 @@
-"""What has to be brought back for a store to be as it was."""
+"""Which file versions must be restored to return a store to an earlier state."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ _ACTS = st.lists(
 def test_whatever_happened_every_file_of_that_time_is_read_again(
     acts: list[tuple[str, str, int]], when: int
 ) -> None:
-    """Played on a store that keeps all versions, one act a second."""
+    """Simulates a versioned store with one operation per second."""
     history: dict[str, list[tuple[int, str | None]]] = {}
     for second, (path, act, content) in enumerate(acts):
         history.setdefault(path, []).append((second, str(content) if act == "write" else None))

@@ -29,7 +29,7 @@ from hasteward.testing.repository import FakeRepository
 
 DAY = timedelta(days=1)
 FIRST = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
-#: of the text format: a name, labels with quoted values, a number
+#: A sample in Prometheus's text format: name, labels, value.
 SAMPLE = re.compile(r'hasteward_[a-z_]+\{([a-z]+="([^"\\\n]|\\.)*",?)+\} [0-9.e+-]+')
 
 

@@ -92,7 +92,7 @@ def test_a_namespace_limits_the_list_and_all_namespaces_do_not(
 
 
 class Silent(EngineSpec):
-    """As an engine was before there was a hook to ask it by."""
+    """An engine that predates the `discover` hook."""
 
     @hookimpl
     def info(self) -> EngineInfo:
@@ -162,7 +162,7 @@ def test_several_are_triaged_at_a_time_and_no_more_than_that(cli: Any) -> None:
         with lock:
             now.append(cluster)
             most.append(len(now))
-        meeting.wait(20)  # three at the same time, or it breaks
+        meeting.wait(20)  # times out unless three run concurrently
         with lock:
             now.remove(cluster)
         return triage(context=context, cluster=cluster)

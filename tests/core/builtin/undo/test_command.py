@@ -91,7 +91,7 @@ def test_a_run_that_kept_nothing_cannot_be_undone(cli: Any, restored: str) -> No
 
 
 def test_the_right_to_restore_is_enough_to_undo_a_restore(cli: Any, restored: str) -> None:
-    """The command that the restore has printed must not be refused for rights that a repair needs."""
+    """The undo command that a restore prints must not require the permissions of a repair."""
     cli.kubernetes.denied = {("get", "configmaps"), ("create", "configmaps"), ("delete", "configmaps")}
 
     done = cli("undo", restored, *CLUSTER, "--yes")

@@ -1,4 +1,4 @@
-"""What must be saved first and cannot be is a refusal."""
+"""A repair is refused if data that must be saved first cannot be."""
 
 from __future__ import annotations
 

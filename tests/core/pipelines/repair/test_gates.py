@@ -1,4 +1,4 @@
-"""The matrix of the README: who may be touched, over every state a small cluster can be in."""
+"""The gates: which members may be repaired, for every state of a small cluster."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_undeterminable_is_a_hard_stop_that_nothing_overrides(instance: int | No
 def test_who_merely_comes_back_is_asked_again_by_the_same_command(
     third: Remediation, next_command: str
 ) -> None:
-    """A rolling restart, seen on a real cluster: each repair met one pod that was being replaced."""
+    """During a rolling restart, each attempt may find one pod that is being replaced."""
     unknown = report(
         member(1), member(2, Remediation.WAIT), member(3, third), authority=Authority.UNDETERMINABLE
     )
@@ -119,7 +119,7 @@ def test_the_primary_is_never_treated(authority: Authority) -> None:
 
 
 def test_a_primary_whose_role_another_member_can_take_is_overwritten_if_it_is_named() -> None:
-    """A member of a Galera cluster: all of them have all commits, and its plan begins with the switchover."""
+    """As in Galera, where every member has all commits; the plan begins with a switchover."""
     equal = report(member(1), member(2), member(3), switchable=("box-1",))
 
     (target,) = targets_of(decide(equal, RepairRequest(1, force=True)))
@@ -197,7 +197,7 @@ def test_a_restart_needs_no_donor() -> None:
 
 
 def test_what_overwrites_nothing_is_treated_first() -> None:
-    """Whoever runs again then is needed by those that are built anew, and by whoever has to come back."""
+    """A restarted member may be needed by those that are rebuilt, or that still have to recover."""
     sick = (member(2, Remediation.RESEED), member(3, Remediation.RESTART), member(4, Remediation.REWIND))
 
     found = decide(report(member(1), *sick), RepairRequest())
@@ -224,7 +224,7 @@ def test_a_member_that_recovers_by_itself_is_left_to_it() -> None:
 
 @pytest.mark.parametrize("instance", [None, 1])
 def test_a_full_primary_gets_space_before_anybody_else_is_repaired(instance: int | None) -> None:
-    """Without it, there is nothing that the others could be copied from."""
+    """The other members need it as their source."""
     full = report(member(1, Remediation.RELIEF), member(2, Remediation.RESEED), member(3), donors=())
 
     found = decide(full, RepairRequest(instance))
@@ -402,7 +402,7 @@ def test_in_every_state_the_newest_is_safe_and_commits_are_captured_or_given_up_
 
 
 def test_a_refusal_without_force_is_never_bolder_with_less_known() -> None:
-    """Hiding who holds the latest data closes every gate."""
+    """Without knowing which member has the latest data, every gate refuses."""
     for known, request in itertools.islice(everything(), 0, None, 97):
         hidden = report(
             *known.assessments, authority=Authority.UNDETERMINABLE, newest=known.newest, donors=known.donors

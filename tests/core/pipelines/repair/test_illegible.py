@@ -1,4 +1,4 @@
-"""Files that give no position: a person may decide, and nothing is overwritten without a capture."""
+"""Files without a position: the user may decide, and nothing is overwritten without a capture."""
 
 from __future__ import annotations
 
@@ -136,7 +136,7 @@ def test_a_member_whose_server_is_down_is_captured_without_an_attempt_to_dump_it
 
 @pytest.mark.parametrize("state", ["illegible", "torn"])
 def test_a_cluster_without_data_to_back_up_is_no_dead_end(state: str) -> None:
-    """If the files are captured, the repair goes on; otherwise the refusal names the way."""
+    """If the files are captured, the repair continues; otherwise the refusal says what to do."""
 
     class Empty(ToyEngine):
         @hookimpl
@@ -181,7 +181,7 @@ def test_in_every_state_only_a_person_decides_and_no_files_are_overwritten_uncap
         for one in refusal(known, RepairRequest(force=True)).choices:
             assert decision(known, one.request).targets == (one.target,)
             refusal(known, replace(one.request, force=False))
-            # a read that failed: the engine names no illegible members then
+            # After a failed read, the engine reports no member as illegible.
             assert refusal(replace(known, illegible=()), one.request).rule is Rule.UNDETERMINABLE
         for name in named[1:]:
             found = decide(known, RepairRequest(force=True, **name))

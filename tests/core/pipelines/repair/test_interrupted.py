@@ -1,4 +1,4 @@
-"""Ctrl-C during a run of two members: as after any other end, one command goes on."""
+"""After Ctrl-C during a repair of two members, one command continues it."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ def run(world: Any, cluster: Any) -> Any:
 
 
 def state(world: Any) -> tuple[Any, ...]:
-    """Who lacks data, who has old ones beside, who is fenced, and whether there is a journal."""
+    """The members that lack data, keep old data or are fenced, and whether a journal exists."""
     files = world.servers.files.items()
     lacking = [name for name, held in files if held["live"] != world.servers.live]
     return lacking, [name for name, held in files if "old" in held], world.fences, world.unfinished
 
 
 def sick() -> ToyWorld:
-    """Two members lack data, and their old data are kept until both are well."""
+    """Two members lack data; their old data is kept until both are healthy."""
     world = ToyWorld(engine=ToyEngine(keeps_old=True))
     world.harm("torn", "box-2", "box-3")
     return world
 
 
 def interrupted(cluster: Any, k: int) -> tuple[Any, bool, bool]:
-    """A run whose k-th call is where Ctrl-C arrives; whether it arrived, and whether it came through."""
+    """Interrupt a run at its k-th call; also returns whether Ctrl-C was sent and whether it propagated."""
     world = sick()
     calls = itertools.count()
     arrived = False

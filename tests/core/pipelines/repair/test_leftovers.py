@@ -61,7 +61,7 @@ def test_not_in_a_dry_run(left: Any, cluster: Any) -> None:
 
 
 def test_a_diverged_cluster_is_backed_up_by_the_branch_that_is_kept(world: Any, cluster: Any) -> None:
-    """Nobody says which branch an unasked dump would be of."""
+    """Otherwise it would be undefined which branch the dump comes from."""
     world.harm("diverged", "box-3")
     world.servers.live = b"the branch that is kept\n-- the end\n"
 

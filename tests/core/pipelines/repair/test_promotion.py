@@ -1,4 +1,4 @@
-"""``repair --promote N``: whose data may become that of the cluster, in every state of a small one."""
+"""``repair --promote N``: which member may be promoted, for every state of a small cluster."""
 
 from __future__ import annotations
 

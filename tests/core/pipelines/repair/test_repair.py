@@ -174,7 +174,7 @@ def test_a_member_that_is_not_there_is_the_users_error(world: Any, cluster: Any)
     assert "1 (box-1), 2 (box-2), 3 (box-3)" in error.value.message
 
 
-# --- an engine's plan is held to the gates ----------------------------------------------------------------
+# --- an engine's plan is checked against the gates ---
 
 
 def test_a_plan_about_somebody_else_is_not_followed(world: Any, cluster: Any, monkeypatch: Any) -> None:
@@ -223,7 +223,7 @@ def test_an_engine_that_stops_half_way_without_an_error_has_failed(
     assert not world.unfinished
 
 
-# --- wherever it stops ------------------------------------------------------------------------------------
+# --- interruptions ---
 
 
 def _third_state(world: Any, before: Any) -> str:
@@ -268,7 +268,7 @@ def _heal_world(world: Any) -> None:
 
 
 def test_every_call_failing_once_leaves_no_third_state(fresh_world: Any, cluster: Any) -> None:
-    """The k-th call fails for every k; then the named command brings the world to its end."""
+    """The k-th call fails, for every k; the suggested command then finishes the repair."""
     for k in itertools.count():
         world = fresh_world()
         world.harm("diverged", "box-3")
@@ -309,9 +309,10 @@ def _end_by(world: Any, cluster: Any, hint: str) -> None:
 def test_killed_at_every_call_the_next_command_ends_it(
     fresh_world: Any, cluster: Any, killed: Any, command: str
 ) -> None:
-    """kill -9: nothing of the process runs any more. `undo` refuses past the point of no return.
+    """Simulates SIGKILL.
 
-    What `repair` only has to finish it does not begin once more, although --force asks for that member.
+    `undo` refuses past the point of no return. `repair` finishes the interrupted run without starting it
+    again, although --force names that member.
     """
     refused = finished = 0
     for k in itertools.count():
@@ -429,7 +430,7 @@ def test_a_live_run_is_not_disturbed(world: Any, cluster: Any) -> None:
 
 
 def test_a_second_branch_that_is_empty_needs_no_capture(world: Any, cluster: Any) -> None:
-    """Log without a single commit is nothing that can be lost."""
+    """WAL without any commit holds nothing that could be lost."""
     world.servers.files["box-2"]["live"] = b"-- a remark of its own\nrow\n"
 
     run(world, cluster)

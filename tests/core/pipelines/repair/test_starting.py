@@ -1,4 +1,4 @@
-"""After a dead run was taken back, a server that was let go has time to start before it is judged."""
+"""After a dead run is undone, a released server gets time to start before it is judged."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hasteward.testing import Killed, ToyEngine, ToyWorld, VirtualClock, load_en
 
 
 class Waking(VirtualClock):
-    """Where box-3 answers after so many pauses."""
+    """A clock on which box-3 starts answering after `pauses` sleeps."""
 
     def __init__(self, world: ToyWorld, pauses: int) -> None:
         super().__init__(world.clock.now())
@@ -39,7 +39,7 @@ def run(world: ToyWorld, clock: Waking) -> RepairResult:
 
 @pytest.fixture
 def fenced() -> ToyWorld:
-    """A run died when it had fenced box-3; nothing tells yet what that one holds."""
+    """A run was killed after fencing box-3, whose content is therefore unknown."""
     world = ToyWorld("torn")
 
     def on_call(name: str) -> None:
@@ -50,7 +50,7 @@ def fenced() -> ToyWorld:
     with contextlib.suppress(Killed):
         world.repair(world.engine, RepairRequest(escrow=False))
     world.next_run()
-    world.kubernetes.remove(LEASES, "db", "hasteward-toy-box")  # who waits for it waits for something else
+    world.kubernetes.remove(LEASES, "db", "hasteward-toy-box")  # so that no sleep is spent on the Lease
     assert world.fences == "box-3,box-9"
     world.harm("hanging", "box-3")
     return world

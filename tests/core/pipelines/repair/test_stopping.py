@@ -1,4 +1,4 @@
-"""``--deep=stop``: a server that does not answer is stopped, read, and let go again, whatever happens."""
+"""``--deep=stop``: a hung server is stopped, read and always released again."""
 
 from __future__ import annotations
 
@@ -198,13 +198,13 @@ def test_a_repair_that_only_asks_whether_a_stop_would_help_does_not_warn() -> No
 
 
 def _die(world: ToyWorld, error: type[BaseException], k: int) -> bool:
-    """A look in which the k-th call raises, but for those within streams; whether there was one."""
+    """Triage with the k-th call outside streams raising `error`; returns whether that call was reached."""
     calls = itertools.count()
     struck = False
 
     def on_call(name: str) -> None:
         nonlocal struck
-        # who is killed does nothing more at all
+        # A killed process makes no further calls.
         if struck and error is Killed:
             raise error(name)
         if not name.startswith("exec.") and next(calls) == k:

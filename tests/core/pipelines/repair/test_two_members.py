@@ -22,14 +22,14 @@ def run(world: Any, cluster: Any, **request: Any) -> Any:
 
 
 def sick() -> ToyWorld:
-    """Two members lack data, and their old data are kept until both are well."""
+    """Two members lack data; their old data is kept until both are healthy."""
     world = ToyWorld(engine=ToyEngine(keeps_old=True))
     world.harm("torn", "box-2", "box-3")
     return world
 
 
 def state(world: Any) -> tuple[Any, ...]:
-    """Who lacks data, who has old ones beside, who is fenced, and whether there is a journal."""
+    """The members that lack data, keep old data or are fenced, and whether a journal exists."""
     files = world.servers.files.items()
     lacking = [name for name, held in files if held["live"] != world.servers.live]
     return lacking, [name for name, held in files if "old" in held], world.fences, world.unfinished
@@ -40,7 +40,7 @@ AS_IT_WAS: tuple[Any, ...] = (["box-2", "box-3"], [], "box-9", False)
 
 
 def fail_at(world: Any, k: int, error: BaseException) -> list[str]:
-    """Raise at the k-th call of the API; within the stream of a short command nothing else can happen."""
+    """Raise at the k-th API call, skipping the calls inside a short command's stream."""
     calls = itertools.count()
     fired: list[str] = []
 
@@ -69,7 +69,7 @@ def test_what_must_wait_for_the_other_member_is_done_at_the_end(cluster: Any) ->
 
 
 def test_a_call_that_fails_between_two_members_leaves_a_journal_and_names_what_ends_it(cluster: Any) -> None:
-    """Whichever it is: the first is treated and the second is not, and `repair` goes on."""
+    """The first member is repaired and the second is not; `repair` continues from there."""
     between = 0
     for k in itertools.count():
         world = sick()

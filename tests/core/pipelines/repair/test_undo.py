@@ -1,4 +1,4 @@
-"""`hasteward undo`: takes back, or says what ends it instead."""
+"""`hasteward undo` reverts an unfinished repair, or names the command that finishes it."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
-r"""What PostgreSQL's own tools bring back is the measure of a backup and restore.
+r"""Compares our backup and restore with PostgreSQL's own tools.
 
-SQL fills a server. `pg_dumpall | psql` brings it into an empty one; our backup and restore bring it into
-another empty one, and back over the live one. The three are then compared: every database by its pg_dump,
-which tells objects, owners, rights, settings and comments; the rows of every table and materialized view;
-roles and whatever else belongs to the whole server.
+SQL fills a source server. `pg_dumpall | psql` copies it into an empty server; our backup is restored into
+another empty one, and over the source. The three results are compared: each database's pg_dump output, the
+rows of every table and materialized view, and roles and other global objects.
 
     oracle = Oracle(programs)
     assert oracle.compare("CREATE DATABASE app;\n\\connect app\nCREATE TABLE ...") == ""
