@@ -124,16 +124,23 @@ def _expected(
     own, records = cluster_records(found), {}
     for promise, schedule in promises(policy):
         shared = promise.kind in UPKEEP
-        stored = records_of(repositories.get(promise.repository, {}).get("promises")) if shared else own
+        status = repositories.get(promise.repository, {})
+        stored = records_of(status.get("promises")) if shared else own
         record = stored.get(promise, Record())
         if record.due is None and schedule and not awaits_first_backup(promise, found, policy, own):
-            annotated = annotated_time(found, LAST[promise.kind]) if promise.kind in LAST else None
-            last = record.succeeded or annotated or since
+            last = record.succeeded or _last_success(promise.kind, found, status) or since
             record = replace(
                 record, due=schedule.next(min(last, now)) if last else schedule.latest(now - GRACE)
             )
         records[promise] = record
     return records
+
+
+def _last_success(kind: Kind, found: FoundCluster, repository: Json) -> datetime | None:
+    """The time that is noted beside the records; earlier releases wrote only this."""
+    if kind is Kind.CHECK and repository.get("lastCheck"):
+        return datetime.fromisoformat(repository["lastCheck"])
+    return annotated_time(found, LAST[kind]) if kind in LAST else None
 
 
 def _of_repository(
