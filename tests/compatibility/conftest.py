@@ -1,6 +1,19 @@
-"""What 0.1.0 (c10b297) had made keeps working. The engines of its time lie here as they were."""
+"""What the releases c10b297 (0.1.0) and c8f2157f offered and stored keeps working."""
 
 from __future__ import annotations
 
-#: their own tests run where they are installed
+import os
+from pathlib import Path
+
+import pytest
+
+#: the engines of 0.1.0 lie here as they were; their own tests run where they are installed
 collect_ignore_glob = ["hasteward-*/*"]
+
+
+@pytest.fixture
+def no_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """No variable and no file of the user reaches a command."""
+    for name in os.environ.keys() - {"PATH"}:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(tmp_path))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import tarfile
 import tomllib
 from collections.abc import Iterator
@@ -17,13 +16,7 @@ from hasteward.cli.main import main
 RELEASE = Path(__file__).with_name("c8f2157f")
 RECORD = tomllib.loads((RELEASE / "command_line.toml").read_text())
 SCHEMAS = Path(__file__).parents[2] / "docs" / "reference" / "schema"
-
-
-@pytest.fixture(autouse=True)
-def _no_settings(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    for name in os.environ.keys() - {"PATH"}:
-        monkeypatch.delenv(name)
-    monkeypatch.setenv("HOME", str(tmp_path))
+pytestmark = pytest.mark.usefixtures("no_settings")
 
 
 @pytest.mark.parametrize("command", RECORD["flags"])
