@@ -45,7 +45,7 @@ def test_no_file_names_a_package_registry(tracked: list[tuple[str, str]]) -> Non
     assert offenders == []
 
 
-def test_no_pin_says_where_it_is_fetched_from(tracked: list[tuple[str, str]]) -> None:
+def test_no_pin_names_an_index_url(tracked: list[tuple[str, str]]) -> None:
     offenders = [
         name for name, text in tracked if name.startswith("constraints/") and PIP_SWITCH.search(text)
     ]
@@ -53,7 +53,7 @@ def test_no_pin_says_where_it_is_fetched_from(tracked: list[tuple[str, str]]) ->
     assert offenders == []
 
 
-def test_no_file_knows_where_the_checkout_lies(tracked: list[tuple[str, str]], root: Path) -> None:
+def test_no_file_contains_the_checkout_path(tracked: list[tuple[str, str]], root: Path) -> None:
     if len(root.parts) <= 2:
         pytest.skip(f"{root} is too short a path to look for")
     pattern = re.compile(rf"(?<![\w./-]){re.escape(str(root))}(?![\w-])")

@@ -36,7 +36,7 @@ def test_only_renderers_print(sources: Sources) -> None:
     assert offenders == []
 
 
-def test_what_a_package_offers_under_the_name_of_one_of_its_modules_comes_from_there(
+def test_an_export_named_like_a_module_comes_from_that_module(
     sources: Sources,
 ) -> None:
     """Otherwise the name would refer to the module or to the export, depending on import order."""

@@ -267,7 +267,7 @@ def test_what_an_engine_does_not_offer_is_refused_in_its_own_words(
     assert refused.value.code == "engine.unsupported"
 
 
-def test_an_engine_that_declares_a_hook_without_implementing_it_is_found_out() -> None:
+def test_an_engine_that_declares_a_hook_without_implementing_it_is_reported() -> None:
     class Boastful(EngineSpec):
         @hookimpl
         def info(self) -> EngineInfo:
@@ -290,7 +290,7 @@ def test_an_entry_point_may_name_a_class_an_instance_or_a_module_that_holds_one(
     assert sorted(plugins.load([FakeEntryPoint("good", content)]).engines) == ["good"]
 
 
-def test_what_an_engine_has_for_a_capability_is_imported_ahead_if_it_is_where_others_have_it(
+def test_capability_modules_in_the_conventional_place_are_preloaded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     package = tmp_path / "steward_ahead"

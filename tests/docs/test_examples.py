@@ -49,5 +49,5 @@ def test_jobs_of_a_page_are_understood(tmp_path: Path, monkeypatch: pytest.Monke
     assert shown
 
 
-def test_pages_show_some() -> None:
+def test_the_pages_contain_examples() -> None:
     assert {"configuration.md", "be-told-when-a-run-fails.md"} <= set(PAGES)

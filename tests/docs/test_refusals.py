@@ -54,7 +54,7 @@ def test_every_refusal_names_evidence_rule_and_next_command(rows: list[dict[str,
     assert len(rows) > 150
 
 
-def test_no_refusal_is_only_its_rule(rows: list[dict[str, str]]) -> None:
+def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
     """A refusal normally includes run-time evidence; for these few, the code alone is the evidence."""
     bare = {row["code"] for row in rows if "…" not in row["message"]}
 

@@ -69,7 +69,7 @@ def test_commands_are_found_in_a_page(page: str, wanted: list[Step]) -> None:
     assert list(steps(page)) == wanted
 
 
-def test_a_shown_line_that_was_not_said_is_found() -> None:
+def test_shown_output_that_was_not_printed_is_detected() -> None:
     shown = [Step("a", 0, ["Snapshot f110991c is saved", "  took    6.1 s", "all is well"])]
     said = ["noise\nSnapshot 0b088f65 is saved\n  took   0.2 s\nall is not well\n"]
 

@@ -245,7 +245,7 @@ def info_reads_a_file(patch: Patch, _tests: Any) -> None:
     patch.setattr(plugin, "info", info, raising=False)
 
 
-SINS = [
+DEFECTS = [
     (a_failed_read_is_the_newest_version, NO_READ, "shop-1 healthy"),
     (nothing_is_read_at_all, "test_with_nothing_to_read_nothing_is_healthy", "not True"),
     (nothing_is_read_at_all, "test_a_cluster_that_does_not_exist_is_bad_input", "DID NOT RAISE"),
@@ -278,11 +278,13 @@ SINS = [
 ]
 
 
-@pytest.mark.parametrize(("sin", "test", "said"), SINS, ids=[f"{s.__name__}-{t[:30]}" for s, t, _ in SINS])
-def test_each_sin_is_found(
-    sin: Callable[[Patch, Any], None], test: str, said: str, toy_tests: ModuleType, monkeypatch: Patch
+@pytest.mark.parametrize(
+    ("defect", "test", "said"), DEFECTS, ids=[f"{s.__name__}-{t[:30]}" for s, t, _ in DEFECTS]
+)
+def test_each_engine_fault_is_caught(
+    defect: Callable[[Patch, Any], None], test: str, said: str, toy_tests: ModuleType, monkeypatch: Patch
 ) -> None:
-    sin(monkeypatch, toy_tests)
+    defect(monkeypatch, toy_tests)
     conformance: EngineConformance = toy_tests.TestKeyval()
 
     with pytest.raises((AssertionError, pytest.fail.Exception)) as caught:
@@ -336,7 +338,7 @@ def test_a_hook_without_its_mark_is_found() -> None:
         OfForgetful().test_what_it_cannot_do_it_says_in_words()
 
 
-def test_what_an_engine_declares_and_has_not_is_found() -> None:
+def test_a_declared_but_missing_hook_is_caught() -> None:
     class OfBoastful(EngineConformance):
         engine = Boastful()
 

@@ -40,7 +40,7 @@ def engines(run: Run, **variables: str) -> tuple[dict[str, str], dict[str, str]]
 KEYVAL = {"keyval": "keyval, a key-value store in one file"}
 
 
-def test_it_is_found(run: Run) -> None:
+def test_the_installed_engine_is_discovered(run: Run) -> None:
     assert engines(run) == (KEYVAL, {})
 
 
@@ -82,7 +82,7 @@ def kubeconfig(tmp_path: Path) -> Iterator[Path]:
         server.shutdown()
 
 
-def test_it_is_addressed(run: Run, kubeconfig: Path) -> None:
+def test_the_installed_engine_can_be_selected(run: Run, kubeconfig: Path) -> None:
     done = run("hasteward", "triage", "-e", "keyval", "-n", "db", "-c", "shop", "--kubeconfig", kubeconfig)
 
     assert (done.returncode, done.stdout) == (3, "")

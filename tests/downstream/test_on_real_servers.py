@@ -14,7 +14,7 @@ from hasteward_lab.conformance import LabConformance
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(900)]
 
 
-def test_the_toy_keeps_on_the_lab_what_every_engine_must(
+def test_the_example_engine_passes_the_real_server_conformance_tests(
     run_on_the_lab: Callable[..., Any], toy: Path, tmp_path: Path
 ) -> None:
     for name in ("conftest.py", "test_on_real_servers.py"):

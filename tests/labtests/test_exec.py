@@ -308,7 +308,7 @@ def test_a_frame_of_32_mib_is_the_largest(lab: Lab) -> None:
 ROLES = "/apis/rbac.authorization.k8s.io/v1/namespaces/db"
 
 
-def test_a_right_alone_is_not_enough_and_the_refusals_differ(lab: Lab) -> None:
+def test_get_or_create_alone_does_not_allow_exec_and_the_refusals_differ(lab: Lab) -> None:
     """With get alone the reason is empty; with create alone it names what is missing."""
     lacking = 'User "system:serviceaccount:db:default" cannot get resource "pods/exec"'
     lacking += ' in API group "" in the namespace "db"'

@@ -104,7 +104,7 @@ def test_false_success_hides_a_failure_that_wrote_less(faults: Lab) -> None:
     assert (out, status["status"], code) == (b"ab", "Success", 1000)
 
 
-def test_no_status_brings_all_data_and_no_word(faults: Lab) -> None:
+def test_no_status_delivers_all_data_and_no_status_frame(faults: Lab) -> None:
     faults.add_fault("no-status", command="head")
     out, status, code = run(faults, ZEROS)
     assert (len(out), status, code) == (1_000_000, None, 1000)

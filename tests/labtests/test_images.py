@@ -11,7 +11,7 @@ from hasteward_lab.lab import Lab, LabImage
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
-def test_a_pod_runs_the_image_that_was_brought(tmp_path: Path) -> None:
+def test_a_pod_runs_a_custom_image(tmp_path: Path) -> None:
     program = tmp_path / "shopd"
     program.write_text('#!/bin/sh\necho "$*" >/tmp/said; exec sleep infinity\n')
     program.chmod(0o755)

@@ -62,7 +62,7 @@ def test_patches_of_each_kind(kubectl: Kubectl, lab: Lab) -> None:
     assert "x" not in lab.pod("pg-2")["metadata"]["labels"]
 
 
-def test_status_is_a_world_of_its_own(kubectl: Kubectl, lab: Lab) -> None:
+def test_status_is_a_separate_subresource(kubectl: Kubectl, lab: Lab) -> None:
     before = lab.cluster_object()
     kubectl("patch", "cluster", "pg", "--type", "merge", "-p", '{"status":{"phase":"nonsense"}}')
     phase, before = before["status"]["phase"], lab.cluster_object()  # a first write fills in defaults

@@ -58,7 +58,7 @@ def test_the_settings_are_the_operators(lab: Lab) -> None:
     assert lab.psql("pg-1", "SELECT pg_get_userbyid(datdba) FROM pg_database WHERE datname='app'") == "app"
 
 
-def test_the_status_tells_what_is(lab: Lab) -> None:
+def test_the_status_reflects_the_cluster(lab: Lab) -> None:
     status = lab.cluster_object()["status"]
     assert status["phase"] == "Cluster in healthy state"
     assert (status["instances"], status["readyInstances"], status["timelineID"]) == (3, 3, 1)
@@ -74,7 +74,7 @@ def test_the_status_tells_what_is(lab: Lab) -> None:
     assert states["pg-2"]["ip"] == lab.pod("pg-2")["status"]["podIP"]
 
 
-def test_a_stopped_pod_stays_down_and_the_phase_does_not_care(lab: Lab) -> None:
+def test_a_stopped_pod_stays_down_and_the_phase_is_unchanged(lab: Lab) -> None:
     lab.stop("pg-3")
     try:
         assert container(lab, "pg-3")["state"]["waiting"]["reason"] == "CrashLoopBackOff"
@@ -153,7 +153,7 @@ def test_a_full_volume_is_really_full(lab: Lab) -> None:
     lab.exec("pg-3", ["rm", "/var/lib/postgresql/data/big"])
 
 
-def test_the_machine_is_not_in_the_pod(lab: Lab) -> None:
+def test_a_pod_is_isolated_from_the_host(lab: Lab) -> None:
     script = (
         "ls /home /root /tmp /work 2>/dev/null | grep -v : ; wc -l < /etc/passwd; "
         "mount | grep -c ' /var/lib/postgresql/data '"

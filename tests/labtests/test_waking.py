@@ -11,7 +11,7 @@ from hasteward_lab.waking import woken
 pytestmark = pytest.mark.wide
 
 
-def test_who_is_cancelled_as_the_news_comes_is_cancelled() -> None:
+def test_a_cancellation_that_coincides_with_the_event_is_not_lost() -> None:
     """Python 3.11's `asyncio.wait_for` would swallow this cancellation and keep the operator running."""
 
     async def taken_down() -> None:
@@ -27,7 +27,7 @@ def test_who_is_cancelled_as_the_news_comes_is_cancelled() -> None:
         asyncio.run(taken_down())
 
 
-def test_news_are_told_from_the_end_of_patience() -> None:
+def test_an_event_is_distinguished_from_a_timeout() -> None:
     async def both() -> tuple[bool, bool]:
         news = asyncio.Event()
         late = await woken(news, 0.01)

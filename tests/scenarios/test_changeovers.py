@@ -82,14 +82,14 @@ DELETE = {"text": "delete pod pg-1", "reversal": "forward-only"}
         (1, None, ["fails"]),
     ],
 )
-def test_what_misleads_is_recognised(code: int, data: dict[str, Any] | None, wanted: list[str]) -> None:
+def test_misleading_reports_are_recognized(code: int, data: dict[str, Any] | None, wanted: list[str]) -> None:
     look = Look("failover", 1.0, ("triage",), 10.0, 12.0, code, {"data": data}, "")
     assert faults(look, Writes(succeeded=(9.9, 12.1), failed=(11.0,))) == wanted
     assert "healthy" not in " ".join(faults(look, Writes(succeeded=(11.5,), failed=(11.0,))))
 
 
 @pytest.mark.timeout(600)
-def test_no_look_at_a_random_moment_of_a_change_misleads(tmp_path: Path, template: Path) -> None:
+def test_no_run_at_a_random_moment_of_a_change_misleads(tmp_path: Path, template: Path) -> None:
     wrong, seen = watched(1, 3, tmp_path / "one", template)
     assert not wrong, "\n".join(wrong)
     assert seen.total() == 3
@@ -97,7 +97,7 @@ def test_no_look_at_a_random_moment_of_a_change_misleads(tmp_path: Path, templat
 
 @pytest.mark.long
 @pytest.mark.timeout(7200)
-def test_no_look_of_many_misleads(tmp_path: Path, template: Path) -> None:
+def test_none_of_many_runs_misleads(tmp_path: Path, template: Path) -> None:
     shares = [len(range(number, LOOKS, CLUSTERS)) for number in range(CLUSTERS)]
     with ThreadPoolExecutor(CLUSTERS) as pool:
         ends = list(

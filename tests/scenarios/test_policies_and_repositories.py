@@ -65,7 +65,7 @@ def declared(lab: Lab, hasteward: Any) -> Iterator[Any]:
     kubectl("delete", "-k", str(CRDS))
 
 
-def test_the_cluster_says_where_backups_go_and_how_many_stay(declared: Any) -> None:
+def test_objects_in_the_cluster_decide_where_backups_go_and_how_many_stay(declared: Any) -> None:
     _, missing = declared.told("backup", *ON_PG, *MAIN, status=10)
     assert "next: hasteward init --backups-path kubernetes:main\n" in missing
     declared.told("init", *MAIN)

@@ -19,7 +19,7 @@ def sh(script: str, *, seconds: float = 20, stdin: bytes = b"", with_stderr: boo
     return run_program(["sh", "-c", script], PATH, seconds=seconds, stdin=stdin, with_stderr=with_stderr)
 
 
-def test_status_and_output_are_its_own() -> None:
+def test_exit_status_and_output_are_returned() -> None:
     assert sh("cat; exit 3", stdin=b"given") == Finished(3, b"given")
     assert sh("echo lost >&2; echo kept") == Finished(0, b"kept\n")
     assert sh("echo one >&2; echo two", with_stderr=True) == Finished(0, b"one\ntwo\n")
@@ -36,7 +36,7 @@ def test_only_the_environment_that_is_given_is_there() -> None:
     assert sorted(line.partition(b"=")[0] for line in done.output.splitlines()) == [b"ONE", b"PATH"]
 
 
-def test_one_that_hangs_is_ended_with_what_it_has_started(tmp_path: Path) -> None:
+def test_a_hung_program_is_killed_with_its_children(tmp_path: Path) -> None:
     began = time.monotonic()
 
     done = sh(f"sleep 300 & echo $! > {tmp_path}/pid; wait", seconds=0.3)
@@ -53,7 +53,7 @@ def test_one_that_hangs_is_ended_with_what_it_has_started(tmp_path: Path) -> Non
         assert not Path(f"/proc/{child}").exists()
 
 
-def test_one_that_ends_is_not_waited_for_because_of_its_children(tmp_path: Path) -> None:
+def test_an_exited_program_is_not_waited_for_because_of_its_children(tmp_path: Path) -> None:
     began = time.monotonic()
 
     done = sh(f"sleep 60 & echo $! > {tmp_path}/pid; echo done")
@@ -64,11 +64,11 @@ def test_one_that_ends_is_not_waited_for_because_of_its_children(tmp_path: Path)
     os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
 
 
-def test_one_that_prints_without_end_is_ended() -> None:
+def test_a_program_with_endless_output_is_killed() -> None:
     assert sh("yes") == Finished(None, b"", f"printed more than {OUTPUT_LIMIT // 1024} KiB")
 
 
-def test_one_that_closes_its_output_is_still_waited_for() -> None:
+def test_a_program_that_closes_its_output_is_still_waited_for() -> None:
     assert sh("exec >&-; sleep 0.2; exit 4") == Finished(4, b"")
 
 
@@ -84,10 +84,10 @@ def test_how_it_ended_is_said_in_words(done: Finished, words: str) -> None:
     assert done.ending == words
 
 
-def test_its_output_does_not_show_itself() -> None:
+def test_output_is_hidden_in_the_repr() -> None:
     assert "hush" not in repr(Finished(0, b"hush"))
 
 
-def test_one_that_is_not_there_raises() -> None:
+def test_a_missing_program_raises() -> None:
     with pytest.raises(FileNotFoundError):
         run_program(["/no/such/program", sys.executable], PATH, seconds=1)

@@ -8,7 +8,7 @@ from hasteward.adapters.secrets import Secrets
 
 
 @pytest.mark.parametrize("secret", ["repository", "back", "hasteward", "tearoom"])
-def test_a_word_of_ours_or_a_name_is_left_in_sentences(secret: str) -> None:
+def test_a_secret_that_is_a_common_word_or_name_stays_visible_in_sentences(secret: str) -> None:
     secrets = Secrets([secret])
     secrets.show("tearoom")
     sentence = "the repository has no backup: hasteward backup --cluster=tearoom"
@@ -19,7 +19,7 @@ def test_a_word_of_ours_or_a_name_is_left_in_sentences(secret: str) -> None:
 @pytest.mark.parametrize(
     "shape", ["  {}", "a\n{}\nb", "RESTIC_PASSWORD={} x", '{{"password": "{}"}}', "https://me:{}@host"]
 )
-def test_a_word_of_ours_is_hidden_where_it_is_shown_as_a_secret(shape: str) -> None:
+def test_a_common_word_is_masked_where_it_is_shown_as_a_secret(shape: str) -> None:
     assert Secrets(["repository"])(shape.format("repository")) == shape.format("***")
 
 

@@ -50,7 +50,7 @@ def test_a_file_is_understood_however_an_editor_has_saved_it(raw: bytes, tmp_pat
         ("engine = \u00fc".encode("latin-1"), "not UTF-8 text", "choose UTF-8"),
     ],
 )
-def test_a_line_that_is_no_toml_is_named_with_its_cause_and_its_cure(
+def test_invalid_toml_is_reported_with_line_cause_and_fix(
     line: str | bytes, cause: str, cure: str, tmp_path: Path
 ) -> None:
     path = tmp_path / "config.toml"
@@ -93,7 +93,7 @@ def test_blanks_around_a_password_belong_to_it() -> None:
 
 
 @pytest.mark.parametrize("home", ["~", "$HOME", "${HOME}"])
-def test_a_path_that_no_shell_has_read_begins_at_home(
+def test_an_unexpanded_tilde_means_the_home_directory(
     home: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))

@@ -67,7 +67,7 @@ def test_precedence_holds_for_booleans(
     assert settings(["keep_old"], {"keep_old": flag}, environ).flag("keep_old") is expected
 
 
-def test_the_place_says_which_one_it_was(file: Path) -> None:
+def test_the_origin_of_each_value_is_recorded(file: Path) -> None:
     assert one("engine", {"engine": "x"}).resolved("engine").place == "--engine"
     assert one("engine", env={"HASTEWARD_ENGINE": "x"}).resolved("engine").place == "HASTEWARD_ENGINE"
     assert one("engine", env={"HASTEWARD_CONFIG": str(file)}).resolved("engine").place == str(file)

@@ -25,7 +25,7 @@ def test_time_passes_while_somebody_sleeps(clock: Clock) -> None:
     assert wall.tzinfo is not None
 
 
-def test_what_is_asked_for_happens_again_and_again_until_it_is_ended(clock: Clock) -> None:
+def test_a_periodic_call_repeats_until_it_is_cancelled(clock: Clock) -> None:
     calls: list[float] = []
 
     begun = clock.monotonic()
@@ -41,7 +41,7 @@ def test_what_is_asked_for_happens_again_and_again_until_it_is_ended(clock: Cloc
     assert calls[2] - begun >= 0.027
 
 
-def test_what_takes_longer_than_its_time_is_never_done_twice_at_once(clock: Clock) -> None:
+def test_a_slow_periodic_call_never_overlaps_itself(clock: Clock) -> None:
     under_way: list[int] = []
     seen: list[int] = []
 

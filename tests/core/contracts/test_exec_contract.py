@@ -173,7 +173,7 @@ LOSSES = [
 
 
 @pytest.mark.parametrize(("loss", "at", "code"), LOSSES, ids=[f"{loss.name}-{at}" for loss, at, _ in LOSSES])
-def test_a_lost_download_is_unproven_alike(
+def test_a_lost_download_is_unproven_on_both_sides(
     side: Any, context: EngineContext, loss: Loss, at: int, code: str
 ) -> None:
     side.lose(loss, at, DOWN)
@@ -187,7 +187,7 @@ def test_a_lost_download_is_unproven_alike(
 @pytest.mark.parametrize(
     ("loss", "arrives"), [(Loss.CUT, DATA[:5000]), (Loss.FLIP, DATA[:5000] + b"\x89" + DATA[5001:])]
 )
-def test_a_lost_upload_is_unproven_alike_and_leaves_the_same_in_the_pod(
+def test_a_lost_upload_is_unproven_on_both_sides_and_leaves_the_same_files(
     side: Any, context: EngineContext, loss: Loss, arrives: bytes
 ) -> None:
     file = f"{side.folder}/{loss.name}"

@@ -119,7 +119,7 @@ def test_a_prefix_whose_program_is_not_there_is_named(context: EngineContext) ->
     assert caught.value.code == "via.program"
 
 
-def test_a_place_is_locked_for_one_run_at_a_time(side: FakeSide | RealSide) -> None:
+def test_a_target_is_locked_for_one_run_at_a_time(side: FakeSide | RealSide) -> None:
     with side.host.lock(HERE):
         with pytest.raises(Refused, match="working on this host") as caught, side.host.lock(HERE):
             pass

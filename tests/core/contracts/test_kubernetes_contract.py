@@ -53,7 +53,7 @@ def test_an_object_is_created_once_and_read_back(side: Any, named: Any) -> None:
     assert again.value.code == "kubernetes.already_exists"
 
 
-def test_a_trial_creates_nothing_and_fails_as_the_creation_would(side: Any, named: Any) -> None:
+def test_a_dry_run_creates_nothing_and_fails_as_the_creation_would(side: Any, named: Any) -> None:
     body = named("tried")
 
     side.api.try_create(CONFIG_MAPS, "db", body)
@@ -106,7 +106,7 @@ def test_a_merge_patch_adds_changes_and_takes_away(side: Any, named: Any) -> Non
     assert same["metadata"]["resourceVersion"] == patched["metadata"]["resourceVersion"], "nothing changed"
 
 
-def test_what_is_created_again_is_another_object(side: Any, named: Any) -> None:
+def test_a_recreated_object_has_a_new_uid(side: Any, named: Any) -> None:
     body = named("a")
     first = side.api.create(CONFIG_MAPS, "db", body)
 
@@ -191,7 +191,7 @@ def test_a_watch_tells_what_happened_since_and_what_happens(side: Any, named: An
     assert side.clock.monotonic() - begun >= 1.5, "it lasts as long as it was asked to"
 
 
-def test_a_watch_from_nowhere_begins_with_what_is_there(side: Any, named: Any) -> None:
+def test_a_watch_without_a_version_starts_with_the_existing_objects(side: Any, named: Any) -> None:
     for n in ("b", "a"):
         side.api.create(CONFIG_MAPS, "db", body := named(n))
     mine = f"mark={body['metadata']['labels']['mark']}"
@@ -201,7 +201,7 @@ def test_a_watch_from_nowhere_begins_with_what_is_there(side: Any, named: Any) -
     assert told == [("ADDED", "a"), ("ADDED", "b")]
 
 
-def test_a_watch_from_a_time_that_is_forgotten_must_begin_again(side: Any, named: Any) -> None:
+def test_a_watch_from_an_expired_version_must_restart(side: Any, named: Any) -> None:
     since = side.api.create(CONFIG_MAPS, "db", named("a"))["metadata"]["resourceVersion"]
     side.api.create(CONFIG_MAPS, "db", named("b"))
     side.compact()
@@ -212,7 +212,7 @@ def test_a_watch_from_a_time_that_is_forgotten_must_begin_again(side: Any, named
     assert caught.value.code == "kubernetes.expired"
 
 
-def test_what_may_not_be_done_is_known_beforehand_and_refused(side: Any, named: Any) -> None:
+def test_a_forbidden_call_is_predicted_and_refused(side: Any, named: Any) -> None:
     limited = side.limited()
 
     assert limited.may("list", PODS, "db")
@@ -236,7 +236,7 @@ def test_what_may_not_be_done_is_known_beforehand_and_refused(side: Any, named: 
         (409, conflict, ApiConflict),
     ],
 )
-def test_a_call_that_fails_fails_alike(
+def test_a_failing_call_raises_the_same_error_on_both_sides(
     side: Any, named: Any, code: int, failure: Failure, error: type[HastewardError]
 ) -> None:
     side.fail(failure, code)

@@ -23,7 +23,7 @@ def test_only_a_critical_finding_is_a_problem(severity: Severity, verdict: Verdi
 @pytest.mark.parametrize(
     ("kind", "verdict"), [(DependencyError, Verdict.SKIPPED), (InvalidInput, Verdict.PROBLEM)]
 )
-def test_an_error_that_may_pass_is_no_problem(kind: type[HastewardError], verdict: Verdict) -> None:
+def test_a_transient_error_is_not_a_problem(kind: type[HastewardError], verdict: Verdict) -> None:
     error = kind("nobody answers", hint="ask again")
 
     assert Check.failed("server", error) == Check("server", "nobody answers", verdict, "ask again")

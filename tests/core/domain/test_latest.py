@@ -60,13 +60,13 @@ def test_a_copy_of_the_cluster_is_not_the_cluster() -> None:
     assert number(got) == 0
 
 
-def test_a_cluster_made_anew_takes_the_newest_under_its_name() -> None:
+def test_a_recreated_cluster_takes_the_newest_snapshot_of_its_name() -> None:
     got = chosen(entries("system=1", "system=2"), "system=3", EMPTY)
 
     assert (number(got), got.kin) == (1, Kinship.OTHER)
 
 
-def test_one_that_holds_data_takes_nothing_of_others_unless_forced() -> None:
+def test_a_cluster_with_data_takes_no_foreign_snapshot_unless_forced() -> None:
     found = entries("system=1", "system=2")
 
     assert number(chosen(found, "system=3", FULL)) is None
@@ -84,7 +84,7 @@ def test_old_snapshots_without_identity_go_by_their_name() -> None:
     assert number(chosen(entries("", "", "system=2"), "", SILENT)) == 1
 
 
-def test_what_cannot_be_compared_is_no_kin() -> None:
+def test_incomparable_identities_do_not_match() -> None:
     assert kinship({"a": "1"}, {"b": "1"}) is Kinship.UNKNOWN
     assert kinship({}, {}) is Kinship.UNKNOWN
 
@@ -96,7 +96,7 @@ def test_a_tag_holds_whatever_an_engine_answers() -> None:
     assert "," not in to_tag(odd)
 
 
-def test_what_is_usual_is_told_by_the_same_cluster() -> None:
+def test_the_usual_size_comes_from_the_same_cluster() -> None:
     found = entries("system=1", size=9_000) + entries("system=2", size=10)
     wanted = SnapshotFilter(type="backup")
 
@@ -143,7 +143,7 @@ def test_a_restored_cluster_takes_the_snapshots_of_its_origin_and_says_that_they
     ("other", "kin"),
     [("a=1&b=2&c=9", Kinship.SAME), ("a=1&b=9", Kinship.CHANGED), ("a=9&b=9", Kinship.OTHER)],
 )
-def test_kinship_goes_by_the_identifiers_that_both_have(other: str, kin: Kinship) -> None:
+def test_identities_are_compared_by_the_identifiers_that_both_have(other: str, kin: Kinship) -> None:
     assert kinship({"a": "1", "b": "2", "d": "4"}, from_tag(other)) is kin
 
 

@@ -21,7 +21,7 @@ CLUSTER = ClusterRef("toy", "db", "box")
         (Forbidden("may not exec"), "may not exec"),
     ],
 )
-def test_why_there_is_no_value_is_in_the_words_of_whoever_looked(reading: Reading[int], why: str) -> None:
+def test_an_unknown_reading_keeps_the_reason_of_its_source(reading: Reading[int], why: str) -> None:
     assert why_not(reading) == why
 
 

@@ -15,7 +15,7 @@ def test_a_byte_order_mark_names_the_encoding_and_is_no_text(encoding: str) -> N
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
-def test_without_a_mark_the_zero_bytes_tell(encoding: str) -> None:
+def test_without_a_byte_order_mark_the_zero_bytes_give_the_encoding(encoding: str) -> None:
     assert text_of(TEXT.encode(encoding)) == TEXT
 
 

@@ -92,7 +92,7 @@ def test_no_night_is_lost_when_summer_time_begins(
 
 @pytest.mark.parametrize("new", ["system=2&uid=b", "system=2&uid=a", "other=2", ""])
 @pytest.mark.parametrize("lack", [{"size": 499}, {"data": "none"}])
-def test_an_empty_successor_never_pushes_out_its_predecessor(new: str, lack: dict[str, Any]) -> None:
+def test_an_empty_successor_never_displaces_its_predecessor(new: str, lack: dict[str, Any]) -> None:
     old = [backup(name, day, identity="system=1&uid=a") for day, name in enumerate("abc")]
     empty = [backup(name, day, identity=new, **lack) for day, name in enumerate("xyz", 5)]
 
@@ -120,13 +120,13 @@ def test_a_namesake_that_is_still_backed_up_is_no_predecessor() -> None:
     assert successors(*production, backup("x", 1, 9, identity="system=2")) == {}
 
 
-def test_a_damaged_backup_pushes_nothing_out() -> None:
+def test_a_damaged_backup_displaces_nothing() -> None:
     made = [backup(name, day) for day, name in enumerate("abcde")]
 
     assert kept(LAST_TWO, *made, record("r", records.DAMAGED, "de")) == "bcde"
 
 
-def test_a_backup_that_may_share_the_damage_pushes_no_checked_one_out() -> None:
+def test_a_backup_that_may_share_the_damage_displaces_no_checked_one() -> None:
     made = [backup(name, day) for day, name in enumerate("abcdef", 7)]
     found = record("r", records.DAMAGED, "c")
 

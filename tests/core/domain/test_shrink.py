@@ -49,7 +49,7 @@ def entry(
         ([entry(1, None), entry(2, 70)], 70),
     ],
 )
-def test_the_middle_of_the_newest_proven_ones_of_its_kind_is_usual(
+def test_the_usual_size_is_the_median_of_the_newest_proven_dumps_of_its_kind(
     found: list[SnapshotEntry], usual: int | None
 ) -> None:
     assert usual_size(found, WANTED, "0") == usual
@@ -58,5 +58,5 @@ def test_the_middle_of_the_newest_proven_ones_of_its_kind_is_usual(
 @pytest.mark.parametrize(
     ("size", "usual", "shrunk"), [(49, 100, True), (50, 100, False), (100, 100, False), (0, None, False)]
 )
-def test_less_than_a_half_of_what_is_usual_has_shrunk(size: int, usual: int | None, shrunk: bool) -> None:
+def test_less_than_half_the_usual_size_counts_as_shrunk(size: int, usual: int | None, shrunk: bool) -> None:
     assert has_shrunk(size, usual) is shrunk

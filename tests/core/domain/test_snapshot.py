@@ -128,7 +128,7 @@ def test_what_only_looks_like_a_manifest_vouches_for_nothing(data: Snapshot, imp
     assert not any(entry.proven or entry.manifest_id for entry in entries([data, impostor]))
 
 
-def test_a_snapshot_of_no_engine_is_none_of_ours() -> None:
+def test_a_snapshot_without_an_engine_tag_is_ignored() -> None:
     foreign = replace(snap(1), tags=SnapshotTags("", "pg", "ns", "backup"))
 
     assert entries([foreign]) == []
@@ -187,7 +187,7 @@ def test_sections_that_overlap_or_run_backwards_cover_nothing() -> None:
     assert not covers(made((0, 6), (6, -1), (5, 5)), 10)
 
 
-def test_what_closes_a_section_lies_in_it() -> None:
+def test_a_sections_closing_lies_within_the_section() -> None:
     def closed(closing: int) -> tuple[Section, ...]:
         return (Section("k", "n", 0, 5, "sha256", "whole", closing, "body"),)
 

@@ -100,7 +100,7 @@ def size_of(reading: Reading[int]) -> str:
         (Unread("it timed out"), "not known: it timed out"),
     ],
 )
-def test_a_zero_that_was_read_is_told_from_not_knowing(reading: Reading[int], said: str) -> None:
+def test_a_known_zero_differs_from_unknown(reading: Reading[int], said: str) -> None:
     assert size_of(reading) == said
 
 

@@ -82,7 +82,7 @@ def test_a_pod_beside_the_member_requests_little_so_that_the_node_has_room() -> 
     assert resources_of(ToyWorld(), READER) == RESOURCES | {"requests": {"cpu": "100m", "memory": "256Mi"}}
 
 
-def test_a_reader_makes_do_with_what_the_quota_has_left() -> None:
+def test_a_reader_pod_fits_into_the_remaining_quota() -> None:
     world = limit(ToyWorld(), limits_cpu="4050m", limits_memory="9Gi", memory="9Gi")
 
     assert resources_of(world, READER) == {
@@ -120,7 +120,7 @@ def test_a_quota_that_is_used_up_is_named() -> None:
         ({"pods": "2"}, False),
     ],
 )
-def test_a_trial_counts_on_what_the_members_pod_will_free(hard: dict[str, str], fits: bool) -> None:
+def test_a_dry_run_counts_what_the_members_pod_will_free(hard: dict[str, str], fits: bool) -> None:
     world, body = limit(ToyWorld(), **hard), manifest("db", WRITER, "run")
 
     if fits:

@@ -15,7 +15,7 @@ def test_each_answer_stands_under_its_name_with_its_exit_status() -> None:
     }
 
 
-def test_what_a_shell_says_before_the_first_answer_is_nobodys() -> None:
+def test_output_before_the_first_answer_is_ignored() -> None:
     assert split_answers("sh: warning\n@@ disk 0\n/data") == {"disk": Answer(0, "/data")}
     assert split_answers("sh: not found\n") == {}
 

@@ -72,7 +72,7 @@ def world(*statuses: dict[str, Any]) -> tuple[FakeKubernetes, EngineContext]:
     return api, context
 
 
-def test_it_runs_for_the_block_and_is_gone_afterwards() -> None:
+def test_the_pod_runs_during_the_block_and_is_deleted_afterwards() -> None:
     api, context = world({"phase": "Pending"}, {"phase": "Running"})
 
     with helper_pod(context, "db", HELPER) as pod:
@@ -94,7 +94,7 @@ def test_it_runs_for_the_block_and_is_gone_afterwards() -> None:
     assert spec["tolerations"] == [{"key": "dedicated", "operator": "Exists"}]
 
 
-def test_meshes_are_asked_to_leave_it_alone_and_it_carries_no_label_of_the_database() -> None:
+def test_the_pod_opts_out_of_service_meshes_and_has_no_label_of_the_database() -> None:
     api, context = world({"phase": "Running"})
 
     with helper_pod(context, "db", HELPER):
@@ -123,7 +123,7 @@ def test_meshes_are_asked_to_leave_it_alone_and_it_carries_no_label_of_the_datab
         ({"phase": "Succeeded"}, "it is Succeeded"),
     ],
 )
-def test_what_waiting_does_not_cure_is_said_at_once(status: dict[str, Any], words: str) -> None:
+def test_a_permanent_failure_is_reported_at_once(status: dict[str, Any], words: str) -> None:
     api, context = world({"phase": "Pending"}, status)
 
     with pytest.raises(RunFailed) as error, helper_pod(context, "db", HELPER):
@@ -139,7 +139,7 @@ def unplaced(message: str) -> dict[str, Any]:
     return {"phase": "Pending", "conditions": [condition]}
 
 
-def test_one_whose_volume_is_still_being_provisioned_is_waited_for() -> None:
+def test_a_pod_whose_volume_is_being_provisioned_is_waited_for() -> None:
     early = unplaced("0/1 nodes are available: pod has unbound immediate PersistentVolumeClaims.")
     api, context = world(early, early, {"phase": "Running"})
 
@@ -147,7 +147,7 @@ def test_one_whose_volume_is_still_being_provisioned_is_waited_for() -> None:
         assert api.objects
 
 
-def test_one_that_no_node_takes_is_given_up_after_a_minute_with_the_schedulers_words() -> None:
+def test_an_unschedulable_pod_fails_after_a_minute_with_the_schedulers_message() -> None:
     api, context = world(unplaced("0/3 nodes: too many pods"))
 
     with pytest.raises(RunFailed) as error, helper_pod(context, "db", HELPER):
@@ -158,7 +158,7 @@ def test_one_that_no_node_takes_is_given_up_after_a_minute_with_the_schedulers_w
     assert api.objects == {}
 
 
-def test_one_that_stays_pending_is_given_up_after_the_time_that_the_user_set() -> None:
+def test_a_pending_pod_fails_after_the_configured_timeout() -> None:
     api, context = world()
 
     with pytest.raises(RunFailed) as error, helper_pod(context, "db", HELPER):
@@ -183,7 +183,7 @@ def test_a_helper_that_cannot_be_deleted_ends_by_its_deadline_and_that_is_said()
     assert context.reporter.warnings() == ["helper.left"]
 
 
-def test_one_that_somebody_else_deleted_is_gone() -> None:
+def test_a_pod_that_someone_else_deleted_counts_as_gone() -> None:
     api, context = world({"phase": "Running"})
 
     with helper_pod(context, "db", HELPER):
@@ -193,7 +193,7 @@ def test_one_that_somebody_else_deleted_is_gone() -> None:
     assert context.reporter.warnings() == []
 
 
-def test_one_that_works_mounts_what_it_was_given_and_secrets_that_only_it_reads() -> None:
+def test_a_pod_mounts_its_volumes_and_secrets_that_only_it_can_read() -> None:
     body = manifest(
         "db",
         replace(
@@ -224,7 +224,7 @@ def test_one_that_works_mounts_what_it_was_given_and_secrets_that_only_it_reads(
     assert body["metadata"]["labels"]["box/cluster"] == "b"
 
 
-def test_one_that_is_left_to_an_act_is_made_again_when_it_has_ended_and_stays_when_it_runs() -> None:
+def test_a_pod_kept_for_an_act_is_recreated_if_it_has_ended_and_reused_if_it_runs() -> None:
     api, context = world({"phase": "Running"}, {"phase": "Failed"}, {"phase": "Running"})
     body = manifest("db", HELPER, "0123")
 
@@ -247,7 +247,7 @@ class Held(FakeKubernetes):
         self.on_call(f"delete {resource.plural} {namespace} {name}")
 
 
-def test_one_that_does_not_go_is_named() -> None:
+def test_a_pod_that_does_not_terminate_is_reported() -> None:
     _, context = world({"phase": "Running"})
     api = Held(lambda _pod, _argv, _stdin: Result())
     context = replace(context, kubernetes=api, clock=Kubelet(api, {"phase": "Running"}))
@@ -268,7 +268,7 @@ def of_a_dead_run(name: str, cluster: ClusterRef, run: str) -> dict[str, Any]:
     return body
 
 
-def test_those_of_dead_runs_on_the_same_cluster_are_found() -> None:
+def test_pods_of_dead_runs_on_the_same_cluster_are_found() -> None:
     api, context = world()
     mine, other = ClusterRef("toy", "db", "box"), ClusterRef("toy", "db", "boxes")
     for name, cluster, run in (("dead", mine, "9999"), ("own", mine, "0123"), ("else", other, "9999")):
@@ -277,7 +277,7 @@ def test_those_of_dead_runs_on_the_same_cluster_are_found() -> None:
     assert left_helpers(context, mine) == ["dead"]
 
 
-def test_one_of_a_run_that_is_alive_is_no_leftover() -> None:
+def test_the_pod_of_a_live_run_is_no_leftover() -> None:
     """Another run may be inspecting the same cluster from another terminal or machine."""
     api, context = world({"phase": "Running"})
     mine = ClusterRef("toy", "db", "box")
@@ -292,7 +292,7 @@ def test_one_of_a_run_that_is_alive_is_no_leftover() -> None:
 
 
 @pytest.mark.parametrize(("phase", "found"), [("Running", []), ("Pending", []), ("Failed", ["dead"])])
-def test_one_that_holds_no_claim_is_left_until_it_has_ended(phase: str, found: list[str]) -> None:
+def test_a_pod_without_a_claim_is_left_until_it_has_ended(phase: str, found: list[str]) -> None:
     """It may belong to a live run, because reading a capture takes no Lease."""
     api, context = world()
     mine = ClusterRef("toy", "db", "box")

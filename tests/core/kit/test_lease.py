@@ -50,7 +50,7 @@ def plant(api: FakeKubernetes, clock: VirtualClock, identity: str) -> Json:
     return body
 
 
-def test_it_is_taken_and_given_back() -> None:
+def test_the_lease_is_acquired_and_released() -> None:
     context, api, _ = world()
 
     with held(context, CLUSTER):
@@ -59,7 +59,7 @@ def test_it_is_taken_and_given_back() -> None:
     assert holder(api) == ""
 
 
-def test_it_is_given_back_when_the_work_fails() -> None:
+def test_the_lease_is_released_when_the_work_fails() -> None:
     context, api, _ = world()
 
     with pytest.raises(RuntimeError), held(context, CLUSTER):
@@ -118,7 +118,7 @@ def test_a_dead_holder_of_the_first_release_which_names_no_pid_namespace_is_repl
     assert clock.monotonic() == 0
 
 
-def test_a_holder_elsewhere_is_believed_until_it_expires() -> None:
+def test_a_remote_holder_is_trusted_until_the_lease_expires() -> None:
     context, api, clock = world()
     plant(api, clock, "run=x host=elsewhere boot=b pid=1 start=1")
 
@@ -179,7 +179,7 @@ def test_work_is_refused_when_the_lease_could_not_be_renewed() -> None:
     assert context.reporter.warnings() == ["lease.renew"] * 4
 
 
-class Forgetful(FakeKubernetes):
+class LosesResponse(FakeKubernetes):
     """Executes one request but loses its response."""
 
     lost = 1
@@ -194,7 +194,7 @@ class Forgetful(FakeKubernetes):
 
 def test_a_renewal_whose_answer_was_lost_does_not_cost_the_lease() -> None:
     context, _, clock = world()
-    context = replace(context, kubernetes=Forgetful())
+    context = replace(context, kubernetes=LosesResponse())
 
     with held(context, CLUSTER) as lease:
         clock.sleep(10 * lease_module.DURATION_SECONDS)
@@ -237,7 +237,7 @@ def test_work_is_refused_after_our_process_stood_still_for_too_long() -> None:
 
 
 @pytest.mark.parametrize("written", ["2027-06-01T00:00:00.000000Z", "yesterday", None])
-def test_a_lease_whose_date_says_nothing_is_watched_and_then_replaced(written: str | None) -> None:
+def test_a_lease_with_an_invalid_date_is_watched_and_then_replaced(written: str | None) -> None:
     context, api, clock = world()
     body = plant(api, clock, "run=x host=elsewhere boot=b pid=1 start=1")
     body["spec"]["renewTime"] = written
@@ -248,7 +248,7 @@ def test_a_lease_whose_date_says_nothing_is_watched_and_then_replaced(written: s
     assert lease_module.RENEW_SECONDS < clock.monotonic() < lease_module.DURATION_SECONDS
 
 
-def test_a_holder_that_nobody_has_reaped_is_dead() -> None:
+def test_a_zombie_holder_counts_as_dead() -> None:
     context, api, clock = world()
     code = "import sys; from hasteward.kit.lease import holder_of; sys.stdout.write(holder_of('dead'))"
     child = subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True)

@@ -42,9 +42,7 @@ def test_a_plan_carries_the_notes_of_the_run_after_its_own() -> None:
         (Forbidden("no right"), "no right"),
     ],
 )
-def test_why_there_is_no_value_is_said_in_the_words_of_whoever_looked(
-    reading: Reading[int], words: str
-) -> None:
+def test_an_unknown_reading_keeps_the_reason_of_its_source(reading: Reading[int], words: str) -> None:
     assert why_not(reading) == words
 
 

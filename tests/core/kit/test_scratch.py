@@ -99,7 +99,7 @@ def test_a_disk_without_room_for_it_is_refused() -> None:
         pass
 
 
-def test_where_no_folder_can_be_made_the_way_out_is_named() -> None:
+def test_if_no_folder_can_be_created_the_error_names_the_fix() -> None:
     nowhere = context(TMPDIR="/nonexistent")
     with (
         pytest.raises(DependencyError, match="cannot create a folder") as caught,

@@ -44,7 +44,7 @@ def failing(writer: SectionWriter, write: Callable[[], None]) -> None:
         together()
 
 
-def test_what_failed_is_taken_back_with_all_that_belongs_to_it() -> None:
+def test_a_failed_section_is_removed_with_everything_that_belongs_to_it() -> None:
     writer, sink = writing()
     writer.text("header", "", b"header")
     failing(writer, lambda: writer.text("create", "gone", b"create"))
@@ -57,7 +57,7 @@ def test_what_failed_is_taken_back_with_all_that_belongs_to_it() -> None:
     assert covers(writer.sections, sink.position)
 
 
-def test_what_is_too_large_to_be_kept_back_stays_and_a_part_of_a_section_is_told() -> None:
+def test_a_failed_section_that_is_too_large_to_buffer_stays_and_is_reported() -> None:
     writer, sink = writing()
     failing(writer, lambda: writer.text("database", "large", bytes(9 * MIB)))
     assert not writer.torn

@@ -14,7 +14,7 @@ FIRST, SECOND, UNDO = (
 )
 
 
-def test_the_last_restore_is_meant() -> None:
+def test_undo_selects_the_last_restore() -> None:
     assert last_restore([SECOND, FIRST]) == "second"
     assert last_restore([]) == ""
     assert last_restore([UNDO]) == ""
@@ -24,7 +24,7 @@ def test_a_restore_after_an_undo_is_the_last_one() -> None:
     assert last_restore([FIRST, UNDO, KeptBy("4", "third", undo=False)]) == "third"
 
 
-def test_an_older_one_is_named_and_not_taken() -> None:
+def test_an_older_restore_is_named_but_not_undone() -> None:
     with pytest.raises(Refused, match="there is an older one, run first of 1") as caught:
         last_restore([FIRST, UNDO])
 

@@ -82,7 +82,7 @@ def test_latest_never_resolves_to_a_diverged_capture_of_the_same_second(world: A
     assert find(world.repository, "latest", SnapshotFilter(type="backup")).snapshot.id == normal.snapshot
 
 
-def test_the_manifest_is_written_before_the_word(world: Any, cluster: Any) -> None:
+def test_the_manifest_is_written_before_the_commit(world: Any, cluster: Any) -> None:
     run_backup(world, cluster)
 
     assert [snapshot.tags.type for snapshot in world.repository.listed] == ["manifest", "backup"]
@@ -263,7 +263,7 @@ def test_a_dump_far_smaller_than_its_predecessors_is_kept_and_flagged(world: Any
     assert f"the dump has 1619 bytes, but {usual} are usual for db/box/toy.txt" in said[0].text
 
 
-def test_what_is_usual_is_asked_of_the_same_path_only_and_its_absence_is_said(
+def test_the_usual_size_comes_from_the_same_path_and_its_absence_is_reported(
     world: Any, cluster: Any
 ) -> None:
     run_backup(world, cluster)

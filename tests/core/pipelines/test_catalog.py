@@ -60,7 +60,7 @@ def change_manifest(world: Any, change: Callable[[dict[str, Any]], None]) -> Non
     ],
     ids=lambda change: next(iter(change)),
 )
-def test_a_manifest_that_does_not_describe_its_snapshot_is_not_believed(
+def test_a_manifest_that_does_not_describe_its_snapshot_is_rejected(
     saved: Any, change: dict[str, Any]
 ) -> None:
     change_manifest(saved, lambda document: document.update(change))
@@ -69,7 +69,7 @@ def test_a_manifest_that_does_not_describe_its_snapshot_is_not_believed(
         manifest_of(saved.repository, newest(saved))
 
 
-def test_a_manifest_that_cannot_be_read_is_not_believed(saved: Any) -> None:
+def test_an_unreadable_manifest_is_rejected(saved: Any) -> None:
     saved.repository.files[newest(saved).manifest_id] = b'{"run": 1'
 
     with pytest.raises(Unproven, match="cannot be read"):
@@ -83,7 +83,7 @@ def test_a_snapshot_whose_size_restic_did_not_record_is_held_to_its_sections(sav
     assert manifest_of(saved.repository, without) == manifest_of(saved.repository, entry)
 
 
-def test_a_snapshot_of_another_size_than_its_manifest_says_is_not_believed(saved: Any) -> None:
+def test_a_snapshot_of_another_size_than_its_manifest_says_is_rejected(saved: Any) -> None:
     entry = newest(saved)
 
     with pytest.raises(Unproven, match="does not match it"):
@@ -128,7 +128,7 @@ def test_a_section_must_be_read_to_its_end(saved: Any) -> None:
         next(sections)
 
 
-def test_what_is_fed_of_a_section_ends_before_its_closing_and_the_next_one_follows(saved: Any) -> None:
+def test_a_section_is_fed_without_its_closing_and_the_next_one_follows(saved: Any) -> None:
     entry = newest(saved)
     whole = manifest_of(saved.repository, entry)
     first, *others = whole.sections

@@ -47,7 +47,7 @@ def with_capture() -> ToyWorld:
     return ToyWorld().with_capture(FILES)
 
 
-class Told(ToyEngine):
+class WithInfo(ToyEngine):
     """A toy engine with a modified `EngineInfo`."""
 
     def __init__(self, **said: Any) -> None:
@@ -109,7 +109,7 @@ def test_the_dump_of_a_capture_has_its_job_and_its_time_and_leaves_no_pod() -> N
     assert pods(world) == MEMBERS
 
 
-def test_it_is_made_once() -> None:
+def test_the_dump_of_a_capture_is_made_only_once() -> None:
     world = with_capture()
     capture = meant(world)
     first = made(world)
@@ -186,7 +186,7 @@ def test_the_dump_of_an_old_capture_is_not_newer_than_a_younger_one() -> None:
     assert meant(world).snapshot.id == young
 
 
-def test_only_the_files_are_meant_where_only_they_are_asked_for() -> None:
+def test_the_files_are_selected_if_only_they_are_requested() -> None:
     world = with_capture()
     capture = meant(world)
     found = made(world)
@@ -197,7 +197,7 @@ def test_only_the_files_are_meant_where_only_they_are_asked_for() -> None:
     assert find(world.repository, "latest", wanted_snapshot(files, CLUSTER, 2)) == capture
 
 
-def test_a_snapshot_of_another_kind_is_told_apart_by_what_could_be_meant() -> None:
+def test_a_snapshot_of_another_kind_is_refused_with_the_possible_choices() -> None:
     world = with_capture()
     normal = backup(ENGINE, world.context(), CLUSTER, world.repository, BackupOptions())
 
@@ -216,7 +216,7 @@ def test_a_restore_of_a_capture_makes_its_dump_and_takes_that() -> None:
     assert pods(world) == MEMBERS
 
 
-def test_a_dry_run_of_that_shows_the_first_plan_and_touches_nothing() -> None:
+def test_a_dry_run_of_a_capture_restore_shows_the_first_plan_and_touches_nothing() -> None:
     world = with_capture()
     world.approval = Approval(answer=False)
     before = world.picture()
@@ -254,7 +254,7 @@ def test_a_changed_byte_of_a_capture_becomes_no_dump() -> None:
 
 
 def test_an_engine_without_captures_means_dumps_alone() -> None:
-    plain = load_engine(Told(capture=None))
+    plain = load_engine(WithInfo(capture=None))
     layout = plain.layout({})
 
     assert wanted_snapshots(plain, layout, CLUSTER, 2) == (wanted_snapshot(layout, CLUSTER, 2),)
@@ -301,7 +301,7 @@ def test_a_restore_of_a_capture_that_fails_or_is_killed_leaves_the_old_or_the_ne
 
 def test_files_in_the_format_of_a_dump_do_not_make_a_capture_of_every_dump() -> None:
     """An engine may store both in one format; then the path distinguishes them."""
-    world = ToyWorld(engine=Told(capture=DumpLayout("toy.tar", "toy-1")))
+    world = ToyWorld(engine=WithInfo(capture=DumpLayout("toy.tar", "toy-1")))
     world.backup(world.engine)
 
     assert world.restore(world.engine).outcome.restored == ("box",)

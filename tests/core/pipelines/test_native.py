@@ -20,7 +20,7 @@ def leases(world: ToyWorld) -> list[str]:
     return [name for title, _, name in world.kubernetes.objects if title == LEASES.title]
 
 
-def test_it_runs_under_the_lease_and_says_how_long_it_took(world: ToyWorld) -> None:
+def test_a_native_backup_holds_the_lease_and_reports_its_duration(world: ToyWorld) -> None:
     result = native_backup(world.engine, world.context(), world.cluster)
 
     times = ("2026-01-02T03:04:06Z", "2026-01-02T03:04:13Z")
@@ -39,7 +39,7 @@ def test_a_dry_run_takes_no_lease(world: ToyWorld) -> None:
     assert world.picture() == before
 
 
-class Hasty(ToyEngine):
+class WithoutApproval(ToyEngine):
     """An engine that does not ask for approval of its plan."""
 
     @hookimpl
@@ -48,8 +48,8 @@ class Hasty(ToyEngine):
         return NativeOutcome("never", "made")
 
 
-def test_an_engine_that_did_not_ask_has_no_lease() -> None:
-    world = ToyWorld(engine=Hasty())
+def test_an_engine_that_asked_for_no_approval_gets_no_lease() -> None:
+    world = ToyWorld(engine=WithoutApproval())
 
     with pytest.raises(Refused) as refused:
         native_backup(world.engine, world.context(), world.cluster)

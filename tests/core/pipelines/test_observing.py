@@ -23,7 +23,7 @@ PHASE = PhaseStarted("dump", "reading")
 HOOKS = ("before_run", "run_started", "phase", "run_finished")
 
 
-class Ear(ObserverSpec):
+class Recorder(ObserverSpec):
     """Records the hook calls; `act` adds behaviour by hook name."""
 
     def __init__(self, **act: Callable[[], None]) -> None:
@@ -95,7 +95,7 @@ def watch(warned: list[tuple[str, str]]) -> Callable[..., Observers]:
     return made
 
 
-def ended(ear: Ear) -> None:
+def ended(ear: Recorder) -> None:
     """Wait for the end of the observer's thread."""
     for thread in ear.alive:
         thread.join(10)
@@ -112,7 +112,7 @@ Watch = Callable[..., Observers]
 
 
 def test_every_observer_hears_everything_in_order(watch: Watch, warned: list[tuple[str, str]]) -> None:
-    ears = Ear(), Ear()
+    ears = Recorder(), Recorder()
 
     whole_run(watch(*ears))
 
@@ -141,9 +141,9 @@ def test_without_observers_no_thread_is_started(watch: Watch) -> None:
     assert threading.active_count() == before
 
 
-def test_a_veto_is_the_runs_own_refusal_and_nobody_is_told_that_it_began(watch: Watch) -> None:
+def test_a_veto_refuses_the_run_before_any_observer_sees_it_start(watch: Watch) -> None:
     veto = Refused("not on a Friday", hint="wait", code="audit.friday")
-    first, second, third = Ear(), Ear(before_run=fail(veto)), Ear()
+    first, second, third = Recorder(), Recorder(before_run=fail(veto)), Recorder()
     observers = watch(first, second, third)
 
     with pytest.raises(Refused) as caught:
@@ -161,7 +161,7 @@ def test_a_veto_is_the_runs_own_refusal_and_nobody_is_told_that_it_began(watch: 
 def test_an_observer_that_raises_brings_a_warning_and_no_more(
     hook: str, error: BaseException, watch: Watch, warned: list[tuple[str, str]]
 ) -> None:
-    broken, well = Ear(**{hook: fail(error)}), Ear()
+    broken, well = Recorder(**{hook: fail(error)}), Recorder()
 
     whole_run(watch(broken, well))
 
@@ -173,7 +173,7 @@ def test_an_observer_that_raises_brings_a_warning_and_no_more(
 
 @pytest.mark.parametrize("hook", HOOKS[1:])
 def test_only_before_run_may_veto(hook: str, watch: Watch, warned: list[tuple[str, str]]) -> None:
-    whole_run(watch(Ear(**{hook: fail(Refused("too late"))})))
+    whole_run(watch(Recorder(**{hook: fail(Refused("too late"))})))
 
     assert warned == [("observer.failed", f"ear-0: {hook}: too late")]
 
@@ -185,8 +185,8 @@ def test_an_observer_that_hangs_is_not_waited_for(
     def hang() -> None:
         release.wait(60)
 
-    hung = Ear(**{hook: hang})
-    well = Ear()
+    hung = Recorder(**{hook: hang})
+    well = Recorder()
     began = time.monotonic()
 
     whole_run(watch(hung, well, seconds=0.3))
@@ -198,14 +198,14 @@ def test_an_observer_that_hangs_is_not_waited_for(
     assert [heard for heard, *_ in well.heard] == list(HOOKS)
 
 
-def test_a_veto_that_comes_too_late_is_none(
+def test_a_late_veto_is_ignored(
     watch: Watch, warned: list[tuple[str, str]], release: threading.Event
 ) -> None:
     def late() -> None:
         release.wait(60)
         raise Refused("no")
 
-    observers = watch(Ear(before_run=late), seconds=0.2)
+    observers = watch(Recorder(before_run=late), seconds=0.2)
     observers.before_run()
     release.set()
     observers.finished(DONE)
@@ -213,14 +213,14 @@ def test_a_veto_that_comes_too_late_is_none(
     assert [code for code, _ in warned] == ["observer.silent"]
 
 
-def test_one_that_fails_after_it_was_given_up_says_no_more(
+def test_an_observer_that_fails_after_its_timeout_gives_no_second_warning(
     watch: Watch, warned: list[tuple[str, str]], release: threading.Event
 ) -> None:
     def late() -> None:
         release.wait(60)
         raise ZeroDivisionError
 
-    ear = Ear(run_finished=late)
+    ear = Recorder(run_finished=late)
     observers = watch(ear, seconds=0.2)
     observers.before_run()
     observers.finished(DONE)
@@ -230,11 +230,11 @@ def test_one_that_fails_after_it_was_given_up_says_no_more(
     assert [code for code, _ in warned] == ["observer.silent"]
 
 
-def test_one_that_was_given_up_is_told_nothing_more(watch: Watch, release: threading.Event) -> None:
+def test_an_observer_that_timed_out_gets_no_more_calls(watch: Watch, release: threading.Event) -> None:
     def hang() -> None:
         release.wait(60)
 
-    ear = Ear(before_run=hang)
+    ear = Recorder(before_run=hang)
     observers = watch(ear, seconds=0.2)
     observers.before_run()
     release.set()
@@ -246,16 +246,16 @@ def test_one_that_was_given_up_is_told_nothing_more(watch: Watch, release: threa
 
 
 def test_the_threads_end_with_the_run(watch: Watch) -> None:
-    ear = Ear()
+    ear = Recorder()
     whole_run(watch(ear))
     ended(ear)
 
 
-def test_several_that_hang_are_waited_for_at_once(watch: Watch, release: threading.Event) -> None:
+def test_hung_observers_are_waited_for_concurrently(watch: Watch, release: threading.Event) -> None:
     def hang() -> None:
         release.wait(60)
 
-    observers = watch(*(Ear(run_finished=hang) for _ in range(6)), seconds=0.5)
+    observers = watch(*(Recorder(run_finished=hang) for _ in range(6)), seconds=0.5)
     observers.before_run()
     began = time.monotonic()
     observers.finished(DONE)
@@ -263,8 +263,8 @@ def test_several_that_hang_are_waited_for_at_once(watch: Watch, release: threadi
     assert time.monotonic() - began < 2.5
 
 
-def test_the_run_does_not_wait_for_what_it_only_tells(watch: Watch) -> None:
-    slow = Ear(phase=lambda: time.sleep(0.2))
+def test_the_run_does_not_wait_for_notifications(watch: Watch) -> None:
+    slow = Recorder(phase=lambda: time.sleep(0.2))
     observers = watch(slow)
     observers.before_run()
     began = time.monotonic()

@@ -87,9 +87,7 @@ def test_a_shared_repository_gives_each_its_own(shared: Shared) -> None:
         ("", "does not identify its cluster"),
     ],
 )
-def test_a_newer_snapshot_that_is_passed_over_is_said_to_be_what_it_is(
-    shared: Shared, who: str, whose: str
-) -> None:
+def test_a_skipped_newer_snapshot_is_reported_with_its_owner(shared: Shared, who: str, whose: str) -> None:
     shared.backup("1/a", PROD)
     newer = shared.backup(who, STAGING)[:8]
 
@@ -109,7 +107,7 @@ def test_a_newer_snapshot_whose_identifiers_cannot_be_compared_is_not_called_ano
     assert "but has no identifier that can be compared with this cluster's, so" in last.text
 
 
-def test_who_it_was_is_in_the_manifest_and_in_a_tag(shared: Shared) -> None:
+def test_the_identity_is_in_the_manifest_and_in_a_tag(shared: Shared) -> None:
     shared.backup("1", PROD)
     (entry,) = backups(shared.world.repository, SnapshotFilter())
 
@@ -117,7 +115,7 @@ def test_who_it_was_is_in_the_manifest_and_in_a_tag(shared: Shared) -> None:
     assert "identity=system=1" in entry.snapshot.tags.pairs()
 
 
-def test_a_server_with_data_refuses_anothers_and_names_the_command(shared: Shared) -> None:
+def test_a_server_with_data_refuses_a_foreign_snapshot_and_names_the_command(shared: Shared) -> None:
     taken = shared.backup("1", PROD)
 
     with pytest.raises(Refused, match="system 1, and this one, with system 3, contains data") as error:
@@ -144,7 +142,7 @@ def test_the_backup_of_a_server_without_data_does_not_pass_for_that_of_its_prede
     assert shared.restore("2", full) == PROD
 
 
-def test_a_server_made_anew_just_works_and_says_whose_it_has(shared: Shared) -> None:
+def test_a_recreated_server_restores_and_reports_whose_snapshot_it_used(shared: Shared) -> None:
     shared.backup("1", PROD)
     shared.data = False
 
@@ -152,7 +150,7 @@ def test_a_server_made_anew_just_works_and_says_whose_it_has(shared: Shared) -> 
     assert shared.warned == ["snapshot.other_cluster"]
 
 
-def test_a_second_restore_into_a_new_server_is_no_question(shared: Shared, tmp_path: Path) -> None:
+def test_a_second_restore_into_a_new_server_is_not_refused(shared: Shared, tmp_path: Path) -> None:
     """When restoring database by database, or after a killed restore, the server already holds data."""
     shared.lineage = StoredLineage(tmp_path / "state" / "restored.json")
     shared.backup("1", PROD)
@@ -172,7 +170,9 @@ def test_where_there_is_no_backup_at_all_that_is_said(shared: Shared) -> None:
         shared.restore("1")
 
 
-def test_a_cluster_that_was_upgraded_takes_its_own_with_one_line(shared: Shared, tmp_path: Path) -> None:
+def test_an_upgraded_cluster_restores_its_own_snapshot_with_one_notice(
+    shared: Shared, tmp_path: Path
+) -> None:
     """One matching identifier is enough, and no lineage is recorded."""
     remembered = tmp_path / "restored.json"
     shared.lineage = StoredLineage(remembered)
@@ -195,7 +195,7 @@ def test_nobody_agrees_where_the_server_could_not_be_asked(shared: Shared) -> No
 
 
 @pytest.mark.parametrize("later", ["1", ""])
-def test_old_snapshots_are_restored_with_one_line(shared: Shared, later: str) -> None:
+def test_snapshots_without_identity_are_restored_with_one_notice(shared: Shared, later: str) -> None:
     """A cluster without any identifier is restored without a notice."""
     shared.backup("", PROD)
 

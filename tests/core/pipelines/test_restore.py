@@ -97,7 +97,7 @@ def told(damaged: Any) -> list[str]:
     return calls
 
 
-def test_where_nobody_is_waited_for_the_data_begin_to_come_before_the_gates_were_passed(
+def test_without_a_prompt_the_read_starts_before_the_gates_are_checked(
     damaged: Any, cluster: Any, body: bytes, told: list[str]
 ) -> None:
     request = RestoreRequest(agreed=True)
@@ -110,7 +110,7 @@ def test_where_nobody_is_waited_for_the_data_begin_to_come_before_the_gates_were
 
 
 @pytest.mark.parametrize("agreed", [False, True])
-def test_of_a_run_that_is_refused_no_byte_was_read_and_the_store_is_let_go_of(
+def test_a_refused_run_reads_no_data_and_releases_the_store(
     damaged: Any, cluster: Any, told: list[str], agreed: bool
 ) -> None:
     def refuse(plan: Any) -> bool:

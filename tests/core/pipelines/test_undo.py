@@ -26,7 +26,7 @@ from hasteward.testing.toy.heal import fence
 MEMBERS = (Capability.TRIAGE, Capability.PLAN, Capability.HEAL)
 
 
-class Heals(ToyEngine):
+class WithoutRestoreUndo(ToyEngine):
     """An engine that cannot undo restores."""
 
     put_back = None  # type: ignore[assignment]
@@ -89,7 +89,7 @@ def test_without_a_cluster_no_journal_is_looked_for(restored: ToyWorld) -> None:
 
 
 def test_an_engine_that_can_take_nothing_back_says_why() -> None:
-    world = ToyWorld(engine=Heals(lacks=MEMBERS))
+    world = ToyWorld(engine=WithoutRestoreUndo(lacks=MEMBERS))
 
     assert capabilities(world.engine) == ()
     with pytest.raises(InvalidInput, match="does not support heal: not written yet"):
@@ -97,7 +97,7 @@ def test_an_engine_that_can_take_nothing_back_says_why() -> None:
 
 
 def test_where_no_repair_is_unfinished_and_no_restore_can_be_taken_back_nothing_is_done() -> None:
-    world = ToyWorld(engine=Heals())
+    world = ToyWorld(engine=WithoutRestoreUndo())
 
     assert undo(world.engine, world.context(), world.cluster) == UndoResult("", ())
 
@@ -129,11 +129,11 @@ def test_where_a_repairs_journal_cannot_be_read_the_rights_to_undo_one_are_asked
     assert needed(engine, context, world.cluster) == (Capability.HEAL,)
     on_a_host = replace(context, via=HostRef(("ssh", "host")))
     assert needed(engine, on_a_host, world.cluster) == (Capability.RESTORE,)
-    assert needed(load_engine(Heals()), context, world.cluster) == (Capability.HEAL,)
+    assert needed(load_engine(WithoutRestoreUndo()), context, world.cluster) == (Capability.HEAL,)
 
 
 @pytest.mark.parametrize(("run", "told"), [("", ["undo.no_repair_seen"]), (f"{2:016x}", [])])
-def test_who_may_not_look_for_a_repair_still_takes_a_restore_back(run: str, told: list[str]) -> None:
+def test_without_the_right_to_read_journals_a_restore_can_still_be_undone(run: str, told: list[str]) -> None:
     world = after_a_restore(ToyEngine())
     world.kubernetes.denied = {("get", "configmaps")}
 
@@ -151,7 +151,7 @@ def test_a_repair_that_is_there_and_may_not_be_taken_back_is_not_passed_over(wor
         undo(world.engine, world.context(), world.cluster)
 
 
-def test_who_asks_after_a_repair_that_left_nothing_is_not_told_of_a_restores_gates() -> None:
+def test_undo_of_a_repair_that_left_nothing_does_not_report_a_restores_gates() -> None:
     world = ToyWorld(engine=Gated())
 
     assert undo(world.engine, world.context(), world.cluster) == UndoResult("", ())
@@ -165,7 +165,7 @@ def test_who_asks_after_a_repair_that_left_nothing_is_not_told_of_a_restores_gat
 
 
 @pytest.mark.parametrize(("run", "asks"), [("r1", False), ("", True)], ids=["by its name", "by an answer"])
-def test_who_asked_for_the_restore_is_told_why_not(run: str, asks: bool) -> None:
+def test_undo_of_a_named_restore_reports_why_it_is_refused(run: str, asks: bool) -> None:
     engine = Gated()
     engine.asks = asks
     world = ToyWorld(engine=engine)
@@ -174,7 +174,7 @@ def test_who_asked_for_the_restore_is_told_why_not(run: str, asks: bool) -> None
         undo(world.engine, world.context(), world.cluster, run)
 
 
-def test_a_repair_of_a_host_writes_no_journal_into_somebodys_cluster() -> None:
+def test_a_repair_on_a_host_writes_no_journal_into_a_kubernetes_cluster() -> None:
     world = ToyWorld("torn").on_a_host()
     before = world.picture()
 

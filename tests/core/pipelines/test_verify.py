@@ -86,7 +86,7 @@ def tamper(world: ToyWorld, change: Callable[[bytes], bytes]) -> None:
     world.repository.listed[at] = replace(snapshot, size=len(data))
 
 
-def test_what_comes_back_as_it_was_is_verified_and_the_verdict_lies_beside_it(world: ToyWorld) -> None:
+def test_an_identical_restore_is_verified_and_the_verdict_is_stored(world: ToyWorld) -> None:
     loading(world, lambda: world.clock.sleep(90))
 
     result = verify(world)
@@ -123,7 +123,7 @@ def test_what_a_restore_loses_is_missing(world: ToyWorld) -> None:
     assert verify(world).differences == ("table a is missing", "table b is missing")
 
 
-def test_one_that_loads_and_cannot_be_looked_into_is_sealed() -> None:
+def test_a_backup_that_loads_but_cannot_be_inspected_is_sealed() -> None:
     world = saved(ToyWorld(engine=ToyEngine(sealed=True)))
 
     assert verify(world).result is VerdictResult.SEALED
@@ -249,7 +249,7 @@ def test_objects_that_do_not_come_back_are_a_fault_of_the_snapshot(world: ToyWor
     assert verify(world).differences == ("tables: 3 instead of 4",)
 
 
-def test_a_large_dump_is_told_as_it_goes_on() -> None:
+def test_a_large_dump_reports_progress() -> None:
     world = saved(ToyWorld(rows=MANY))
 
     verify(world)

@@ -49,7 +49,7 @@ def test_every_wrapper_leaves_room_for_arguments_in_the_address_of_a_request() -
 
 @pytest.mark.parametrize(("fed", "short"), EVERY)
 @pytest.mark.parametrize("make", [wrapper.download_argv, wrapper.upload_argv])
-def test_long_streams_look_for_what_is_quick_and_short_ones_for_what_starts_soon(
+def test_long_streams_prefer_a_fast_digest_and_short_ones_a_fast_start(
     make: Callable[..., list[str]],
     fed: bool,
     short: bool,

@@ -112,7 +112,7 @@ def test_a_failing_producer_is_named_in_the_trailer_and_the_exit(
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
-def test_a_producer_dies_with_its_lifeline(shell: list[str]) -> None:
+def test_a_producer_dies_when_stdin_closes(shell: list[str]) -> None:
     argv = download_argv(["sh", "-c", "echo on; while :; do sleep 1; done"], run="r", nonce=NONCE)
     process = start(shell, argv)
     assert process.stdout is not None
@@ -275,7 +275,7 @@ def test_without_perl_a_stream_is_proven_all_the_same(shell: list[str], tmp_path
     assert err.strip() == b"3000000"
 
 
-def test_what_is_no_pipe_is_copied_all_the_same(tmp_path: Path) -> None:
+def test_a_stream_that_is_not_a_pipe_is_still_copied(tmp_path: Path) -> None:
     data, given, answer = os.urandom(3_000_000), tmp_path / "given", tmp_path / "answer"
     given.write_bytes(data)
     upload = upload_argv(["wc", "-c"], run="r", nonce=NONCE, algorithm="sha256")
@@ -385,7 +385,7 @@ print(json.dumps(sorted(set(ends))))
 
 @pytest.mark.parametrize("shell", SHELLS, ids=lambda shell: shell[0])
 @pytest.mark.parametrize("how", ["whole", "held", "gone", "ended", "upload", "script"])
-def test_nobody_of_ours_who_was_killed_is_left_to_the_first_process(shell: list[str], how: str) -> None:
+def test_no_killed_child_is_orphaned_to_pid_1(shell: list[str], how: str) -> None:
     """PostgreSQL as PID 1 takes a killed orphan for a crashed backend, and ends all sessions."""
     endless = ["sh", "-c", "while :; do echo row; done"]
     producer = ["echo", "row"] if how in {"whole", "held"} else endless

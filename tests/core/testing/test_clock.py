@@ -7,7 +7,7 @@ from datetime import timedelta
 from hasteward.testing.clock import VirtualClock
 
 
-def test_what_is_due_happens_at_its_own_moment_and_in_order() -> None:
+def test_timers_fire_at_their_time_and_in_order() -> None:
     clock = VirtualClock()
     seen: list[tuple[str, float]] = []
     clock.every(10, lambda: seen.append(("tick", clock.monotonic())))
@@ -19,7 +19,7 @@ def test_what_is_due_happens_at_its_own_moment_and_in_order() -> None:
     assert clock.monotonic() == 31
 
 
-def test_what_was_called_off_does_not_happen() -> None:
+def test_a_cancelled_timer_does_not_fire() -> None:
     clock = VirtualClock()
     seen: list[str] = []
     end = clock.after(5, lambda: seen.append("never"))
@@ -31,7 +31,7 @@ def test_what_was_called_off_does_not_happen() -> None:
     assert seen == []
 
 
-def test_a_frozen_process_does_late_and_once_what_it_missed() -> None:
+def test_a_frozen_process_runs_missed_timers_once() -> None:
     clock = VirtualClock()
     seen: list[float] = []
     clock.every(10, lambda: seen.append(clock.monotonic()))

@@ -82,7 +82,7 @@ MEMBERS = "test_a_backup_that_restores_is_verified_and_no_member_is_touched"
 DRY = "test_a_dry_run_of_a_drill_creates_nothing_and_shows_the_plan"
 INVENTORY = "test_the_inventory_tells_different_data_apart"
 SWEEP = "test_a_drill_that_fails_or_is_killed_touches_no_member_and_calls_no_whole_backup_different"
-SINS: list[tuple[Callable[[Patch], None], str, str]] = [
+DEFECTS: list[tuple[Callable[[Patch], None], str, str]] = [
     (nobody_is_asked, DRY, "is None"),
     (the_pod_is_left, MEMBERS, "-drill-"),
     (the_pod_is_left, SWEEP, "was left"),
@@ -92,11 +92,13 @@ SINS: list[tuple[Callable[[Patch], None], str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("sin", "test", "said"), SINS, ids=[f"{s.__name__}-{t[5:15]}" for s, t, _ in SINS])
-def test_each_sin_of_a_drill_is_found(
-    sin: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
+@pytest.mark.parametrize(
+    ("defect", "test", "said"), DEFECTS, ids=[f"{s.__name__}-{t[5:15]}" for s, t, _ in DEFECTS]
+)
+def test_each_faulty_drill_is_caught(
+    defect: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
 ) -> None:
-    sin(monkeypatch)
+    defect(monkeypatch)
 
     with pytest.raises((AssertionError, HastewardError)) as caught:
         getattr(OfToy(), test)()

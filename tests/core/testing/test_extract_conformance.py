@@ -86,7 +86,7 @@ def a_failure_is_a_traceback(patch: Patch) -> None:
 MADE = "test_a_dump_of_captured_files_is_proven_and_passes_for_no_newer_than_they_are"
 DRY = "test_a_dry_run_of_a_dump_of_files_creates_nothing_and_shows_the_plan"
 NOT_THERE = "test_a_dump_of_files_that_fails_or_is_killed_is_not_there_and_touches_no_member"
-SINS: list[tuple[Callable[[Patch], None], str, str]] = [
+DEFECTS: list[tuple[Callable[[Patch], None], str, str]] = [
     (nobody_is_asked, DRY, "None"),
     (the_pod_is_left, MADE, "scratch-"),
     (the_pod_is_left, NOT_THERE, "was left"),
@@ -97,11 +97,13 @@ SINS: list[tuple[Callable[[Patch], None], str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("sin", "test", "said"), SINS, ids=[f"{s.__name__}-{t[5:15]}" for s, t, _ in SINS])
-def test_each_sin_of_an_extract_is_found(
-    sin: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
+@pytest.mark.parametrize(
+    ("defect", "test", "said"), DEFECTS, ids=[f"{s.__name__}-{t[5:15]}" for s, t, _ in DEFECTS]
+)
+def test_each_faulty_extract_is_caught(
+    defect: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
 ) -> None:
-    sin(monkeypatch)
+    defect(monkeypatch)
 
     with pytest.raises((AssertionError, HastewardError)) as caught:
         getattr(OfToy(), test)()

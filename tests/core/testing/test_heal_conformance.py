@@ -20,7 +20,7 @@ from hasteward.testing.conformance import Conformance, HealConformance, StopConf
 from hasteward.testing.toy import heal, triage
 
 Patch = pytest.MonkeyPatch
-Sins = list[tuple[Callable[[Patch], None], str, str]]
+Defects = list[tuple[Callable[[Patch], None], str, str]]
 
 
 class Repairs(HealConformance):
@@ -112,7 +112,7 @@ HEALS = "test_a_repair_makes_it_healthy_and_keeps_the_data"
 ENDED = "test_a_repair_that_fails_or_is_killed_is_ended_by_the_next"
 UNDO = "test_undo_takes_back_what_was_done_or_names_what_finishes_it"
 DRY = "test_a_dry_run_of_a_repair_touches_nothing_and_shows_the_plan"
-SINS: Sins = [
+DEFECTS: Defects = [
     (the_fence_is_forgotten, HEALS, "healthy"),
     (the_fence_is_forgotten, UNDO, "undo did not bring back what was there"),
     (every_fence_is_taken_down, HEALS, "box-9"),
@@ -124,11 +124,13 @@ SINS: Sins = [
 ]
 
 
-@pytest.mark.parametrize(("sin", "test", "said"), SINS, ids=[f"{s.__name__}-{t[5:25]}" for s, t, _ in SINS])
-def test_each_sin_of_a_repair_is_found(
-    sin: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
+@pytest.mark.parametrize(
+    ("defect", "test", "said"), DEFECTS, ids=[f"{s.__name__}-{t[5:25]}" for s, t, _ in DEFECTS]
+)
+def test_each_faulty_repair_is_caught(
+    defect: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
 ) -> None:
-    sin(monkeypatch)
+    defect(monkeypatch)
 
     assert said in found(Repairs(), test)
 
@@ -161,7 +163,7 @@ def it_is_not_stopped_at_all(patch: Patch) -> None:
 TOLD = "test_what_could_not_be_told_is_told_once_it_was_stopped"
 LET_GO = "test_who_was_stopped_is_let_go_or_one_command_lets_it_go"
 STOP_DRY = "test_a_dry_run_of_a_stop_touches_nothing_and_shows_the_plan"
-STOP_SINS: Sins = [
+STOP_DEFECTS: Defects = [
     (it_is_not_stopped_at_all, TOLD, "undeterminable"),
     (the_fence_is_forgotten, TOLD, "box-3,box-9"),
     (the_fence_is_forgotten, LET_GO, "undo left something behind"),
@@ -172,11 +174,11 @@ STOP_SINS: Sins = [
 
 
 @pytest.mark.parametrize(
-    ("sin", "test", "said"), STOP_SINS, ids=[f"{s.__name__}-{t[5:25]}" for s, t, _ in STOP_SINS]
+    ("defect", "test", "said"), STOP_DEFECTS, ids=[f"{s.__name__}-{t[5:25]}" for s, t, _ in STOP_DEFECTS]
 )
-def test_each_sin_of_a_stop_is_found(
-    sin: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
+def test_each_faulty_stop_is_caught(
+    defect: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
 ) -> None:
-    sin(monkeypatch)
+    defect(monkeypatch)
 
     assert said in found(Stops(), test)

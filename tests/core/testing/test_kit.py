@@ -65,7 +65,7 @@ def test_the_pytest_plugin_loads_nothing_that_it_does_not_need() -> None:
     assert done.stdout.split() == ["hasteward", "hasteward.testing", "hasteward.testing.plugin"]
 
 
-def test_a_failure_strikes_once_and_tells_where() -> None:
+def test_an_injected_failure_fires_once_and_records_where() -> None:
     here = world()
     here.on_call = fault = FailNth(2)
 
@@ -109,7 +109,7 @@ def test_a_failure_can_be_one_error_at_one_kind_of_call() -> None:
         ("open", RunFailed),
     ],
 )
-def test_what_is_away_fails_as_the_real_port_would(call: str, error: type[Exception]) -> None:
+def test_an_unavailable_fake_fails_as_the_real_port_would(call: str, error: type[Exception]) -> None:
     with pytest.raises(error):
         FailNth(1)(call)
 
@@ -164,7 +164,7 @@ def test_a_fault_of_a_stream_can_be_meant_for_one_exec_alone() -> None:
     assert codes == [0, 1, 0]
 
 
-def test_many_places_are_asked_before_the_first_is_listened_to() -> None:
+def test_all_targets_are_started_before_the_first_is_read() -> None:
     here, calls = world(), list[str]()
     here.kubernetes.on_call = calls.append
 
@@ -175,7 +175,7 @@ def test_many_places_are_asked_before_the_first_is_listened_to() -> None:
     assert calls.count("exec") == 3
 
 
-def test_of_many_places_one_that_is_lost_is_an_error_in_its_own_place_alone() -> None:
+def test_one_lost_target_fails_only_its_own_result() -> None:
     here = world()
     here.kubernetes.faults.append(StreamFault(Loss.CUT, 4, nth=2))
 

@@ -77,7 +77,7 @@ BACK = "test_a_restore_is_taken_back"
 DRY = "test_an_undo_that_is_dry_or_not_agreed_to_touches_nothing"
 KILLED = "test_a_restore_that_was_killed_is_taken_back"
 EITHER = "test_an_undo_that_fails_or_is_killed_leaves_one_of_both_and_is_ended_by_the_next"
-SINS: list[tuple[Callable[[Patch], None], str, str]] = [
+DEFECTS: list[tuple[Callable[[Patch], None], str, str]] = [
     (what_was_live_is_thrown_away, BACK, "kept"),
     (it_is_done_in_two_acts_that_nobody_can_finish, EITHER, "no such thing"),
     (nobody_is_asked, DRY, "dry_run"),
@@ -86,11 +86,11 @@ SINS: list[tuple[Callable[[Patch], None], str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("sin", "test", "said"), SINS, ids=[s.__name__ for s, _, _ in SINS])
-def test_each_sin_of_an_undo_is_found(
-    sin: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
+@pytest.mark.parametrize(("defect", "test", "said"), DEFECTS, ids=[s.__name__ for s, _, _ in DEFECTS])
+def test_each_faulty_undo_is_caught(
+    defect: Callable[[Patch], None], test: str, said: str, monkeypatch: Patch
 ) -> None:
-    sin(monkeypatch)
+    defect(monkeypatch)
 
     with pytest.raises((AssertionError, HastewardError)) as caught:
         getattr(OfToy(), test)()

@@ -17,7 +17,7 @@ NOW = datetime(2026, 3, 1, tzinfo=UTC)
 
 
 @pytest.mark.parametrize("state", heal_kit.SICK)
-def test_all_but_a_diverged_member_are_repaired_when_they_stay_so(state: str) -> None:
+def test_every_persistently_broken_member_but_a_diverged_one_is_repaired(state: str) -> None:
     world = heal_kit.make(state)[1]
     found = data_of(plugin.triage(replace(world.context(), depth=Depth.PLAIN), heal_kit.CLUSTER))
     history = None

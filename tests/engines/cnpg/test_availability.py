@@ -104,7 +104,7 @@ def test_no_volume_is_enlarged_by_a_guess_if_only_the_log_says_that_one_is_full(
     assert (deep, len(larger)) == ("hasteward triage -e cnpg -c pg -n db --deep", patches)
 
 
-def test_a_slot_that_fills_the_volume_is_named_with_whose_it_is_and_dropped_by_nobody_but_a_person() -> None:
+def test_a_slot_that_fills_the_volume_is_reported_with_its_owner_and_never_dropped_automatically() -> None:
     gone = Slot("dbz", "logical", active=False, restart=Lsn(0x100), database="app", wal_status="extended")
     server = replace(PRIMARY, current=Lsn(0x50000000), slots=(gone,))
     full = replace(first(server), troubles=frozenset({Trouble.DISK_FULL}), full=("storage",))
@@ -116,7 +116,7 @@ def test_a_slot_that_fills_the_volume_is_named_with_whose_it_is_and_dropped_by_n
     assert shlex.split(finding.remedy)[-1] == "SELECT pg_drop_replication_slot('dbz')"
 
 
-def test_volumes_go_by_the_field_that_declares_them() -> None:
+def test_volumes_are_identified_by_their_spec_field() -> None:
     rows = [
         "Filesystem 1024-blocks Used Available Capacity Mounted on",
         "/dev/a 100 90 10 90% /var/lib/postgresql/data",
@@ -131,7 +131,7 @@ def test_volumes_go_by_the_field_that_declares_them() -> None:
     assert parse_volume_facts("\n".join([*rows[:2], rows[1]])) == (VolumeFacts("storage", 102400, 10240),)
 
 
-def test_connections_that_are_all_taken_are_named_with_who_has_them() -> None:
+def test_exhausted_connections_are_reported_with_their_holder() -> None:
     """hasteward gets a reserved superuser connection, while clients are rejected."""
     taken = Connections(limit=100, reserved=3, used=97, holder="it's", held=90, idle=80)
     finding = said_first(triage(first(replace(PRIMARY, connections=taken))))
@@ -144,7 +144,7 @@ def test_connections_that_are_all_taken_are_named_with_who_has_them() -> None:
     assert triage(first(replace(PRIMARY, connections=replace(taken, used=96)))).healthy
 
 
-def test_a_server_that_lets_not_even_us_in_is_asked_by_its_processes() -> None:
+def test_a_server_that_rejects_the_superuser_is_inspected_through_its_processes() -> None:
     titles = [
         "postgres: pg: checkpointer ",
         "postgres: pg: walsender streaming_replica 10.0.0.2(4711) streaming 0/5000000",
@@ -212,7 +212,7 @@ def test_how_many_must_confirm_a_commit(names: str, needed: int) -> None:
     assert replace(known, commit="local").lacking == 0
 
 
-def test_commits_that_nobody_confirms_are_named_with_what_lets_them_end() -> None:
+def test_commits_that_wait_for_a_synchronous_standby_are_reported_with_a_fix() -> None:
     hang = Synchronous('ANY 2 ("pg-2","pg-3")', "on", confirming=1, waiting=7, longest=63.0)
     finding = said_first(triage(first(replace(PRIMARY, synchronous=hang))))
 

@@ -43,7 +43,7 @@ def test_a_capture_that_is_not_agreed_to_saves_nothing() -> None:
     assert (save(world).dry_run, world.proven()) == (True, [])
 
 
-def test_a_member_that_there_is_not_is_named_with_those_that_are() -> None:
+def test_an_unknown_member_lists_the_existing_ones() -> None:
     _, world = make("down")
 
     with pytest.raises(InvalidInput) as caught:

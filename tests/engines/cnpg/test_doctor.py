@@ -32,7 +32,7 @@ def test_a_cluster_that_is_well_is_ready() -> None:
     assert found["operator"].what.startswith("CloudNativePG 1.")
 
 
-def test_an_operator_that_was_told_to_look_away_is_named() -> None:
+def test_paused_reconciliation_is_reported() -> None:
     world = heal_kit.make()[1]
     change = {"metadata": {"annotations": {"cnpg.io/reconciliationLoop": "disabled"}}}
     world.kubernetes.patch(CLUSTERS, "db", "pg", change)

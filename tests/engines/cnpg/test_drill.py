@@ -38,7 +38,7 @@ def test_a_backup_of_a_replica_comes_back_in_a_pod_that_is_gone_afterwards(clust
     cluster.lab.wait(lambda: cluster.left() == [])
 
 
-def test_where_the_network_keeps_to_no_policy_nothing_is_loaded(cluster: Drills) -> None:
+def test_without_network_policy_enforcement_nothing_is_loaded(cluster: Drills) -> None:
     policy = cluster.lab.client.call("GET", f"{POLICIES}/hasteward-scratch")
     cluster.lab.client.call(
         "PUT", f"{POLICIES}/hasteward-scratch", {**policy, "spec": {**policy["spec"], "egress": [{}]}}

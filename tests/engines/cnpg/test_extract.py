@@ -177,7 +177,7 @@ def api(dead: Server) -> Scratch:
 
 
 @dataclass
-class Made:
+class Extracted:
     """The dump extracted from the capture, and what was observed meanwhile."""
 
     dump: Stored
@@ -187,7 +187,7 @@ class Made:
 
 
 @pytest.fixture(scope="module")
-def made(dead: Server, files: Stored) -> Made:
+def made(dead: Server, files: Stored) -> Extracted:
     api = api_of(pg_2=dead)
     seen: dict[str, str] = {}
 
@@ -205,7 +205,7 @@ def made(dead: Server, files: Stored) -> Made:
 
     api.faults.append(look)
     dump, context = made_of(api, files)
-    return Made(dump, api, context, seen)
+    return Extracted(dump, api, context, seen)
 
 
 QUIET = {
@@ -220,8 +220,8 @@ QUIET = {
 }
 
 
-def test_rows_that_only_the_log_of_a_dead_member_holds_are_in_the_dump_of_its_files(
-    made: Made, files: Stored, dead: Server
+def test_rows_that_are_only_in_a_dead_members_wal_are_in_the_dump_of_its_files(
+    made: Extracted, files: Stored, dead: Server
 ) -> None:
     dump = made.dump
 
@@ -233,16 +233,16 @@ def test_rows_that_only_the_log_of_a_dead_member_holds_are_in_the_dump_of_its_fi
     assert "COPY public.away (n) FROM stdin;\n7\n\\.\n" in dump.section_text("database:app")
 
 
-def test_what_a_dump_of_files_lacks_is_told_and_the_pod_is_gone(made: Made) -> None:
+def test_what_a_dump_of_files_lacks_is_told_and_the_pod_is_gone(made: Extracted) -> None:
     assert reporter_of(made.context).warnings() == ["extract.prepared", "dump.tablespaces"]
     assert made.api.folders == {}
 
 
-def test_the_scratch_server_reaches_nobody_whatever_the_member_was_told(made: Made) -> None:
+def test_the_scratch_server_contacts_nothing_whatever_the_members_settings(made: Extracted) -> None:
     assert made.settings == QUIET
 
 
-def test_the_pod_holds_nothing_of_the_cluster_and_asks_for_its_room(made: Made, files: Stored) -> None:
+def test_the_pod_holds_nothing_of_the_cluster_and_asks_for_its_room(made: Extracted, files: Stored) -> None:
     (body,) = made.api.bodies
     (container,) = body["spec"]["containers"]
     room = container["resources"]["requests"]["ephemeral-storage"]
@@ -260,7 +260,7 @@ def test_the_pod_holds_nothing_of_the_cluster_and_asks_for_its_room(made: Made, 
     assert plan_of(made.context).notes == ("no member of the cluster is touched",)
 
 
-def test_a_dump_that_was_made_of_files_is_restored_as_any_other(made: Made, primary: Server) -> None:
+def test_a_dump_that_was_made_of_files_is_restored_as_any_other(made: Extracted, primary: Server) -> None:
     space = primary.folder / "space"
     space.mkdir()
     primary._own()
@@ -371,7 +371,7 @@ def test_ended_pods_of_dead_runs_are_deleted_and_running_ones_left(api: Scratch,
     api.folders.pop("at-work").rmdir()
 
 
-def test_a_changed_byte_is_not_started(api: Scratch, files: Stored) -> None:
+def test_a_capture_with_a_changed_byte_is_not_started(api: Scratch, files: Stored) -> None:
     data = bytearray(files.data)
     data[len(data) // 2] ^= 1
 

@@ -141,7 +141,7 @@ def test_the_claim_of_a_tablespace_has_a_name_that_kubernetes_allows(space: str,
     ],
     ids=["the operator's", "the platform's", "the container's own", "nobody's", "declared", "not told"],
 )
-def test_a_helper_is_who_the_server_is(
+def test_a_helper_runs_as_the_servers_user(
     pod: dict[str, Any], container: dict[str, Any], declared: dict[str, Any], user: int | None
 ) -> None:
     """A different user could not read the files, or would be rejected by a platform that assigns UIDs."""

@@ -96,7 +96,7 @@ def told(evidence: Evidence) -> tuple[TriageReport, Assessment]:
         "the cluster wakes",
     ],
 )
-def test_who_is_on_the_way_is_neither_treated_nor_called_broken(
+def test_a_member_in_transition_is_neither_repaired_nor_called_broken(
     facts: ClusterFacts, primary: ServerFacts, member: MemberEvidence, troubles: frozenset[Trouble]
 ) -> None:
     found, assessed = told(seen(replace(member, troubles=troubles), facts, primary))
@@ -106,7 +106,7 @@ def test_who_is_on_the_way_is_neither_treated_nor_called_broken(
     assert [(one.id, one.severity) for one in about] == [("cnpg-member-returning", Severity.WARNING)]
 
 
-def test_who_follows_a_primary_whose_pod_is_replaced_waits_for_it() -> None:
+def test_a_replica_waits_for_a_primary_whose_pod_is_being_replaced() -> None:
     evidence = seen(second())
     gone = replace(
         evidence.members[0],
@@ -123,7 +123,7 @@ def test_who_follows_a_primary_whose_pod_is_replaced_waits_for_it() -> None:
     assert "pg-2 is recovering; no repair is needed" in {one.summary for one in found.diagnoses}
 
 
-def test_who_stayed_away_is_treated_and_the_next_command_heals_it() -> None:
+def test_a_member_that_stays_down_is_repaired_by_the_next_command() -> None:
     found, assessed = told(seen(second()))
 
     assert assessed.remediation is Remediation.RESTART
@@ -143,7 +143,7 @@ def test_a_pod_that_was_just_made_is_waited_for_though_nobody_has_read_it() -> N
 @pytest.mark.parametrize(
     "pod", [replace(NEW, unready=90.0), replace(NEW, reason="ImagePullBackOff")], ids=["long", "no image"]
 )
-def test_a_pod_that_does_not_get_on_is_named(pod: PodFacts) -> None:
+def test_a_pod_that_makes_no_progress_is_reported(pod: PodFacts) -> None:
     found, _ = told(seen(second(None, Known(pod, "pods"))))
 
     assert [(one.id, one.severity) for one in found.diagnoses] == [("cnpg-member-down", Severity.CRITICAL)]
@@ -168,7 +168,7 @@ def test_a_server_that_streams_is_well_though_its_pod_is_not_called_ready_yet() 
     assert (found.healthy, assessed.health, found.diagnoses) == (True, Health.HEALTHY, ())
 
 
-def test_a_pod_that_stays_unready_is_named_for_no_client_finds_it() -> None:
+def test_a_pod_that_stays_unready_is_reported_because_clients_cannot_reach_it() -> None:
     found, _ = told(seen(second(STREAMS, Known(replace(UP, ready=False, unready=300.0), "pods"))))
 
     assert [(one.id, one.severity) for one in found.diagnoses] == [("cnpg-not-ready", Severity.WARNING)]
@@ -243,7 +243,7 @@ def test_a_job_that_finds_no_node_is_not_said_to_seed() -> None:
     ]
 
 
-def test_a_cluster_that_was_put_to_sleep_is_said_to_sleep_and_nobody_in_it_to_be_down() -> None:
+def test_a_hibernated_cluster_is_reported_as_such_and_no_member_as_down() -> None:
     """Hibernation removes the pods on purpose."""
     operator_inactive = replace(FACTS, hibernated=True)
     gone = [
@@ -259,7 +259,7 @@ def test_a_cluster_that_was_put_to_sleep_is_said_to_sleep_and_nobody_in_it_to_be
 # --- rechecking ---
 
 
-def test_only_what_may_be_over_in_a_moment_is_looked_at_again() -> None:
+def test_only_transient_states_are_checked_again() -> None:
     assert in_transition(seen(second(replace(LOOSE, uptime=3600.0))))
     assert in_transition(seen(second(None, Absent("no pod"))))
     assert not in_transition(seen(second(STREAMS)))
@@ -270,7 +270,7 @@ def test_only_what_may_be_over_in_a_moment_is_looked_at_again() -> None:
     assert not in_transition(seen(second(None, Known(replace(UP, container=ContainerState.WAITING), "pods"))))
 
 
-def test_who_replays_without_a_receiver_has_an_archive() -> None:
+def test_a_replica_that_replays_without_a_receiver_uses_an_archive() -> None:
     later = second(replace(LOOSE, replayed=Lsn(0x90)))
 
     assert advanced(second(), later)
@@ -278,7 +278,7 @@ def test_who_replays_without_a_receiver_has_an_archive() -> None:
     assert not advanced(None, later)
 
 
-def test_a_lag_is_told_by_the_primary_who_knows_both_positions_of_one_moment() -> None:
+def test_lag_comes_from_the_primary_which_sees_both_positions_at_once() -> None:
     """WAL that the primary writes between our two queries must not count as lag."""
     from hasteward_cnpg.evidence import Standby
 
@@ -289,7 +289,7 @@ def test_a_lag_is_told_by_the_primary_who_knows_both_positions_of_one_moment() -
     assert (assessed.health, assessed.details["lagBytes"]) == (Health.HEALTHY, 16)
 
 
-def test_an_operator_that_does_not_notice_is_said_to_be_gone() -> None:
+def test_an_operator_that_does_not_react_is_reported_as_down() -> None:
     away = second(None, Known(replace(UP, ready=False, unready=80.0, restarts=9), "pods"))
     facts = replace(FACTS, reported_ready=frozenset({"pg-1", "pg-2"}))
     found, _ = told(seen(away, facts))
@@ -300,7 +300,7 @@ def test_an_operator_that_does_not_notice_is_said_to_be_gone() -> None:
     assert "cnpg-operator-silent" not in {one.id for one in told(seen(quick, facts))[0].diagnoses}
 
 
-def test_a_moment_of_the_cluster_has_an_age() -> None:
+def test_a_timestamp_of_the_cluster_has_an_age() -> None:
     from hasteward_cnpg.facts.objects import parse_cluster
 
     now = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)

@@ -112,7 +112,7 @@ def seen_again(world: World, name: str, before: Sequence[Sight]) -> Evidence:
     return shown(world, sights, whom=name)
 
 
-def goes_on(world: World, target: Target, kinds: set[str], sights: Sequence[Sight]) -> bool:
+def recheck_passes(world: World, target: Target, kinds: set[str], sights: Sequence[Sight]) -> bool:
     """Whether the recheck in `heal` allows the destructive acts."""
     again = seen_again(world, target.member, sights)
     verdict = judge(again)
@@ -158,7 +158,7 @@ def assert_nothing_is_lost(
         if not as_planned or not primary.writer:
             continue  # an act checks this before it changes anything
         kinds = {act.kind for act in treatment.acts}
-        if not goes_on(world, target, kinds, sights):
+        if not recheck_passes(world, target, kinds, sights):
             continue
         captured = CAPTURE in kinds
         given_up = bool(target.gives_up) and not target.capture
@@ -197,10 +197,13 @@ def gives_up(treatment: Treatment) -> bool:
     return any(act.kind == Kind.MARK_UNRECOVERABLE for act in treatment.acts)
 
 
-def assert_no_bolder(less: Evidence, full: Evidence, request: RepairRequest) -> None:
+def assert_no_escalation(less: Evidence, full: Evidence, request: RepairRequest) -> None:
     """Missing evidence must not widen or escalate a repair."""
-    timid, sure = analyse(less), analyse(full)
-    assert timid.authority in {Authority.UNDETERMINABLE, sure.authority}, (sure.authority, timid.reason)
+    partial_verdict, full_verdict = analyse(less), analyse(full)
+    assert partial_verdict.authority in {Authority.UNDETERMINABLE, full_verdict.authority}, (
+        full_verdict.authority,
+        partial_verdict.reason,
+    )
     if request.force or not request.escrow or request.discard_branch is not None:
         return  # with these flags, fuller evidence can stop a run by revealing a loss
     wanted = {one.target.member: one for one in planned(full, request).treatments}
@@ -221,7 +224,7 @@ def hold(drawn: Drawn) -> RepairPlan:
     assert_only_a_person_decides(less, drawn)
     if full is not less:
         assert_true(world, judge(full))
-        assert_no_bolder(less, full, drawn.request)
+        assert_no_escalation(less, full, drawn.request)
     plan = planned(less, drawn.request)
     for treatment in plan.treatments:
         promoted = treatment.target.remediation is Remediation.PROMOTE
@@ -357,7 +360,7 @@ TWINS: tuple[Event, ...] = (
         ("pg-1", Sight(recycled=True), RepairRequest(promote=2, force=True), ["pg-2", "pg-3"]),
     ],
 )
-def test_the_model_reaches_the_exception_and_nobody_is_rewound_by_a_history_that_lies(
+def test_the_model_reaches_the_exception_and_no_rewind_trusts_a_misleading_history(
     named: str, third: Sight, asked: RepairRequest, captured: list[str]
 ) -> None:
     world, sights = played((*TWINS, ("name", named, named, 1))), (Sight(running=False), Sight(), third)
@@ -367,7 +370,7 @@ def test_the_model_reaches_the_exception_and_nobody_is_rewound_by_a_history_that
     assert [act.member for act in treatment.acts if act.kind == CAPTURE] == captured
     assert_rewinds_are_sound(world, plan)
     if asked.promote is None:
-        assert goes_on(world, treatment.target, set(), sights)
+        assert recheck_passes(world, treatment.target, set(), sights)
     else:
         stopped = judge(shown(world, [sight.stopped for sight in sights]))
         assert not not_promotable(stopped, treatment.target.member, captured)

@@ -89,7 +89,9 @@ def test_nothing_of_a_hostile_database_runs_as_superuser(
     assert not hostile.psql("SELECT rolname FROM pg_roles WHERE rolname ~ '^hasteward'")
 
 
-def test_as_superuser_is_what_its_name_says(single: LocalKubernetes, hostile: Server, dump: Dump) -> None:
+def test_the_as_superuser_flag_runs_the_load_as_superuser(
+    single: LocalKubernetes, hostile: Server, dump: Dump
+) -> None:
     hostile.psql(
         "CREATE EVENT TRIGGER watch ON ddl_command_start EXECUTE FUNCTION s.watch();"
         " ALTER EVENT TRIGGER watch ENABLE ALWAYS".replace("CREATE EVENT", _WATCH + "CREATE EVENT", 1),

@@ -69,7 +69,7 @@ def test_of_a_section_of_any_length_all_is_sent(length: int, size: int) -> None:
 
 
 @pytest.mark.parametrize("end", [b"", b"\\unrestrict xyz\nmore\n", b"\\unrestrict\n", b"x\\unrestrict a\n"])
-def test_only_what_ends_a_dump_closes_it(end: bytes) -> None:
+def test_only_a_dumps_real_end_closes_it(end: bytes) -> None:
     assert closing_length(TAIL + end) == 0
 
 
@@ -112,7 +112,7 @@ def grant(grantor: str, grantee: str | None, *, more: bool = False) -> dict[str,
     return {"grantor": grantor, "grantee": grantee, "privilege": "SELECT", "grantable": more}
 
 
-def test_a_right_is_given_on_only_by_who_has_it() -> None:
+def test_a_privilege_is_regranted_only_by_a_role_that_has_it() -> None:
     first, then, last = grant("o", "a", more=True), grant("a", "b", more=True), grant("b", "c")
 
     assert privileges_in_order([last, then, first], "o") == [first, then, last]

@@ -53,7 +53,7 @@ def test_each_history_file_repeats_the_older_lines_and_is_read_alone() -> None:
         parse_history("1 nowhere")
 
 
-def test_a_fork_before_an_earlier_one_is_a_rewind_and_cuts_the_way_back() -> None:
+def test_a_fork_before_an_earlier_one_is_a_rewind_and_truncates_the_history() -> None:
     rewound = at(3, 60, (1, 50), (2, 40))
 
     assert rewinds(rewound) == (Fork(2, Lsn(40)),)

@@ -99,7 +99,7 @@ def test_a_backup_is_created_as_the_cluster_declares_it_and_waited_for() -> None
     assert world.repository.listed == []
 
 
-def test_one_is_told_of_every_phase_and_that_it_still_goes_on() -> None:
+def test_every_phase_and_ongoing_progress_are_reported() -> None:
     world = world_of()
 
     run(world)
@@ -152,7 +152,7 @@ def test_one_is_told_of_every_phase_and_that_it_still_goes_on() -> None:
         ({"backup": None, "plugins": None}, {}, []),
     ],
 )
-def test_the_ways_that_a_cluster_declares(
+def test_the_backup_methods_that_a_cluster_declares(
     spec: dict[str, Any], status: dict[str, Any], ways: list[Declared]
 ) -> None:
     assert list(declared({"spec": spec, "status": status})) == ways
@@ -173,7 +173,7 @@ def test_a_plugin_is_named_in_the_backup() -> None:
     assert plan.notes[-1] == "the Cluster also declares barmanObjectStore: choose with --native-method"
 
 
-def test_of_several_ways_one_can_be_chosen() -> None:
+def test_one_of_several_backup_methods_can_be_chosen() -> None:
     world = world_of({"plugins": [BARMAN], **STORE})
     world.options["native_method"] = "barmanObjectStore"
 
@@ -327,7 +327,7 @@ def test_a_backup_that_somebody_deletes_is_not_waited_for() -> None:
         run(world)
 
 
-class Away:
+class ApiOutage:
     """Fails `count` API calls about Backups, starting with call number `first`."""
 
     def __init__(self, error: HastewardError, first: int, count: int) -> None:
@@ -342,7 +342,7 @@ class Away:
 
 def test_an_api_server_that_is_away_for_a_while_is_waited_for() -> None:
     world = world_of()
-    world.on_call = Away(ApiUnavailable("no route"), 5, 60)
+    world.on_call = ApiOutage(ApiUnavailable("no route"), 5, 60)
 
     assert run(world).outcome.stopped == "T2"
 
@@ -354,7 +354,7 @@ def test_an_api_server_that_no_longer_answers_ends_the_wait_and_names_the_backup
     error: HastewardError, patience: float
 ) -> None:
     world = world_of(course=((1, {"phase": "running"}),))
-    world.on_call = Away(error, 5, 10_000)
+    world.on_call = ApiOutage(error, 5, 10_000)
 
     with pytest.raises(type(error), match=r"continues in the background") as failure:
         run(world)
@@ -439,7 +439,7 @@ def test_the_name_of_a_backup_can_be_a_label(name: str, found: str) -> None:
     assert len(found) <= 63
 
 
-def test_a_status_full_of_surprises_is_read_all_the_same() -> None:
+def test_a_status_with_unexpected_values_is_still_parsed() -> None:
     surprises: list[dict[str, Any]] = [
         {},
         {"status": None},

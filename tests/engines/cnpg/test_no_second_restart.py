@@ -74,7 +74,7 @@ DEAF = replace(BEHIND, received=Lsn(0), uptime=80.0)
 NOTHING = "it received no WAL in 80 s, although its server and the primary were running"
 
 
-def test_one_that_has_not_streamed_since_it_was_started_is_rewound_instead_of_restarted_again() -> None:
+def test_a_replica_that_never_streamed_since_its_start_is_rewound_instead_of_restarted() -> None:
     assert remedy(DEAF) == (
         Remediation.REWIND,
         f"{NOTHING}, so another restart would not help",
@@ -93,7 +93,9 @@ def test_one_that_has_not_streamed_since_it_was_started_is_rewound_instead_of_re
     ],
     ids=["nobody knows since when", "not for long", "it has streamed", "just started", "it streams now"],
 )
-def test_what_is_not_seen_to_have_been_tried_is_tried(server: ServerFacts, wanted: Remediation) -> None:
+def test_a_restart_is_tried_unless_it_is_known_to_have_failed(
+    server: ServerFacts, wanted: Remediation
+) -> None:
     assert remedy(server)[0] is wanted
 
 
@@ -130,7 +132,7 @@ def test_a_replica_that_was_told_not_to_replay_is_named_and_left_alone() -> None
     )
 
 
-def test_a_full_volume_is_nothing_that_a_treatment_helps_against() -> None:
+def test_no_remediation_is_proposed_for_a_full_volume() -> None:
     assert remedy(BEHIND, Trouble.DISK_FULL) == (
         Remediation.NONE,
         "its volume is full: enlarge spec.storage.size of the Cluster",
@@ -162,7 +164,7 @@ def test_the_reason_names_the_volume_that_is_full(full: tuple[str, ...], told: s
     assert [one.reason for one in analysis.assessments] == [told, told]
 
 
-def test_a_data_directory_that_is_open_to_others_is_set_right() -> None:
+def test_a_data_directory_with_too_open_permissions_is_fixed() -> None:
     said = line(1, 'data directory "/var/lib/postgresql/data/pgdata" has invalid permissions', "FATAL")
 
     assert remedy(BEHIND, *troubles([said])) == (

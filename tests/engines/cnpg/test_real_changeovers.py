@@ -181,7 +181,7 @@ def watched(looks: int, seed: int) -> tuple[list[str], Counter[str]]:
 
 
 @pytest.mark.timeout(300)
-def test_no_member_is_healed_that_is_merely_on_its_way() -> None:
+def test_no_member_in_transition_is_repaired() -> None:
     healed, seen = watched(10, seed=1)
 
     assert (healed, seen.total()) == ([], 10)
@@ -189,7 +189,7 @@ def test_no_member_is_healed_that_is_merely_on_its_way() -> None:
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-def test_in_many_looks_no_member_is_healed_that_is_merely_on_its_way() -> None:
+def test_no_member_in_transition_is_repaired_in_many_triages() -> None:
     looks = sweeps.size(15, 100)
     healed, seen = watched(looks, seed=sweeps.SEED)
 

@@ -171,7 +171,7 @@ def test_a_run_of_two_members_killed_between_them_is_ended_by_one_command(tmp_pa
 
 
 @dataclass(frozen=True)
-class Other:
+class OtherRepair:
     """A repair with acts that the reseed above lacks, and a scenario that needs it."""
 
     scenario: str
@@ -182,24 +182,26 @@ class Other:
 
 
 OTHERS = (
-    Other(
+    OtherRepair(
         "diverged-replica-ready",
         ("capture the data directory of pg-3", "rewind pg-3", "rename the rewound data of pg-3"),
         ("-i", "3", "--force"),
     ),
-    Other(
+    OtherRepair(
         "wal-recycled-yet-ready",
         ("delete the data of pg-3", "clone pg-1", "rename the clone to the data directory of pg-3"),
         full="pg-3",
     ),
-    Other("empty-pgdata", ("annotate pod pg-2", "wait until")),
-    Other("slot-name-prefix", ("delete pod pg-2", "wait until pg-2 streams")),
+    OtherRepair("empty-pgdata", ("annotate pod pg-2", "wait until")),
+    OtherRepair("slot-name-prefix", ("delete pod pg-2", "wait until pg-2 streams")),
 )
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("other", OTHERS, ids=lambda each: each.scenario)
-def test_the_acts_of_other_treatments_are_ended_by_one_command_too(other: Other, tmp_path: Path) -> None:
+def test_the_acts_of_other_treatments_are_ended_by_one_command_too(
+    other: OtherRepair, tmp_path: Path
+) -> None:
     scenario = next(each for each in load.all_scenarios() if each.name == other.scenario)
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
         run.reach(lab, scenario)

@@ -40,7 +40,7 @@ def test_a_diverged_replica_is_captured_and_rewound(tmp_path: Path) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("spaces", [("fast",), ()], ids=["tablespace", "room"])
-def test_log_volumes_and_tablespaces_are_cloned_with_the_member(
+def test_wal_volumes_and_tablespaces_are_cloned_with_the_member(
     spaces: tuple[str, ...], tmp_path: Path
 ) -> None:
     """Without tablespaces there is room to keep the old data and WAL during the clone."""
@@ -63,7 +63,7 @@ def test_log_volumes_and_tablespaces_are_cloned_with_the_member(
 
 
 @pytest.mark.long
-def test_what_a_restart_has_not_helped_is_not_restarted_again_and_made_anew_when_it_is_named(
+def test_after_a_failed_restart_a_member_is_not_restarted_again_but_reseeded_if_named(
     tmp_path: Path,
 ) -> None:
     """Its server crashes at every start, for a reason that triage does not recognize."""

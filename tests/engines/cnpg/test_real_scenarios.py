@@ -236,11 +236,11 @@ def verify(scenario: Scenario, folder: Path) -> None:
             untouched(lab, end if isinstance(end, tuple) else (end,), folder)
 
 
-def test_every_scenario_has_an_end() -> None:
+def test_every_scenario_has_an_expected_outcome() -> None:
     assert sorted(ENDS) == sorted(scenario.name for scenario in load.all_scenarios())
 
 
 @pytest.mark.sweep(3)
 @pytest.mark.parametrize("scenario", load.all_scenarios(), ids=lambda each: each.name)
-def test_a_scenario_ends_as_it_must(scenario: Scenario, tmp_path: Path) -> None:
+def test_a_scenario_has_its_expected_outcome(scenario: Scenario, tmp_path: Path) -> None:
     verify(scenario, tmp_path)

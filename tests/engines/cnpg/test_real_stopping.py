@@ -52,7 +52,7 @@ def hung(lab: Lab, hasteward: Tool) -> Iterator[Lab]:
         lab.wait_ready(timeout=120)
 
 
-def test_it_is_stopped_read_and_let_go_again(hung: Lab, hasteward: Tool) -> None:
+def test_a_hung_server_is_stopped_read_and_released(hung: Lab, hasteward: Tool) -> None:
     before, writer = picture(hung), Writer(hung)
     with writer.at_work():
         code, answer = hasteward(*LOOK)
@@ -63,7 +63,7 @@ def test_it_is_stopped_read_and_let_go_again(hung: Lab, hasteward: Tool) -> None
 
 
 @pytest.mark.parametrize("said", POINTS, ids=lambda said: said.replace(" ", "-").replace(":", ""))
-def test_killed_on_the_way_one_command_lets_it_go(hung: Lab, hasteward: Tool, said: str) -> None:
+def test_after_a_kill_one_command_releases_the_server(hung: Lab, hasteward: Tool, said: str) -> None:
     before, writer = picture(hung), Writer(hung)
     with writer.at_work():
         _, lines = kill_at(hasteward, LOOK, lambda line: line.startswith(said))

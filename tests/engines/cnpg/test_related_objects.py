@@ -51,7 +51,7 @@ def check(api: FakeKubernetes) -> list[str]:
     return check_related_objects(context, CLUSTER, ["app", "billing"])
 
 
-def test_nothing_declared_is_nothing_said(api: FakeKubernetes) -> None:
+def test_without_related_objects_nothing_is_reported(api: FakeKubernetes) -> None:
     assert check(api) == []
 
 
@@ -131,7 +131,7 @@ def test_a_replica_cluster_is_refused_with_its_source(api: FakeKubernetes) -> No
         ({"self": "here", "primary": "there", "enabled": False, "source": "b"}, None),
     ],
 )
-def test_who_follows_whom(replica: dict[str, Any] | None, source: str | None) -> None:
+def test_which_cluster_replicates_from_which(replica: dict[str, Any] | None, source: str | None) -> None:
     assert replica_source({"metadata": {"name": "pg"}, "spec": {"replica": replica}}) == source
 
 
@@ -144,7 +144,7 @@ def test_who_follows_whom(replica: dict[str, Any] | None, source: str | None) ->
         ({"labels": {"app.kubernetes.io/instance": "pg"}}, ()),
     ],
 )
-def test_who_keeps_the_cluster_object(metadata: dict[str, Any], found: tuple[str, ...]) -> None:
+def test_which_tool_manages_the_cluster_object(metadata: dict[str, Any], found: tuple[str, ...]) -> None:
     assert keepers({"metadata": metadata}) == found
 
 

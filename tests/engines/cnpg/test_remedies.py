@@ -90,7 +90,7 @@ def remedy(member: MemberEvidence, *slots: Slot, cluster: ClusterFacts = FACTS) 
     return assessed.remediation, assessed.reason
 
 
-def test_a_replica_whose_log_is_kept_is_restarted_and_not_rebuilt() -> None:
+def test_a_replica_whose_wal_is_retained_is_restarted_and_not_rebuilt() -> None:
     assert remedy(stopped(0x80), slot("_cnpg_pg_10", 0x70)) == (
         Remediation.RESTART,
         "it is down, and the WAL it needs still exists",
@@ -104,7 +104,7 @@ def test_wal_that_could_not_be_read_is_not_said_to_exist() -> None:
     )
 
 
-def test_a_replica_whose_log_is_gone_is_not_left_waiting() -> None:
+def test_a_replica_whose_wal_is_gone_is_not_left_waiting() -> None:
     gone = stopped(0x80, alike=Absent("000000020000000000000000 is not there"))
 
     assert remedy(gone)[0] is Remediation.RESEED
@@ -139,7 +139,7 @@ def test_a_slot_made_anew_can_begin_past_its_replica_and_proves_no_loss() -> Non
     )
 
 
-def test_log_without_a_commit_is_rewound_and_nothing_is_lost() -> None:
+def test_wal_without_a_commit_is_rewound_and_nothing_is_lost() -> None:
     stray = stopped(0x70, timeline=1, mine=Known(Tally(0, ""), "pg_waldump"))
     authority, assessed = look(stray)
 
@@ -158,7 +158,7 @@ def test_commits_past_the_fork_are_a_branch_whatever_the_checkpoint_says() -> No
     assert assessed.branch.text == "timeline 1: 5000 commits in 32 B of WAL after 0/50, the last at 03:12:07"
 
 
-def test_commits_that_could_not_be_counted_are_not_no_commits() -> None:
+def test_commits_that_could_not_be_counted_are_not_taken_for_zero() -> None:
     authority, assessed = look(stopped(0x70, timeline=1, mine=Unread("pg_waldump failed")))
 
     assert authority is Authority.UNDETERMINABLE
@@ -181,7 +181,7 @@ def test_a_replica_that_streams_is_never_healed_whatever_its_checkpoint_says() -
     assert remedy(member) == (Remediation.NONE, "")
 
 
-def test_how_every_recovery_ends_is_no_damage() -> None:
+def test_the_normal_end_of_recovery_is_not_damage() -> None:
     def line(severity: str, message: str) -> str:
         return json.dumps({"level": "info", "record": {"error_severity": severity, "message": message}})
 
@@ -203,7 +203,7 @@ def test_how_every_recovery_ends_is_no_damage() -> None:
     )
 
 
-def test_the_managers_own_words_tell_of_a_full_disk() -> None:
+def test_the_instance_managers_log_reveals_a_full_disk() -> None:
     full = json.dumps(
         {"level": "info", "logger": "instance-manager", "msg": "Detected low-disk space condition"}
     )
@@ -215,7 +215,7 @@ def test_the_managers_own_words_tell_of_a_full_disk() -> None:
     ("trouble", "identifier"),
     [(Trouble.NO_CONTROL, "cnpg-control-file"), (Trouble.NO_CHECKPOINT, "cnpg-invalid-checkpoint")],
 )
-def test_who_can_never_start_and_cannot_be_read_is_left_to_a_repair_that_reads_its_files(
+def test_an_unreadable_member_that_cannot_start_is_left_to_a_repair_that_reads_its_files(
     trouble: Trouble, identifier: str
 ) -> None:
     """No remediation deletes a volume that has not been read."""
@@ -240,7 +240,7 @@ def test_who_can_never_start_and_cannot_be_read_is_left_to_a_repair_that_reads_i
         ({"fenced": frozenset({"*"})}, "it is fenced"),
     ],
 )
-def test_what_others_keep_down_stays_down(change: dict[str, object], words: str) -> None:
+def test_a_member_that_others_keep_down_stays_down(change: dict[str, object], words: str) -> None:
     found, reason = remedy(stopped(0x80), cluster=replace(FACTS, **change))  # type: ignore[arg-type]  one of two
 
     assert found is Remediation.NONE

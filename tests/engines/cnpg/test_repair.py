@@ -459,7 +459,7 @@ def test_an_unknown_member_is_bad_input() -> None:
         repair(make("stuck")[1], instance=7)
 
 
-def test_a_stray_that_accepts_writes_is_no_primary() -> None:
+def test_a_stray_writable_member_is_not_the_primary() -> None:
     """The Cluster does not name it as primary, so a repair fences, rechecks and rewinds it."""
     truth, world = make("stray")
 

@@ -146,7 +146,7 @@ def test_what_an_old_primary_says_while_pg_rewind_recovers_it_is_understood() ->
     assert troubles([line("LOG")]) == frozenset()
 
 
-def test_cnpg_4990_a_diverged_replica_is_taken_back_without_a_hand_on_its_volume() -> None:
+def test_cnpg_4990_a_diverged_replica_is_rewound_without_manual_work_on_its_volume() -> None:
     truth, world = make("stray")
 
     result = repair(world)
@@ -155,7 +155,7 @@ def test_cnpg_4990_a_diverged_replica_is_taken_back_without_a_hand_on_its_volume
     assert (result.after is not None and result.after.healthy, truth.residue()) == (True, {})
 
 
-def test_cnpg_10419_a_replica_whose_log_is_gone_is_cloned_anew() -> None:
+def test_cnpg_10419_a_replica_whose_wal_is_gone_is_recloned() -> None:
     _, world = make("stuck")
 
     result = repair(world)
@@ -231,7 +231,7 @@ def test_a_claim_that_could_not_be_read_is_no_lost_volume() -> None:
     assert not is_lost(Known(ClaimState.TERMINATING, "claims"))
 
 
-def test_no_script_of_ours_deletes_log_one_by_one() -> None:
+def test_no_script_deletes_single_wal_segments() -> None:
     """Deleting single segments can remove the checkpoint's segment or the history files."""
     scripts = [text for name, text in vars(shell).items() if name.isupper() and isinstance(text, str)]
     scripts += [text for name, text in vars(reading).items() if name.isupper() and isinstance(text, str)]
@@ -266,7 +266,7 @@ def test_the_primary_is_found_anew_before_it_is_cloned_from() -> None:
     assert all("host=10.0.7.7 " in words for words in asked)
 
 
-def test_a_clone_holds_no_way_to_its_primary_that_would_win_over_the_operators() -> None:
+def test_a_clone_has_no_connection_settings_that_override_the_operators() -> None:
     """pg_basebackup -R would write a primary_conninfo with paths that only the helper pod has."""
     assert "-R" not in re.findall(r"(?<=\s)-\w+", shell.CLONE)
     for script in (shell.CLONE, shell.REWIND):
@@ -274,7 +274,7 @@ def test_a_clone_holds_no_way_to_its_primary_that_would_win_over_the_operators()
         assert 'finish "$' in script
 
 
-def test_data_is_made_for_its_owner_alone_and_lost_and_found_is_no_data() -> None:
+def test_data_is_created_for_its_owner_only_and_lost_and_found_is_ignored() -> None:
     for script in (shell.CLONE, shell.REWIND, shell.ADOPT):
         assert "umask 077" in script
     assert '"$l" = lost+found' in reading.LOOK
@@ -298,7 +298,7 @@ def test_a_scratch_server_neither_follows_nor_archives_nor_logs_elsewhere() -> N
     assert [told[name] for name in asked] == ["", "off", "false", "off", "off"]
 
 
-def test_the_operator_looks_away_before_the_pod_goes_and_looks_again_before_it_comes_back() -> None:
+def test_reconciliation_is_paused_before_the_pod_is_deleted_and_resumed_before_it_returns() -> None:
     _, world = make("stuck, no room")
     planned, world.approval.answer = Planner(plugin), False
 
@@ -311,7 +311,7 @@ def test_the_operator_looks_away_before_the_pod_goes_and_looks_again_before_it_c
     ]
 
 
-def test_while_a_member_is_cloned_the_operator_is_told_to_look_away_and_afterwards_no_more() -> None:
+def test_reconciliation_is_paused_only_while_a_member_is_cloned() -> None:
     truth, world = make("stuck")
     clone, seen = truth._clone, []
 
@@ -328,7 +328,7 @@ def test_while_a_member_is_cloned_the_operator_is_told_to_look_away_and_afterwar
     assert (left.get(RECONCILIATION), json.loads(left[FENCED_INSTANCES])) == (None, ["pg-9"])
 
 
-def test_a_helper_is_what_the_clusters_own_pods_are() -> None:
+def test_a_helper_pod_has_the_account_and_labels_of_the_clusters_pods() -> None:
     """It needs their service account and labels to pass policies, and must not chown the whole volume."""
     truth, world = make("stuck")
     clone, met = truth._clone, []
@@ -347,7 +347,7 @@ def test_a_helper_is_what_the_clusters_own_pods_are() -> None:
     assert body["spec"]["securityContext"] == {"fsGroup": 26, "fsGroupChangePolicy": "OnRootMismatch"}
 
 
-def test_the_look_after_a_repair_waits_until_the_member_streams() -> None:
+def test_the_triage_after_a_repair_waits_until_the_member_streams() -> None:
     """An immediate triage would probe volumes that starting pods still hold."""
     _, world = make("stuck")
 

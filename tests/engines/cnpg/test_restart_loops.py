@@ -84,7 +84,7 @@ MORE = "another restart would not help, but repair -i 2 reseeds it"
 RESTARTED = (Remediation.RESTART, "it is down, and the WAL it needs still exists", [])
 
 
-def test_what_crash_loops_in_a_pod_that_was_never_ready_is_not_restarted_once_more() -> None:
+def test_a_crash_looping_pod_that_was_never_ready_is_not_restarted_again() -> None:
     """A restart produces such a pod, so the loop shows that a restart has just failed."""
     assert down(pod_of(LOOPS, 4, last=LAST)) == (
         Remediation.NONE,
@@ -93,7 +93,7 @@ def test_what_crash_loops_in_a_pod_that_was_never_ready_is_not_restarted_once_mo
     )
 
 
-def test_what_crash_loops_in_a_pod_that_was_ready_once_is_worth_a_new_pod() -> None:
+def test_a_crash_looping_pod_that_was_once_ready_is_recreated() -> None:
     assert down(pod_of(LOOPS, 4, since="03:25:00", last=LAST)) == RESTARTED
 
 

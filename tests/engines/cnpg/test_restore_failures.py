@@ -188,18 +188,18 @@ def cut_after(api: LocalKubernetes, word: str) -> None:
         manager = plain(pod, argv, **how)
         if word not in argv:
             return manager
-        return Deaf(manager)
+        return LostResult(manager)
 
     api.exec = cut  # type: ignore[method-assign]
 
 
-class Deaf:
+class LostResult:
     """An exec whose answer never arrives."""
 
     def __init__(self, manager: Any) -> None:
         self._manager = manager
 
-    def __enter__(self) -> Deaf:
+    def __enter__(self) -> LostResult:
         self._stream = self._manager.__enter__()
         return self
 
@@ -234,7 +234,7 @@ def test_an_unreachable_primary_after_the_swap_is_said_to_be_unknown(
 
     single.faults.append(lose)
     context = context_for(single, run="run2", minute=2)
-    context = replace(context, clock=Hasty())
+    context = replace(context, clock=InstantClock())
 
     with pytest.raises(RunFailed, match="either all of them are restored, or none") as caught:
         plugin.restore(context, CLUSTER, source, RestoreOptions())
@@ -251,7 +251,7 @@ def test_an_unreachable_primary_after_the_swap_is_said_to_be_unknown(
     assert rows(small) == "1,2"
 
 
-class Hasty:
+class InstantClock:
     """A clock that does not wait."""
 
     def now(self) -> datetime:
@@ -357,7 +357,7 @@ def test_a_replica_that_lags_is_a_warning(api: LocalKubernetes, small: Server, s
             paused.append(True)
             replica.psql("SELECT pg_wal_replay_pause()")
 
-    class Leaping(Hasty):
+    class Leaping(InstantClock):
         passed = 0.0
 
         def monotonic(self) -> float:

@@ -68,7 +68,7 @@ def _archived(world: testing.World) -> None:
 
 
 @pytest.mark.parametrize("name", LEFT)
-def test_wal_that_somebody_needs_stays_and_the_refusal_names_him_and_the_larger_volume(name: str) -> None:
+def test_needed_wal_stays_and_the_refusal_names_its_consumer_and_a_larger_volume(name: str) -> None:
     state, reason = LEFT[name]
     truth, world = make(FullTruth(**state))
     before = world.essence()

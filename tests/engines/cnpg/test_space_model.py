@@ -164,5 +164,5 @@ def test_nothing_that_anybody_needs_is_removed_and_hiding_a_reading_never_remove
 
 
 @pytest.mark.long
-def test_the_same_in_very_many_states() -> None:
+def test_no_needed_wal_is_removed_in_very_many_states() -> None:
     assert check(count := sweeps.size(3_000, 20_000), first=sweeps.SEED) > count // 10

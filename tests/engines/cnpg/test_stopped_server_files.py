@@ -46,7 +46,7 @@ def crashed(pristine: Path) -> Iterator[tuple[LocalKubernetes, str, str]]:
 
 @pytest.mark.servers
 @pytest.mark.wide
-def test_the_end_of_valid_log_is_found_past_the_last_checkpoint(
+def test_the_end_of_valid_wal_is_found_past_the_last_checkpoint(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
     api, before, after = crashed
@@ -125,7 +125,7 @@ def test_commits_are_counted_up_to_a_segment_that_a_promotion_has_renamed(
 @pytest.mark.servers
 @pytest.mark.wide
 @pytest.mark.parametrize("control", [bytes(8192), b"", None], ids=["of zeroes", "empty", "missing"])
-def test_a_member_whose_control_file_is_broken_is_told_by_its_log(
+def test_a_member_with_a_broken_control_file_is_judged_by_its_wal(
     crashed: tuple[LocalKubernetes, str, str], control: bytes | None
 ) -> None:
     """Its server cannot start, but its WAL shows what it holds, so repairs need not be refused."""
@@ -162,7 +162,7 @@ def test_an_unfinished_clone_and_the_data_before_an_upgrade_have_no_position(
 
 @pytest.mark.servers
 @pytest.mark.wide
-def test_the_log_of_a_copy_is_alike_and_another_servers_is_not(
+def test_the_wal_of_a_copy_matches_and_another_servers_does_not(
     crashed: tuple[LocalKubernetes, str, str],
 ) -> None:
     api, before, _ = crashed
@@ -258,11 +258,11 @@ SECOND = "000000010000000000000001"
         ('could not open file "pg_wal/000000010000000000000003": No such file or directory', 0x3000000),
     ],
 )
-def test_how_a_reader_of_the_log_says_where_it_ends(words: str, end: int) -> None:
+def test_the_end_of_wal_is_parsed_from_pg_waldump_errors(words: str, end: int) -> None:
     assert parse_end(START, f"pg_waldump: error: {words}", SEGMENT) == Position(1, Lsn(end), ())
 
 
-def test_a_record_that_was_cut_off_at_a_page_is_no_valid_log() -> None:
+def test_a_record_that_was_cut_off_at_a_page_is_not_valid_wal() -> None:
     """PostgreSQL 15's message; the last complete record crosses a page and continues past its header."""
     said = (
         "pg_waldump: error: error in WAL record at 0/1001F00: unexpected pageaddr 0/5000000 in log segment"
@@ -282,12 +282,12 @@ def test_a_record_that_was_cut_off_at_a_page_is_no_valid_log() -> None:
         "out of memory",
     ],
 )
-def test_words_that_tell_no_end_are_not_guessed_at(words: str) -> None:
+def test_an_unknown_message_gives_no_end_of_wal(words: str) -> None:
     with pytest.raises(ValueError, match="the end of its WAL was not found"):
         parse_end(START, words, SEGMENT)
 
 
-def test_a_look_that_was_cut_short_is_no_look() -> None:
+def test_truncated_output_is_rejected() -> None:
     with pytest.raises(ValueError, match="is incomplete"):
         parse_look("@@presence\nthere\n")
 
@@ -300,12 +300,12 @@ def test_a_control_file_without_what_is_needed_is_refused() -> None:
         parse_control("pg_control version number: 1300")
 
 
-def test_names_of_log_files_and_positions_are_each_others_inverse() -> None:
+def test_wal_file_names_and_positions_are_inverses() -> None:
     for at in (0, SEGMENT, 0xFF000000, 0x100000000, 0x2_34000000):
         assert segment_start(segment_name(3, Lsn(at), SEGMENT), SEGMENT) == Lsn(at)
 
 
-def test_log_before_a_switch_is_in_the_new_timelines_file_or_in_a_partial_one() -> None:
+def test_wal_before_a_switch_is_in_the_new_timelines_file_or_in_a_partial_one() -> None:
     position = Position(2, Lsn(0x1800000), (Fork(1, Lsn(0x1500000)),))
 
     assert segments_with(position, Lsn(0x14FFFFF), SEGMENT) == (

@@ -44,7 +44,7 @@ def changes(world: testing.World) -> list[str]:
     return [w for w in world.kubernetes.writes if w.split()[1] not in ours and " pods hasteward-" not in w]
 
 
-def test_what_hangs_is_named_with_the_command_that_reads_it() -> None:
+def test_a_hung_server_is_reported_with_the_command_that_reads_it() -> None:
     found = look(make("hanging")[1], Depth.DEEP)
 
     assert found.authority is Authority.UNDETERMINABLE
@@ -52,7 +52,7 @@ def test_what_hangs_is_named_with_the_command_that_reads_it() -> None:
     assert (named.member, named.remedy) == ("pg-3", STOP)
 
 
-def test_it_is_fenced_its_pod_deleted_its_files_read_and_all_that_taken_back() -> None:
+def test_a_hung_server_is_fenced_its_pod_deleted_its_files_read_and_all_is_undone() -> None:
     truth, world = make("hanging")
     before = truth.annotations(world.kubernetes)
 
@@ -127,7 +127,9 @@ def test_beside_a_primary_that_hangs_too_nobody_is_stopped() -> None:
 
 
 @pytest.mark.parametrize("fault", [FailNth, KillNth])
-def test_at_many_a_call_it_is_let_go_or_undo_lets_it_go(fault: Callable[[int], Any]) -> None:
+def test_after_a_kill_at_many_calls_the_server_is_released_or_undo_releases_it(
+    fault: Callable[[int], Any],
+) -> None:
     """A sample; `TestStopsAtLength` has the full sweep."""
     resumed = 0
     for nth in itertools.count(1, 7):
@@ -167,7 +169,7 @@ def third(**change: Any) -> MemberEvidence:
     return replace(made, **change)
 
 
-def test_who_runs_unread_may_be_stopped() -> None:
+def test_a_running_unread_member_may_be_stopped() -> None:
     assert [one.name for one in readable_when_stopped(evidence(third()))] == ["pg-3"]
     (named,) = [one for one in report(make()[1].cluster, evidence(third())).diagnoses if one.member == "pg-3"]
     assert named.id == "cnpg-server-hangs"
@@ -193,11 +195,13 @@ def test_who_runs_unread_may_be_stopped() -> None:
         pytest.param(third(), {"target_primary": "pg-3"}, id="it is about to be"),
     ],
 )
-def test_who_must_not_be_stopped_is_not(member: MemberEvidence, cluster: dict[str, Any]) -> None:
+def test_a_member_that_must_not_be_stopped_is_left_running(
+    member: MemberEvidence, cluster: dict[str, Any]
+) -> None:
     assert readable_when_stopped(evidence(member, **cluster)) == ()
 
 
-def test_one_that_was_to_start_long_ago_may_be_stopped() -> None:
+def test_a_member_that_should_have_started_long_ago_may_be_stopped() -> None:
     late = third(pod=Known(replace(HUNG, fresh=True, unready=601.0), "pods"))
     assert [one.name for one in readable_when_stopped(evidence(late))] == ["pg-3"]
 

@@ -380,7 +380,9 @@ def test_a_volume_without_a_pod_is_a_member_that_is_down(api: LocalKubernetes) -
 
 @pytest.mark.servers
 @pytest.mark.wide
-def test_a_replica_that_lost_its_way(api: LocalKubernetes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_replica_that_no_longer_follows_the_primary(
+    api: LocalKubernetes, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("hasteward_cnpg.analyse.grace.SETTLE_SECONDS", 0.0)
     monkeypatch.setattr("hasteward_cnpg.analyse.grace.RECONNECT_SECONDS", 0.0)
     replica = api.servers["pg-2"]
@@ -422,7 +424,7 @@ def wait_for(server: Server, sql: str) -> None:
         ),
     ],
 )
-def test_what_is_switched_off_is_somebodys_maintenance(change: dict[str, Any], text: str) -> None:
+def test_disabled_reconciliation_or_fencing_counts_as_maintenance(change: dict[str, Any], text: str) -> None:
     cluster = Known(replace(FACTS, **change), "api")
 
     assert report(CLUSTER, evidence(STANDBY, cluster=cluster)).maintenance == text

@@ -51,5 +51,5 @@ def verify(scenario: Scenario) -> None:
 @pytest.mark.long
 @pytest.mark.sweep(3)
 @pytest.mark.parametrize("scenario", ALL, ids=lambda each: each.name)
-def test_triage_says_what_is_so(scenario: Scenario) -> None:
+def test_triage_matches_the_true_state(scenario: Scenario) -> None:
     verify(scenario)

@@ -27,7 +27,7 @@ def _all_down(world: World) -> None:
 
 @pytest.mark.parametrize("suspended", [False, True])
 @pytest.mark.parametrize("trouble", [_one_down, _all_down, stalls])
-def test_what_stays_broken_is_repaired_unless_somebody_is_at_work(
+def test_a_member_that_stays_broken_is_repaired_unless_maintenance_is_under_way(
     trouble: Callable[[World], None], suspended: bool
 ) -> None:
     stage = Stage()

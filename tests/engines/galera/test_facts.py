@@ -17,13 +17,13 @@ from hasteward_galera.facts.galera import (
 
 
 @pytest.mark.parametrize(("uuid", "seqno"), [(ZERO, 5), (ZERO, -1), (U, -1)])
-def test_stand_ins_are_no_positions(uuid: str, seqno: int) -> None:
+def test_placeholder_values_are_not_positions(uuid: str, seqno: int) -> None:
     """An unknown position read as 0 would be compared with real ones."""
     assert position(uuid, seqno) is None
 
 
 @pytest.mark.parametrize(("uuid", "seqno"), [("67a4", 1), (U, 10**13)])
-def test_what_cannot_be_is_an_error(uuid: str, seqno: int) -> None:
+def test_impossible_values_are_an_error(uuid: str, seqno: int) -> None:
     with pytest.raises(ValueError, match=r"is not a UUID|is impossible"):
         position(uuid, seqno)
 

@@ -114,7 +114,7 @@ def test_op1905_the_cluster_uuid_of_all_members_must_be_one(stage: Stage) -> Non
     assert report.authority is not Authority.PROVABLE
 
 
-def test_op1863_resuming_a_healthy_cluster_that_is_latched_is_a_hazard(stage: Stage) -> None:
+def test_op1863_resuming_a_healthy_cluster_with_galera_ready_false_is_a_hazard(stage: Stage) -> None:
     stage.world.latch, stage.world.spec = "False", {"suspend": True}
 
     finding = found(stage.triage(), "galera-latch-hazard")
@@ -220,7 +220,7 @@ def test_flow_control_pauses_all_members_and_only_the_slow_one_is_blamed(
     assert [(one.id, one.member) for one in report.diagnoses] == [("galera-flow-control", blamed)]
 
 
-def test_what_a_member_has_not_applied_yet_it_does_not_hold(stage: Stage) -> None:
+def test_unapplied_write_sets_do_not_count_as_held(stage: Stage) -> None:
     stage.world.servers["db-0"].seqno = 200
     stage.world.servers["db-1"].queue = 100
 

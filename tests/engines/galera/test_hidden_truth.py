@@ -225,7 +225,7 @@ def test_what_is_hidden_is_asked_for_by_name() -> None:
     assert [question.member for question in said.verdict.questions] == ["db-2"]
 
 
-def test_the_same_number_by_another_way_is_not_the_newest() -> None:
+def test_the_same_seqno_from_another_history_is_not_the_newest() -> None:
     """After a power failure, bootstrapping the wrong member can reach the same seqno with different data."""
     world = play((3, [("write", 0, 1), ("power", 0, 2), ("crash", 1, 1)]))
     assert {node.seqno for node in world.nodes} == {4}

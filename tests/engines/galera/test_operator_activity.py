@@ -40,7 +40,7 @@ def test_a_rolling_update_is_called_one(stage: Stage, reason: str) -> None:
     ("state", "strategy"),
     [({"restarts": 4}, "RollingUpdate"), ({"reason": "ImagePullBackOff"}, "RollingUpdate"), ({}, "OnDelete")],
 )
-def test_an_update_that_does_not_go_on_excuses_nobody(
+def test_a_stalled_update_does_not_excuse_a_broken_member(
     stage: Stage, state: dict[str, Any], strategy: str
 ) -> None:
     stage.world.conditions = {"Updated": ("False", "PendingUpdate")}

@@ -135,13 +135,13 @@ def captured_marks(site: Site, ordinal: int, folder: Path) -> set[str]:
     return set((folder / "member" / "marks").read_text().split())
 
 
-def test_every_scenario_has_an_end() -> None:
+def test_every_scenario_has_an_expected_outcome() -> None:
     assert {f"galera-{name}" for name in ENDS} == {one.name for one in load.all_scenarios("galera")}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ENDS)
-def test_a_scenario_ends_as_it_must(name: str, tmp_path: Path) -> None:
+def test_a_scenario_has_its_expected_outcome(name: str, tmp_path: Path) -> None:
     scenario, end = load.scenario(f"galera-{name}"), ENDS[name]
     kept = (scenario.expect.newest or ["db-0"])[0]
     with broken(scenario, tmp_path) as site:

@@ -75,7 +75,7 @@ def picture(folder: Path) -> dict[str, str]:
     }
 
 
-def test_a_real_server_says_where_it_is_and_who_is_with_it(shop: Node, steward: Steward) -> None:
+def test_a_real_server_reports_its_position_and_its_component(shop: Node, steward: Steward) -> None:
     before = shop.committed()
 
     report = plugin.triage(steward.context(), CLUSTER)

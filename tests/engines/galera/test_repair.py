@@ -71,7 +71,7 @@ def test_the_primary_is_switched_before_its_member_is_touched_and_ordinal_0_is_l
     assert "wsrep_sst_donor=db-2," in truth.sources["db-0"]
 
 
-def test_a_suspension_by_somebody_else_is_theirs() -> None:
+def test_a_suspension_by_someone_else_is_left_in_place() -> None:
     truth, _, _ = repair("suspended by somebody")
 
     assert truth.api.objects[MARIADBS.title, "db", "db"]["spec"]["suspend"] is True
@@ -122,7 +122,7 @@ def test_a_suspension_after_the_plan_stops_the_repair() -> None:
     assert not world.unfinished
 
 
-def test_a_latched_operator_is_told_that_all_is_well_before_it_is_resumed() -> None:
+def test_galera_ready_is_set_before_the_operator_is_resumed() -> None:
     """mariadb-operator #1863: it would stop all members."""
     truth, _, _ = repair("latched")
 

@@ -69,7 +69,7 @@ def test_a_member_that_holds_something_else_stops_a_restore(site: Site) -> None:
     assert (site.content(), site.residue()) == (before, [])
 
 
-def test_thousands_of_tables_and_accounts_fit_into_what_a_program_is_told() -> None:
+def test_thousands_of_tables_and_accounts_stay_within_the_argument_limit() -> None:
     site = Site()
     site.database.accounts |= {f"{number:060}": "SELECT ON shop.*" for number in range(700)}
     tables = {f"{number:060}": "a row" for number in range(1400)}
@@ -109,7 +109,7 @@ def test_where_the_member_was_before_and_after_is_kept_with_the_backup(site: Sit
 
 
 @pytest.mark.parametrize("at", [1000, 1300])
-def test_what_a_swap_was_writing_down_when_its_stream_was_cut_is_never_taken_back(at: int) -> None:
+def test_a_swap_whose_record_was_cut_off_is_never_reverted(at: int) -> None:
     """The record is incomplete and nothing was moved, so swapping back would empty the live schema."""
     first, last = Site().kubernetes.execs, Site()
     last.restore(ENGINE)

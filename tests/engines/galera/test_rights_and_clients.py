@@ -113,7 +113,7 @@ def test_a_pod_without_a_client_says_so(tmp_path: Path) -> None:
     assert done.stdout.startswith("@@ status 127\nthere is no client program\n")
 
 
-def test_the_dump_is_taken_beside_the_primary_from_who_has_the_least_to_do(stage: Stage) -> None:
+def test_the_dump_is_taken_from_the_least_busy_member_other_than_the_primary(stage: Stage) -> None:
     from hasteward_galera.analyse import analyse
     from hasteward_galera.collect import collect
     from hasteward_galera.dump.choose import choose_member
@@ -127,7 +127,7 @@ def test_the_dump_is_taken_beside_the_primary_from_who_has_the_least_to_do(stage
     assert choose_member(CLUSTER, evidence, analyse(evidence), None).member == "db-1"
 
 
-def test_nobody_is_dumped_who_is_not_in_the_component(stage: Stage) -> None:
+def test_a_member_outside_the_component_is_never_dumped(stage: Stage) -> None:
     from hasteward_galera.analyse import analyse
     from hasteward_galera.collect import collect
     from hasteward_galera.dump.choose import choose_member

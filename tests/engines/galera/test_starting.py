@@ -48,7 +48,7 @@ def test_the_member_with_the_latest_data_starts_and_all_others_have_it_afterward
     assert "the operator stopped all members" not in truth.ran
 
 
-def test_a_member_whose_data_continues_needs_no_transfer_of_everything() -> None:
+def test_a_member_whose_data_is_a_prefix_needs_no_sst() -> None:
     truth, _, _ = repair("killed")
 
     assert truth.sources == {"db-0": "IST", "db-2": "IST"}
@@ -158,7 +158,7 @@ def test_a_cluster_that_came_back_by_itself_is_not_stopped() -> None:
     assert truth.api.objects[STATEFUL_SETS.title, "db", "db"]["spec"]["replicas"] == 3
 
 
-def test_op1863_a_healthy_cluster_is_kept_from_its_operator_before_somebody_resumes_it() -> None:
+def test_op1863_a_healthy_cluster_is_protected_from_its_operator_before_it_is_resumed() -> None:
     truth, _, result = repair("latched")
 
     assert [(one.member, one.remediation.value) for one in result.treated] == [("db-0", "relief")]
@@ -201,7 +201,7 @@ def test_servers_that_wait_for_each_other_are_stopped_read_and_started_in_one_go
     assert len(world.approval.plans) == 2
 
 
-def test_who_agrees_to_the_stop_and_not_to_the_start_has_everything_as_before() -> None:
+def test_approving_the_stop_but_not_the_start_leaves_everything_as_before() -> None:
     _, world = galera_start.make("waiting")
     before = world.essence()
     answers = iter((True, False))

@@ -37,7 +37,7 @@ def test_three_synced_members_are_well(stage: Stage) -> None:
     assert stage.api.writes == []
 
 
-def test_one_exec_per_member_and_no_secret_in_its_words(stage: Stage) -> None:
+def test_one_exec_per_member_and_no_secret_in_its_arguments(stage: Stage) -> None:
     """The password goes by standard input, and nothing of it is in arguments or in the report."""
     report = stage.triage()
 
@@ -90,7 +90,7 @@ def test_a_synced_member_is_a_donor_whatever_kubernetes_says(stage: Stage) -> No
     assert stage.triage().donors == ("db-0", "db-1", "db-2")
 
 
-def test_a_member_that_is_not_read_but_counted_in_is_no_split(stage: Stage) -> None:
+def test_an_unread_member_that_is_in_the_component_is_no_split(stage: Stage) -> None:
     """The others list it in their component, and a component has all the data of its members."""
     stage.world.servers["db-2"].answers = False
 
@@ -162,7 +162,7 @@ def test_a_split_with_one_uuid_and_the_same_seqno_is_seen(stage: Stage) -> None:
     assert (branch.text, branch.empty) == ("its data at 67a44ea9:100, last with db-2", False)
 
 
-def test_another_history_is_one_by_what_servers_and_files_say(stage: Stage) -> None:
+def test_another_history_is_recognized_from_servers_and_files(stage: Stage) -> None:
     world = stage.world
     world.among("db-0", "db-1")
     world.stop("db-2", view=(node(2),), view_names=("db-2",), recovered=(OTHER, 5), gvwstate="")
@@ -176,7 +176,7 @@ def test_another_history_is_one_by_what_servers_and_files_say(stage: Stage) -> N
 
 
 @pytest.mark.parametrize("key", ["state", "recovered"])
-def test_what_the_operator_wrote_down_never_counts(stage: Stage, key: str) -> None:
+def test_the_operators_recorded_positions_never_count(stage: Stage, key: str) -> None:
     """The status field galeraRecovery can be far out of date, or name a UUID that no member has."""
     stage.world.recovery = {key: {"db-1": {"uuid": OTHER, "seqno": 999999, "safeToBootstrap": True}}}
 
@@ -437,7 +437,7 @@ def test_servers_that_wait_for_a_primary_component_have_no_socket(stage: Stage) 
     assert finding.remedy == "hasteward repair -e galera -c db -n db"
 
 
-def test_servers_under_a_history_of_zeros_serve_all_the_same(stage: Stage) -> None:
+def test_servers_under_the_zero_uuid_still_serve(stage: Stage) -> None:
     for server in stage.world.servers.values():
         server.uuid = ZERO
 

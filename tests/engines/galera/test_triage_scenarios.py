@@ -70,5 +70,5 @@ def verify(name: str) -> None:
 @pytest.mark.long
 @pytest.mark.sweep(2)
 @pytest.mark.parametrize("name", NAMES)
-def test_triage_says_what_is_so(name: str) -> None:
+def test_triage_matches_the_true_state(name: str) -> None:
     verify(name)

@@ -51,7 +51,7 @@ def test_the_clients_are_found_by_their_old_and_by_their_new_names(
     mariadb.sql("DROP DATABASE tiny")
 
 
-def test_no_word_of_ours_is_read_by_a_shell_on_its_way(app: Postgres, keeper: Any) -> None:
+def test_no_argument_is_interpreted_by_a_shell(app: Postgres, keeper: Any) -> None:
     """Arguments joined into a shell line would lose the SQL's parentheses, or be executed."""
     name = "x(y); $(false) `false` \"q\" 'p' & * ~"
     quoted = name.replace('"', '""')

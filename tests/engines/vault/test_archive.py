@@ -24,7 +24,7 @@ def judge(data: bytes, pieces: int = 1000) -> Meta:
 
 
 @given(st.integers(1, len(WHOLE)))
-def test_a_whole_snapshot_is_whole_however_it_is_cut_into_pieces(pieces: int) -> None:
+def test_a_complete_snapshot_is_accepted_in_any_chunking(pieces: int) -> None:
     assert judge(WHOLE, pieces) == Meta(index=50, term=3, size=1200, peers=("bao-0",))
 
 

@@ -45,7 +45,7 @@ def test_the_token_is_enough_for_what_its_policy_allows(
     assert found["temporary"][0] is Verdict.OK
 
 
-def test_what_is_missing_is_a_problem_and_what_cannot_be_asked_is_none() -> None:
+def test_a_missing_permission_is_a_problem_and_an_unknown_one_is_not() -> None:
     stage = Stage()
     stage.world.temporary = 0
     assert checked(stage)["temporary"][0] is Verdict.PROBLEM

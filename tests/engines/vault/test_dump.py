@@ -23,7 +23,7 @@ def run(stage: Stage, store: FakeRepository, instance: int | None = None) -> Bac
     return backup(ENGINE, stage.context, CLUSTER, store, BackupOptions(kind, instance=instance))
 
 
-def test_the_leaders_snapshot_is_saved_unpacked_with_whose_it_is(stage: Stage) -> None:
+def test_the_leaders_snapshot_is_saved_unpacked_with_its_identity(stage: Stage) -> None:
     store = FakeRepository()
 
     result = run(stage, store)

@@ -54,7 +54,7 @@ def test_a_long_log_of_an_old_term_is_older_than_a_short_one_of_a_new_term() -> 
     assert found.end == (5, 70)
 
 
-def test_the_newer_of_the_two_first_pages_counts_and_a_torn_one_does_not() -> None:
+def test_the_newer_meta_page_counts_and_a_torn_one_does_not() -> None:
     whole = store({"bao-0": True}, 1, 1, write=8)
     torn = bytearray(whole)
     torn[40] ^= 1
@@ -74,7 +74,7 @@ def test_the_newer_of_the_two_first_pages_counts_and_a_torn_one_does_not() -> No
         store({"a": True}, 1, 1)[:8192],
     ],
 )
-def test_what_is_no_store_of_a_server_is_no_answer(content: bytes) -> None:
+def test_a_file_that_is_not_a_raft_store_gives_no_answer(content: bytes) -> None:
     with pytest.raises(BoltError):
         parse_log(opened(content), opened(log(1, 1)))
 

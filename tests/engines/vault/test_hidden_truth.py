@@ -326,7 +326,7 @@ def test_no_plan_of_very_many_loses_an_acknowledged_entry() -> None:
 
 @settings(max_examples=500, deadline=None)
 @given(truths, requests, st.integers(0, 4))
-def test_hiding_a_member_never_makes_a_plan_bolder(truth: Truth, request: RepairRequest, hidden: int) -> None:
+def test_hiding_a_member_never_widens_a_plan(truth: Truth, request: RepairRequest, hidden: int) -> None:
     """A member that is repaired with less evidence is also repaired with more.
 
     Except with --no-escrow: there a visible stray member whose data would be lost stops the whole run.

@@ -87,7 +87,7 @@ def test_without_a_name_and_force_nothing_is_done(request_: dict[str, Any]) -> N
 
 
 @pytest.mark.parametrize("instance", [1, 2])
-def test_only_who_holds_the_most_may_go_on(instance: int) -> None:
+def test_only_the_member_with_the_latest_data_may_continue(instance: int) -> None:
     stage = lost()
 
     with pytest.raises(Refused, match="does not have the latest of the remaining data") as caught:
@@ -185,7 +185,7 @@ def down(stage: Stage, name: str, *, claim: bool) -> None:
         stage.api.add(PERSISTENT_VOLUME_CLAIMS, {"metadata": meta, "spec": {"volumeName": "pv-7"}})
 
 
-def test_who_is_down_but_has_its_data_may_come_back_and_nothing_overrides_that() -> None:
+def test_a_member_that_is_down_with_its_data_blocks_recovery_even_with_force() -> None:
     stage = lost()
     down(stage, "bao-1", claim=True)
 
@@ -203,7 +203,7 @@ def test_who_is_down_but_has_its_data_may_come_back_and_nothing_overrides_that()
     assert touched(stage) == []
 
 
-def test_who_is_down_and_has_no_claim_is_gone() -> None:
+def test_a_member_that_is_down_and_has_no_claim_is_gone() -> None:
     stage = lost()
     down(stage, "bao-1", claim=False)
     assert "bao-1 does not run, and there is no claim data-bao-1" in triaged(stage).authority_reason

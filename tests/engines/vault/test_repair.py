@@ -179,7 +179,9 @@ def test_a_member_is_not_made_anew_when_the_rest_is_no_majority() -> None:
 
 
 @pytest.mark.parametrize("instance", [None, 0, 1, 2])
-def test_without_a_proven_leader_nothing_is_treated_force_or_not(stage: Stage, instance: int | None) -> None:
+def test_without_a_proven_leader_nothing_is_repaired_even_with_force(
+    stage: Stage, instance: int | None
+) -> None:
     stage.world.servers["bao-0"].marks = ""
 
     with pytest.raises(Refused, match="cannot tell which member has the latest data"):
@@ -203,7 +205,7 @@ def test_a_sealed_member_waits_for_its_keys_and_is_left_alone() -> None:
     assert touched(stage) == []
 
 
-def test_a_member_that_comes_back_sealed_is_left_to_who_has_the_keys() -> None:
+def test_a_member_that_comes_back_sealed_is_left_for_the_user_to_unseal() -> None:
     world = World(voters=["bao-0", "bao-1"], comes_back_sealed=True)
     world.servers["bao-2"].follows = ""
     stage = Stage(world)

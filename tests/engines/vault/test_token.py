@@ -43,7 +43,7 @@ def test_half_a_source_is_none(text: str) -> None:
         parse_source(text)
 
 
-def test_the_token_does_not_show_itself(tmp_path: Path) -> None:
+def test_the_token_is_hidden_in_its_repr(tmp_path: Path) -> None:
     found = access(Stage().context, CLUSTER)
 
     assert (found.feed, repr(found)) == (TOKEN, "Access(key token of Secret hasteward-vault)")

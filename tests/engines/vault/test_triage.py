@@ -255,7 +255,7 @@ def test_a_server_that_nobody_has_set_up_holds_nothing() -> None:
     assert ids(report)[0] == "vault-not-initialized"
 
 
-def test_another_storage_is_not_this_engines() -> None:
+def test_another_storage_backend_is_refused() -> None:
     world = World()
     for server in world.servers.values():
         server.storage = "file"
@@ -271,7 +271,7 @@ def test_a_cluster_that_is_not_there_is_the_users_error_and_names_those_that_are
     assert caught.value.hint == "give an existing one: bao"
 
 
-def test_no_single_failing_call_makes_the_verdict_bolder() -> None:
+def test_no_single_failing_call_makes_the_verdict_more_confident() -> None:
     """Whichever call fails, the cluster is not reported as healthy because of it."""
     count = 0
     while True:

@@ -89,13 +89,13 @@ def test_fields_survive_their_written_form() -> None:
     assert fields.spoken(path) == '.spec.containers[name="c"].env[name="x"].value'
 
 
-def test_an_apply_takes_away_what_it_once_gave() -> None:
+def test_an_apply_removes_fields_that_it_set_before() -> None:
     live = apply.apply({"metadata": {}}, pod(x="1", y="2"), ONE, CORE, force=False)
     live = apply.apply(live, pod(x="1"), ONE, CORE, force=False)
     assert live["spec"]["containers"][0]["env"] == [{"name": "x", "value": "1"}]
 
 
-def test_what_two_own_alike_is_no_conflict_and_stays() -> None:
+def test_a_field_with_two_owners_and_the_same_value_is_no_conflict() -> None:
     live = apply.apply({"metadata": {}}, pod(x="1"), ONE, CORE, force=False)
     live = apply.apply(live, pod(x="1"), TWO, CORE, force=False)
     live = apply.apply(live, {"metadata": {"name": "p"}}, ONE, CORE, force=False)

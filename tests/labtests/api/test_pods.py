@@ -267,7 +267,7 @@ def test_a_pod_that_wants_no_token_gets_none(lab: Lab) -> None:
     assert [row["name"] for row in made["spec"]["volumes"]] == ["v"]
 
 
-def test_the_gateway_has_an_address_of_its_own_that_no_pod_takes_with_it(lab: Lab) -> None:
+def test_the_gateway_keeps_its_mac_address_when_pods_are_removed(lab: Lab) -> None:
     neighbours = lab.exec("pg-1", ["cat", "/proc/net/arp"]).stdout.decode().splitlines()
 
     assert [line.split()[3] for line in neighbours if line.startswith(f"{GATEWAY} ")] == [GATEWAY_MAC]

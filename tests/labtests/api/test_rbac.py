@@ -107,7 +107,7 @@ def test_the_shipped_roles_grow_from_view_to_repair() -> None:
     assert not any(right.verb == "*" or right.resource == "*" for right in repair)
 
 
-def test_granted_and_used_are_held_against_each_other(tmp_path: Path) -> None:
+def test_granted_and_used_permissions_are_compared(tmp_path: Path) -> None:
     rule = "- {apiGroups: [''], resources: [pods, pods/exec], verbs: [get, create]}"
     (tmp_path / "view.yaml").write_text(f"rules:\n{rule}\n")
     row = {"user": "system:serviceaccount:db:hasteward-view", "group": "", "resource": "pods", "code": 200}

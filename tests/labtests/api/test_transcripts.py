@@ -275,7 +275,7 @@ def test_a_definition_is_served_validated_defaulted_and_pruned(kubectl: Any, spa
     assert "the server doesn't have a resource type" in kubectl("get", f"boxes.{group}", "-n", space, code=1)
 
 
-def test_a_namespace_takes_all_that_is_in_it_along(kubectl: Any) -> None:
+def test_deleting_a_namespace_deletes_its_content(kubectl: Any) -> None:
     kubectl("create", "namespace", "brief")
     kubectl("apply", "-n", "brief", "-f", "-", stdin=sleeper("x"))
     assert kubectl("get", "ns/brief").splitlines()[1].split()[:2] == ["brief", "Active"]

@@ -57,7 +57,7 @@ def test_chunks_are_of_one_snapshot(lab: Lab, maps: str) -> None:
     assert "m3" in names(lab.client.call("GET", maps + exact))
 
 
-def test_a_forgotten_place_is_410_and_the_future_is_504(lab: Lab, maps: str) -> None:
+def test_an_expired_version_is_410_and_a_future_one_is_504(lab: Lab, maps: str) -> None:
     token = lab.client.call("GET", f"{maps}?limit=2")["metadata"]["continue"]
     lab.compact()
     with pytest.raises(LabError, match="continue parameter is too old"):

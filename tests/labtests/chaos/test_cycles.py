@@ -120,7 +120,7 @@ def interpreter() -> str:
 
 
 @pytest.mark.long
-def test_an_ordinary_user_has_the_whole_lab(tmp_path: Path) -> None:
+def test_the_lab_works_without_root(tmp_path: Path) -> None:
     home = Path(f"/tmp/hl-{os.getpid()}")
     home.mkdir(mode=0o700)
     argv = [interpreter(), "-c", SCRIPT]

@@ -55,7 +55,7 @@ def _packets(said: bytes) -> int:
     return int(words[0]) if len(words) == 1 else int(words[1])
 
 
-def test_a_pulled_plug_ends_replication_and_a_healed_one_catches_up(
+def test_an_isolated_pod_stops_replicating_and_catches_up_after_heal(
     lab: Lab, eventually: Callable[..., None]
 ) -> None:
     lab.chaos.isolate("pg-3")
@@ -85,7 +85,7 @@ def test_a_slow_link_is_slow_and_a_lossy_one_loses(lab: Lab) -> None:
     assert min(seconds_to_reach(lab) for _ in range(5)) < 0.6
 
 
-def test_a_pod_and_the_api_can_be_parted(lab: Lab) -> None:
+def test_a_pod_can_be_partitioned_from_the_api(lab: Lab) -> None:
     """The name `api` is the address at which pods find the API and the operator finds pods."""
     script = (
         "ping -c1 -W1 10.88.0.1 >/dev/null 2>&1; cat /proc/net/arp | grep -c '10.88.0.1 .*02:00:00:00:de:ad'"

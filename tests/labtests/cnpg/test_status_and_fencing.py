@@ -144,7 +144,7 @@ def test_a_crash_loop_blocks_the_others_and_sees_a_fence_late(site: Any) -> None
     site.until(lambda: "pg-2" in site.lab.pods)
 
 
-def test_who_writes_with_an_old_version_is_refused(site: Any) -> None:
+def test_a_write_with_a_stale_version_is_refused(site: Any) -> None:
     """pkg/utils/fencing.go sends no resourceVersion, so writers overwrite each other; with one, they
     conflict.
     """
@@ -165,7 +165,7 @@ def test_who_writes_with_an_old_version_is_refused(site: Any) -> None:
     assert site.lab.cluster_object()["metadata"]["annotations"]["a"] == "b"
 
 
-def test_the_level_of_a_line_says_nothing(site: Any) -> None:
+def test_the_log_level_is_info_for_every_severity(site: Any) -> None:
     """pkg/management/postgres/logpipe: PANIC and FATAL have level info; output before the collector starts is
     raw.
     """
@@ -183,7 +183,7 @@ def test_the_level_of_a_line_says_nothing(site: Any) -> None:
     assert "fenc" not in " ".join(site.events()).lower()
 
 
-def test_the_image_is_a_poor_place_to_work(site: Any) -> None:
+def test_the_image_is_read_only_and_has_few_tools(site: Any) -> None:
     """pkg/specs/containers.go: uid 26, read-only root; the tools of a standard image and no others."""
     assert site.shell("pg-1", "id -u; id -g").split() == ["26", "26"]
     for folder in ("/", "/tmp", "/var/lib/postgresql", "/etc", "/usr"):

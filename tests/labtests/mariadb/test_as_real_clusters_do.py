@@ -71,7 +71,7 @@ def test_any_one_pod_can_be_taken_out_while_its_set_is_away_and_the_new_set_adop
     assert sum(transfers(lab)) > sent
 
 
-def test_the_file_that_begins_a_cluster_goes_only_when_the_operator_opens_the_latch(site: Any) -> None:
+def test_the_bootstrap_file_is_removed_only_when_the_operator_sets_galera_ready(site: Any) -> None:
     """Resumed with `podsRestarted` and a recent `bootstrap.time`, it sets GaleraReady and restarts
     nothing.
     """
@@ -158,7 +158,7 @@ def test_servers_that_wait_for_a_primary_component_have_no_socket_and_ignore_sig
     assert hand.condition(lab, "GaleraReady") == "True"
 
 
-def test_the_one_that_lives_is_killed_by_its_probe_before_the_recovery_begins(lab: Lab) -> None:
+def test_the_survivor_is_killed_by_its_probe_before_the_recovery_begins(lab: Lab) -> None:
     """With two of three killed, the survivor is non-Primary, which fails its liveness probe."""
     assert restarts(lab, "db-0") == 0
     for pod in PODS[1:]:

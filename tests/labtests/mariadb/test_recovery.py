@@ -43,7 +43,7 @@ def latched(lab: Lab, within: float = 30.0) -> None:
     lab.wait(lambda: hand.condition(lab, "GaleraReady") == "False", within)
 
 
-def test_after_a_kill_of_all_jobs_open_the_data_and_the_newest_begins(lab: Lab) -> None:
+def test_after_all_are_killed_jobs_recover_the_positions_and_the_newest_bootstraps(lab: Lab) -> None:
     """pkg/controller/galera/recovery.go, pkg/builder/batch_builder.go."""
     for pod in PODS:
         lab.stop(pod)
@@ -61,7 +61,7 @@ def test_after_a_kill_of_all_jobs_open_the_data_and_the_newest_begins(lab: Lab) 
     assert [job["metadata"]["name"] for job in jobs] == []
 
 
-def test_the_latch_falls_while_suspended_and_only_a_whole_cluster_opens_it(
+def test_galera_ready_turns_false_while_suspended_and_only_a_full_cluster_resets_it(
     lab: Lab, site_of: Callable[[Lab], Any]
 ) -> None:
     """internal/controller/statefulset_galera_controller.go: the monitor ignores `suspend`."""
@@ -76,7 +76,7 @@ def test_the_latch_falls_while_suspended_and_only_a_whole_cluster_opens_it(
     assert marks(lab) == ["before"]
 
 
-def test_a_healthy_cluster_that_is_latched_is_torn_down_on_resume(lab: Lab) -> None:
+def test_a_healthy_cluster_with_galera_ready_false_is_torn_down_on_resume(lab: Lab) -> None:
     """mariadb-operator issue 1863: recovery runs and scales to zero, regardless of the members' health."""
     before = {pod: lab.pod(pod)["metadata"]["uid"] for pod in PODS}
     hand.suspend(lab)
@@ -100,7 +100,7 @@ LOSSES = [
 
 
 @pytest.mark.parametrize(("name", "level", "left"), LOSSES)
-def test_what_the_choice_of_the_source_costs(name: str, level: str, left: list[str]) -> None:
+def test_the_choice_of_the_bootstrap_source_can_lose_data(name: str, level: str, left: list[str]) -> None:
     """pkg/controller/galera/recovery_status.go, mariadb-operator issues 1701 and 1816."""
     scenario = load.scenario(name).model_copy(update={"level": level})
     with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
@@ -184,7 +184,7 @@ def test_a_larger_size_fails_every_pass_if_the_claims_cannot_grow(lab: Lab) -> N
     assert hand.condition(lab, "StorageResized") == "False"
 
 
-def test_one_volume_for_all_and_a_policy_that_gives_it_back() -> None:
+def test_a_shared_volume_and_a_retention_policy_that_deletes_it() -> None:
     """pkg/builder/statefulset_builder.go: reuseStorageVolume and the retention policy."""
     spec = {
         "galera": {"config": {"reuseStorageVolume": True}},

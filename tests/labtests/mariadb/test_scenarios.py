@@ -29,7 +29,7 @@ def verify(scenario: Scenario) -> None:
 
 @pytest.mark.servers
 @pytest.mark.parametrize("scenario", QUICK, ids=lambda each: each.name)
-def test_a_quick_scenario_is_as_it_says(scenario: Scenario) -> None:
+def test_a_quick_scenario_meets_its_expectation(scenario: Scenario) -> None:
     verify(scenario)
 
 
@@ -38,11 +38,11 @@ def test_a_quick_scenario_is_as_it_says(scenario: Scenario) -> None:
 @pytest.mark.sweep(1)
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("scenario", [each for each in ALL if each not in QUICK], ids=lambda each: each.name)
-def test_a_scenario_is_as_it_says(scenario: Scenario) -> None:
+def test_a_scenario_meets_its_expectation(scenario: Scenario) -> None:
     verify(scenario)
 
 
-def test_there_are_enough_and_each_says_what_is_to_be_done() -> None:
+def test_there_are_enough_scenarios_and_each_has_remedies() -> None:
     assert len(ALL) >= 20
     assert [each.name for each in ALL if set(each.expect.remedies) != set(each.names)] == []
     unsaid = [each.name for each in ALL if any(row.verdict is None for row in each.expect.members.values())]
@@ -64,7 +64,7 @@ expect:
         load.parse(text, "bad.yaml")
 
 
-def test_a_member_is_told_in_a_word() -> None:
+def test_the_verdict_of_a_member() -> None:
     def up(wsrep: str, *marks: str) -> Truth:
         return Truth("up", ready=True, wsrep=wsrep, marks=frozenset(marks))
 

@@ -21,7 +21,7 @@ expect: {authority: provable, newest: [pg-1], members: {pg-1: {server: up}}, tra
 """
 
 
-def test_there_are_enough_and_they_are_told_apart() -> None:
+def test_there_are_enough_scenarios_and_they_are_distinct() -> None:
     assert len(ALL) >= 25
     assert len({each.title for each in ALL}) == len(ALL)
     assert len([each for each in ALL if not each.long]) >= 6
@@ -54,7 +54,7 @@ def test_a_good_file_is_read() -> None:
         ("steps: [", "steps: [[", "bad.yaml: while parsing"),
     ],
 )
-def test_a_bad_file_is_told_with_its_place(old: str, new: str, message: str) -> None:
+def test_a_bad_file_is_reported_with_the_location_of_the_error(old: str, new: str, message: str) -> None:
     with pytest.raises(LabError) as caught:
         load.parse(GOOD.replace(old, new).replace("name: good", "name: bad"), "bad.yaml")
     assert message in str(caught.value)

@@ -31,13 +31,13 @@ def verify(scenario: Scenario) -> None:
 
 
 @pytest.mark.parametrize("scenario", QUICK, ids=lambda each: each.name)
-def test_a_quick_scenario_is_as_it_says(scenario: Scenario) -> None:
+def test_a_quick_scenario_meets_its_expectation(scenario: Scenario) -> None:
     verify(scenario)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("scenario", LONG, ids=lambda each: each.name)
-def test_a_scenario_is_as_it_says(scenario: Scenario) -> None:
+def test_a_scenario_meets_its_expectation(scenario: Scenario) -> None:
     verify(scenario)
 
 

@@ -69,7 +69,7 @@ def test_an_upload_of_many_megabytes_is_counted_where_it_arrived(context: Engine
     assert upload(context, HERE, argv, chunks, what="x", algorithm=SHA).length == 5_000_000
 
 
-def test_what_is_known_of_an_upload_is_compared_with_what_arrived(context: EngineContext) -> None:
+def test_a_precomputed_upload_digest_is_compared_with_what_arrived(context: EngineContext) -> None:
     known = hashlib.sha256(b"abc").hexdigest()
     argv = ["sh", "-c", "cat >/dev/null"]
 
@@ -80,13 +80,13 @@ def test_what_is_known_of_an_upload_is_compared_with_what_arrived(context: Engin
         upload(context, HERE, argv, [b"a", b"bd"], what="the load", algorithm=SHA, known=known)
 
 
-def test_a_consumer_that_stops_reading_fails_with_its_own_words(context: EngineContext) -> None:
+def test_a_consumer_that_stops_reading_fails_with_its_stderr(context: EngineContext) -> None:
     argv = ["sh", "-c", "echo full >&2; exit 7"]
     with pytest.raises(RunFailed, match="the load in this host exited with 7: full"):
         upload(context, HERE, argv, [b"x" * 1_000_000] * 5, what="the load", algorithm=SHA)
 
 
-def test_a_consumer_that_ends_well_before_it_was_given_everything_proves_nothing(
+def test_a_consumer_that_succeeds_before_reading_all_input_is_unproven(
     context: EngineContext,
 ) -> None:
     argv = ["sh", "-c", "head -c 1000 >/dev/null; exit 0"]
@@ -101,7 +101,7 @@ def test_a_producer_that_is_killed_gives_no_proof(context: EngineContext) -> Non
         download(context, HERE, argv, bytearray().extend, what="x", algorithm=SHA)
 
 
-def test_a_process_that_stands_still_is_given_up_and_ended(context: EngineContext, tmp_path: Path) -> None:
+def test_a_stalled_process_is_killed(context: EngineContext, tmp_path: Path) -> None:
     mark = tmp_path / "mark"
     hurried = replace(context, tuning=Tuning(stall_seconds=0.5))
     argv = ["sh", "-c", f"sleep 30; touch {mark}"]
@@ -129,7 +129,7 @@ HARD = ["a b", "it's", '"q"', "$HOME", "`id`", "new\nline", "", "*", "\\", "-c",
 
 
 @pytest.mark.parametrize("levels", [0, 1, 2])
-def test_every_word_arrives_as_it_was_through_any_number_of_ssh(
+def test_arguments_survive_any_number_of_ssh_hops(
     context: EngineContext, tmp_path: Path, levels: int
 ) -> None:
     prefix = (ssh(tmp_path), "host") * levels
@@ -138,7 +138,7 @@ def test_every_word_arrives_as_it_was_through_any_number_of_ssh(
     assert answer.stdout.decode() == "".join(f"<{word}>" for word in HARD)
 
 
-def test_words_after_the_host_are_as_the_user_wrote_them() -> None:
+def test_arguments_after_the_ssh_host_are_passed_unchanged() -> None:
     line = command_line(("ssh", "-p", "22", "host", "docker", "exec", "-i", "db"), ["sh", "-c", "a b"])
     assert line == ["ssh", "-p", "22", "host", "docker", "exec", "-i", "db", "sh", "-c", "'a b'"]
     assert shlex.split(" ".join(line[4:])) == ["docker", "exec", "-i", "db", "sh", "-c", "a b"]
@@ -159,7 +159,7 @@ def test_a_program_that_is_not_there_is_named(context: EngineContext) -> None:
         capture(context, HostRef(("no-such-program",)), ["true"])
 
 
-def test_one_run_at_a_time_on_one_place(context: EngineContext, tmp_path: Path) -> None:
+def test_only_one_run_at_a_time_per_target(context: EngineContext, tmp_path: Path) -> None:
     other = HostProcesses(os.environ, tmp_path / "locks")
     with context.host.lock(HERE):
         with pytest.raises(Refused, match="working on this host"), other.lock(HERE):
@@ -232,7 +232,7 @@ def test_a_fed_producer_fails_and_dies_as_any_other(context: EngineContext) -> N
         capture(context, HERE, ["cat"], feed="a\n.\nb")
 
 
-def test_orphans_on_a_host_are_only_those_of_this_very_lock(context: EngineContext) -> None:
+def test_only_streams_with_this_lock_directory_count_as_orphans(context: EngineContext) -> None:
     """A host shows all processes, including streams into its pods and those of other prefixes."""
     theirs = [
         start_stream(STREAM_MARK),

@@ -27,7 +27,7 @@ Connect = Callable[..., Any]
 POD = PodRef("db", "pg-1", "postgres")
 
 
-class Porter:
+class CredentialRecorder:
     """Accepts every request and records its credentials."""
 
     def __init__(self) -> None:
@@ -189,18 +189,20 @@ def kubectl(*words: str) -> subprocess.CompletedProcess[str]:
 @pytest.fixture
 def folder(
     serve: Connect, certificates: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> tuple[Folder, Porter, Porter]:
+) -> tuple[Folder, CredentialRecorder, CredentialRecorder]:
     for name in list(os.environ):
         if name.upper().endswith("_PROXY") or name.startswith("KUBE"):
             monkeypatch.delenv(name)
     monkeypatch.setenv("HOME", str(tmp_path))
-    right, wrong = Porter(), Porter()
+    right, wrong = CredentialRecorder(), CredentialRecorder()
     return Folder(tmp_path, serve(right).url, serve(wrong).url, certificates), right, wrong
 
 
 @pytest.mark.parametrize("case", SAME, ids=lambda case: case.__name__)
-def test_we_are_to_the_server_who_kubectl_is(
-    folder: tuple[Folder, Porter, Porter], case: Callable[[Folder], str], monkeypatch: pytest.MonkeyPatch
+def test_we_authenticate_as_the_same_user_as_kubectl(
+    folder: tuple[Folder, CredentialRecorder, CredentialRecorder],
+    case: Callable[[Folder], str],
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     files, right, wrong = folder
     monkeypatch.setenv("KUBECONFIG", case(files))
@@ -260,7 +262,7 @@ REFUSED = [
 
 @pytest.mark.parametrize(("case", "words"), REFUSED, ids=lambda case: getattr(case, "__name__", ""))
 def test_what_kubectl_refuses_we_refuse_and_quote_no_secret(
-    folder: tuple[Folder, Porter, Porter],
+    folder: tuple[Folder, CredentialRecorder, CredentialRecorder],
     case: Callable[[Folder], str],
     words: str,
     monkeypatch: pytest.MonkeyPatch,
@@ -278,7 +280,9 @@ def test_what_kubectl_refuses_we_refuse_and_quote_no_secret(
 
 
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le"])
-def test_a_file_as_windows_saves_it_is_read(folder: tuple[Folder, Porter, Porter], encoding: str) -> None:
+def test_a_file_as_windows_saves_it_is_read(
+    folder: tuple[Folder, CredentialRecorder, CredentialRecorder], encoding: str
+) -> None:
     files, _, _ = folder
     file = files.write("a", yaml.safe_dump(files.config()).encode(encoding))
 

@@ -66,7 +66,7 @@ def credential(**status: str) -> str:
     return f"cat <<'END'\n{json.dumps(answer)}\nEND"
 
 
-class Doorman:
+class HeaderRecorder:
     """A handler that accepts every request and records its Authorization header."""
 
     def __init__(self) -> None:
@@ -91,15 +91,17 @@ def use(file: Path) -> None:
     client.close()
 
 
-def test_a_static_token_opens_both_doors(serve: Connect, certificates: Path, tmp_path: Path) -> None:
-    doorman = Doorman()
+def test_a_static_token_works_for_rest_and_exec(serve: Connect, certificates: Path, tmp_path: Path) -> None:
+    doorman = HeaderRecorder()
     authority = str(certificates / "ca.pem")
     use(write(tmp_path, serve(doorman).url, {"token": "abc"}, **{"certificate-authority": authority}))
     assert doorman.seen == ["Bearer abc", "Bearer abc"]
 
 
-def test_a_client_certificate_opens_both_doors(serve: Connect, certificates: Path, tmp_path: Path) -> None:
-    doorman = Doorman()
+def test_a_client_certificate_works_for_rest_and_exec(
+    serve: Connect, certificates: Path, tmp_path: Path
+) -> None:
+    doorman = HeaderRecorder()
     pem = str(certificates / "client.pem")
     server = serve(doorman, ask_client=True)
     file = write(
@@ -112,10 +114,10 @@ def test_a_client_certificate_opens_both_doors(serve: Connect, certificates: Pat
     assert doorman.seen == [None, None]
 
 
-def test_an_unknown_authority_is_refused_at_both_doors(
+def test_an_unknown_ca_is_rejected_for_rest_and_exec(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    server = serve(Doorman())
+    server = serve(HeaderRecorder())
     file = write(
         tmp_path, server.url, {"token": "t"}, **{"certificate-authority": str(certificates / "strange.pem")}
     )
@@ -133,7 +135,7 @@ def test_an_unknown_authority_is_refused_at_both_doors(
 def test_a_wrong_server_name_is_refused_and_skipping_verification_is_obeyed(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    doorman = Doorman()
+    doorman = HeaderRecorder()
     server = serve(doorman)
     wrong = {"certificate-authority": str(certificates / "ca.pem"), "tls-server-name": "other.example"}
     with pytest.raises(ApiUnavailable, match="certificate was not accepted"):
@@ -145,7 +147,7 @@ def test_a_wrong_server_name_is_refused_and_skipping_verification_is_obeyed(
 def test_an_exec_plugin_gives_the_token_and_is_asked_again_when_it_expires(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    doorman = Doorman()
+    doorman = HeaderRecorder()
     count = tmp_path / "count"
     expired = credential(token="tok", expirationTimestamp="2020-01-01T00:00:00Z")
     user = plugin(tmp_path, f"echo x >>{count}\n{expired}")
@@ -159,7 +161,7 @@ def test_an_exec_plugin_may_give_a_client_certificate(
 ) -> None:
     pem = (certificates / "client.pem").read_text()
     user = plugin(tmp_path, credential(clientCertificateData=pem, clientKeyData=pem))
-    server = serve(Doorman(), ask_client=True)
+    server = serve(HeaderRecorder(), ask_client=True)
     use(write(tmp_path, server.url, user, **{"certificate-authority": str(certificates / "ca.pem")}))
 
 
@@ -174,7 +176,7 @@ def test_a_client_certificate_that_an_exec_plugin_has_renewed_is_used_for_the_ne
     # the server refuses the first certificate, as it does one that has expired
     make_certificates(tmp_path)
     user = issue(tmp_path, "2020-01-01T00:00:00Z")
-    server = serve(Doorman(), ask_client=True)
+    server = serve(HeaderRecorder(), ask_client=True)
     file = write(tmp_path, server.url, user, **{"certificate-authority": str(certificates / "ca.pem")})
     with contextlib.closing(KubernetesApi(load(file).configuration, sleep=lambda _: None)) as client:
         with pytest.raises(ApiUnavailable):
@@ -272,7 +274,7 @@ def test_an_oidc_refresh_replaces_the_kubeconfig_as_a_whole_and_keeps_its_link_a
     ],
     ids=["exits 7", "not json", "no credentials", "no output"],
 )
-def test_a_failing_exec_plugin_is_an_error_and_never_a_stranger(
+def test_a_failing_exec_plugin_is_an_error_and_never_an_anonymous_request(
     tmp_path: Path, script: str, words: str, capfd: pytest.CaptureFixture[str]
 ) -> None:
     handlers = list(logging.getLogger().handlers)
@@ -293,7 +295,7 @@ def test_an_exec_plugin_that_fails_later_fails_that_call(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
     user = plugin(tmp_path, credential(token="tok", expirationTimestamp="2020-01-01T00:00:00Z"))
-    doorman = Doorman()
+    doorman = HeaderRecorder()
     file = write(
         tmp_path, serve(doorman).url, user, **{"certificate-authority": str(certificates / "ca.pem")}
     )
@@ -320,7 +322,7 @@ def test_an_exec_plugin_that_fails_later_fails_that_call(
         ),
     ],
 )
-def test_a_broken_kubeconfig_is_one_sentence(tmp_path: Path, text: str, words: str) -> None:
+def test_a_broken_kubeconfig_gives_a_one_line_error(tmp_path: Path, text: str, words: str) -> None:
     file = tmp_path / "broken"
     file.write_text(text)
     with pytest.raises(InvalidInput, match=words) as caught:
@@ -401,7 +403,7 @@ def test_a_token_file_that_vanished_is_said_plainly(tmp_path: Path) -> None:
 def test_a_token_file_is_read_again_when_it_was_rotated(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    doorman, token = Doorman(), tmp_path / "token"
+    doorman, token = HeaderRecorder(), tmp_path / "token"
     token.write_text("first\n")
     authority = {"certificate-authority": str(certificates / "ca.pem")}
     client = KubernetesApi(
@@ -422,7 +424,7 @@ def test_a_token_that_cannot_be_sent_is_not_shown(tmp_path: Path) -> None:
     assert "hunter2" not in f"{caught.value} {caught.value.__cause__} {caught.value.__context__}"
 
 
-def test_a_certificate_is_not_refused_for_its_form(
+def test_a_certificate_without_key_identifiers_is_accepted(
     serve: Connect, certificates: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Python 3.13 rejects certificates without key identifiers, but kubectl accepts them."""
@@ -434,7 +436,7 @@ def test_a_certificate_is_not_refused_for_its_form(
         return context
 
     monkeypatch.setattr(ssl, "create_default_context", strict)
-    doorman = Doorman()
+    doorman = HeaderRecorder()
     authority = {"certificate-authority": str(certificates / "ca.pem")}
     use(write(tmp_path, serve(doorman).url, {"token": "t"}, **authority))
     assert len(doorman.seen) == 2
@@ -446,13 +448,13 @@ def test_the_official_client_is_not_imported_before_it_is_used() -> None:
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
-def test_an_http_proxy_is_gone_through_and_the_environment_is_not_asked_twice(
+def test_an_http_proxy_from_the_kubeconfig_overrides_the_environment(
     serve: Connect, certificates: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     import socket
     import threading
 
-    doorman = Doorman()
+    doorman = HeaderRecorder()
     target = serve(doorman)
     tunnels: list[str] = []
 

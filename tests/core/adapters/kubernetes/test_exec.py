@@ -104,7 +104,7 @@ def test_a_bare_403_is_a_kubelet_that_knows_no_v5(api: Connect) -> None:
         pass
 
 
-def test_an_exec_that_was_put_off_is_asked_for_again(api: Connect) -> None:
+def test_a_throttled_exec_is_retried(api: Connect) -> None:
     asked: list[str] = []
 
     def busy(peer: Peer) -> None:
@@ -152,7 +152,7 @@ def test_refusals_of_the_handshake_become_the_errors_of_the_port(api: Connect) -
             )
 
 
-def test_nobody_listening_is_unavailable(api: Connect, serve: Connect) -> None:
+def test_a_refused_connection_is_api_unavailable(api: Connect, serve: Connect) -> None:
     client = api(lambda _: None)
     client._configuration.host = "https://127.0.0.1:1"
     with pytest.raises(ApiUnavailable, match="Connection refused"), run(client):
@@ -176,7 +176,7 @@ def test_a_failure_tells_its_exit_code_if_there_is_one(
         assert stream.receive() is None
 
 
-def test_a_close_without_status_ends_the_output_in_good_order(api: Connect) -> None:
+def test_a_close_without_status_ends_the_output_normally(api: Connect) -> None:
     def play(peer: Peer) -> None:
         peer.upgrade()
         peer.out(b"half")
@@ -243,7 +243,7 @@ def test_a_lost_connection_after_the_status_no_longer_matters(api: Connect) -> N
 
 
 @pytest.mark.parametrize("pings", [False, True], ids=["silent", "only pings"])
-def test_a_server_that_says_nothing_new_has_stalled(api: Connect, pings: bool) -> None:
+def test_a_server_that_sends_no_data_has_stalled(api: Connect, pings: bool) -> None:
     def play(peer: Peer) -> None:
         peer.upgrade()
         peer.out(b"some")
@@ -272,7 +272,7 @@ def test_output_that_trickles_has_not_stalled(api: Connect) -> None:
         assert drain(stream) == (b"......", b"", [DONE])
 
 
-def test_the_time_the_caller_takes_is_not_the_servers(api: Connect) -> None:
+def test_time_spent_by_the_caller_does_not_count_as_a_stall(api: Connect) -> None:
     def play(peer: Peer) -> None:
         peer.upgrade()
         peer.out(b"a")
@@ -321,7 +321,7 @@ def test_no_frame_is_sent_while_output_flows(api: Connect) -> None:
 
 
 @pytest.mark.parametrize("payload", [b"text", b"\x07data", b"\x00data"], ids=["text", "channel 7", "stdin"])
-def test_what_the_protocol_does_not_know_breaks_the_stream(api: Connect, payload: bytes) -> None:
+def test_a_protocol_violation_breaks_the_stream(api: Connect, payload: bytes) -> None:
     def play(peer: Peer) -> None:
         peer.upgrade()
         peer.frame(payload, opcode=1 if payload == b"text" else 2)

@@ -127,7 +127,7 @@ def test_an_early_answer_ends_the_sending(api: Connect, answer: str, reads: bool
     assert [status.exit_code for status in statuses] == ([] if answer == "close" else [1])
 
 
-def test_an_answer_followed_by_a_reset_is_still_heard(api: Connect) -> None:
+def test_an_answer_followed_by_a_reset_is_still_received(api: Connect) -> None:
     """The process ended early; the server says so and drops the connection with our input unread."""
 
     def play(peer: Peer) -> None:
@@ -177,7 +177,7 @@ def test_a_connection_lost_while_sending_is_broken(api: Connect, accident: str) 
         send_until_told(stream)
 
 
-def test_leaving_never_hangs_and_says_goodbye_when_it_can(api: Connect) -> None:
+def test_closing_never_hangs_and_sends_a_close_frame_if_it_can(api: Connect) -> None:
     heard: list[tuple[int, bytes]] = []
     left = threading.Event()
 

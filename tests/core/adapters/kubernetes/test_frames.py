@@ -113,7 +113,7 @@ def streams(found: list[object]) -> list[object]:
 
 
 @pytest.mark.parametrize("size", [1, 2, 125, 126, 4000, 65534, 65535, 70000])
-def test_frames_of_the_bulk_that_came_together_are_one_piece(size: int) -> None:
+def test_adjacent_bulk_frames_are_delivered_as_one_chunk(size: int) -> None:
     data = os.urandom(size)
     stream = server_frame(b"\x01" + data) * 3
     decoder = Decoder(bulk=1)
@@ -164,6 +164,6 @@ def test_an_empty_message_and_a_pong_mean_nothing() -> None:
         "too big",
     ],
 )
-def test_what_no_server_may_send_is_refused(stream: bytes) -> None:
+def test_invalid_server_frames_are_rejected(stream: bytes) -> None:
     with pytest.raises(ProtocolError):
         decode(stream)

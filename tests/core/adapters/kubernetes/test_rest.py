@@ -136,9 +136,7 @@ def test_every_verb_is_sent_with_its_method_body_and_token(server: Api, client: 
     assert {headers["authorization"] for _, _, headers, _ in server.requests} == {"Bearer tok"}
 
 
-def test_how_long_a_pod_may_take_to_end_is_said_only_where_it_is_wished(
-    server: Api, client: KubernetesApi
-) -> None:
+def test_a_grace_period_is_sent_only_if_requested(server: Api, client: KubernetesApi) -> None:
     server.answers = [ok({})]
     client.delete(PODS, "db", "x")
     client.delete(PODS, "db", "x", grace=30)
@@ -239,7 +237,7 @@ def test_reads_are_tried_three_times(server: Api, client: KubernetesApi, slept: 
     assert len(server.requests) == 6
 
 
-def test_the_server_says_how_long_to_wait(server: Api, client: KubernetesApi, slept: list[float]) -> None:
+def test_retry_after_is_honoured(server: Api, client: KubernetesApi, slept: list[float]) -> None:
     server.answers = [(429, {"Retry-After": "7"}, b""), ok()]
     client.get(PODS, "db", "x")
     assert slept == [7]
@@ -258,9 +256,7 @@ def test_a_read_that_stays_throttled_is_tried_ten_times(server: Api, client: Kub
     assert len(server.requests) == 10
 
 
-def test_a_write_that_was_put_off_is_sent_again(
-    server: Api, client: KubernetesApi, slept: list[float]
-) -> None:
+def test_a_throttled_write_is_retried(server: Api, client: KubernetesApi, slept: list[float]) -> None:
     """The server has not executed the write, and throttling must not abort a repair."""
     for write in (
         lambda: client.create(PODS, "db", {}),
@@ -299,7 +295,7 @@ def test_a_server_that_does_not_answer_leaves_a_write_in_doubt(server: Api, clie
         client.delete(PODS, "db", "x")
 
 
-def test_nobody_listening_is_unavailable(client: KubernetesApi) -> None:
+def test_a_refused_connection_is_api_unavailable(client: KubernetesApi) -> None:
     client._host = "http://127.0.0.1:1"
     with pytest.raises(ApiUnavailable, match=r"no answer from http://127\.0\.0\.1:1: Connection refused$"):
         client.delete(PODS, "db", "x")
@@ -396,7 +392,7 @@ def test_an_event_arrives_while_the_watch_goes_on(server: Api, client: Kubernete
         seen.set()
 
 
-def test_who_renews_a_lease_is_not_kept_waiting(server: Api) -> None:
+def test_a_lease_renewal_is_not_kept_waiting(server: Api) -> None:
     from kubernetes.client import Configuration
 
     configuration = Configuration()

@@ -78,7 +78,7 @@ def test_a_flipped_bit_is_found(context: Callable[..., EngineContext], dump: Pat
         take(context(flip=flip), "cat", str(dump))
 
 
-def test_a_dump_that_fails_says_so_with_its_own_words(context: Callable[..., EngineContext]) -> None:
+def test_a_failing_dump_reports_its_stderr(context: Callable[..., EngineContext]) -> None:
     with pytest.raises(RunFailed, match="exited with 1: disk on fire"):
         take(context(), "sh", "-c", "echo data; echo disk on fire >&2; exit 1")
 

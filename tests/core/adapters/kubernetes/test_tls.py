@@ -91,7 +91,7 @@ def test_every_byte_before_the_end_is_read(certificates: Path, tls: str, farewel
         assert first + read_all(Wire(sock)) == data
 
 
-def test_what_waits_for_room_goes_while_the_answer_is_read(certificates: Path) -> None:
+def test_pending_writes_are_flushed_while_the_answer_is_read(certificates: Path) -> None:
     """The peer reads nothing until it has written; then everything that was sent must arrive."""
     spoken = threading.Event()
     got = hashlib.sha256()
@@ -128,7 +128,7 @@ def test_what_waits_for_room_goes_while_the_answer_is_read(certificates: Path) -
     assert got.digest() == sent.digest()
 
 
-def test_a_record_that_was_changed_on_the_way_is_no_data(certificates: Path) -> None:
+def test_a_tampered_record_yields_no_data(certificates: Path) -> None:
     def serve(sock: ssl.SSLSocket) -> None:
         sock.sendall(b"whole")
         # Bypass TLS and write a forged record.

@@ -116,7 +116,7 @@ def test_the_hint_for_a_missing_target_creates_it_with_its_own_password(
     assert (hasteward(init).returncode, hasteward(copy).returncode) == (0, 0)
 
 
-def test_a_repository_on_a_claim_is_not_created_on_this_machine(hasteward: Hasteward, tmp_path: Path) -> None:
+def test_a_repository_on_a_claim_is_not_created_locally(hasteward: Hasteward, tmp_path: Path) -> None:
     decoy = tmp_path / "backups"
     asked = RepositoryRequest(str(decoy), PasswordText(PASSWORD), name="kubernetes:main", claim="local")
 

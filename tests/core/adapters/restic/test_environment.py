@@ -38,7 +38,7 @@ def test_no_variable_of_restic_changes_what_a_command_means() -> None:
     }
 
 
-def test_with_credentials_of_its_own_a_repository_gets_nobody_elses(
+def test_a_repository_with_its_own_credentials_inherits_no_others(
     monkeypatch: pytest.MonkeyPatch, program: Program, tmp_path: Path
 ) -> None:
     """Two repositories of one process may use different accounts with the same provider."""
@@ -92,7 +92,7 @@ def test_a_password_that_is_wrong_either_way_does_not_open(
         open_at(location, password=" not the one ").open()
 
 
-def test_a_server_that_does_not_answer_is_told_at_once(open_at: Callable[..., ResticRepository]) -> None:
+def test_an_unresponsive_server_is_reported_at_once(open_at: Callable[..., ResticRepository]) -> None:
     told: list[str] = []
     # port 9 of this machine: nobody listens there
     repository = open_at("rest:http://joe:hu@sh@127.0.0.1:9/", patience=300)
@@ -108,7 +108,7 @@ def test_a_server_that_does_not_answer_is_told_at_once(open_at: Callable[..., Re
     assert "hu" not in told[0].replace("http", "")
 
 
-def test_a_repository_that_was_there_is_only_given_up_on_purpose(tmp_path: Path) -> None:
+def test_a_known_repository_is_only_forgotten_on_request(tmp_path: Path) -> None:
     known = KnownRepositories(tmp_path / "repositories.json")
     known.require_new("/backups")
     known.check("/backups", "a" * 64)

@@ -43,7 +43,7 @@ ACCIDENTS = [
 ]
 
 
-class Desk:
+class LocalSite:
     """A directory of documents, and a local hasteward."""
 
     def __init__(self, folder: Path, location: Path, environment: dict[str, str]) -> None:
@@ -99,15 +99,15 @@ class Desk:
 
 
 @pytest.fixture
-def desk(location: Path, tmp_path: Path, environment: dict[str, str]) -> Iterator[Desk]:
-    made = Desk(tmp_path, location, environment)
+def desk(location: Path, tmp_path: Path, environment: dict[str, str]) -> Iterator[LocalSite]:
+    made = LocalSite(tmp_path, location, environment)
     yield made
     made.backend.stop()
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("accident", ACCIDENTS)
-def test_a_drill_that_breaks_off_leaves_no_verdict_and_no_folder(accident: str, desk: Desk) -> None:
+def test_a_drill_that_breaks_off_leaves_no_verdict_and_no_folder(accident: str, desk: LocalSite) -> None:
     store = ("--backups-path", desk.backend.url)
     desk.does("backup", *desk.where, *store)
 
@@ -120,8 +120,8 @@ def test_a_drill_that_breaks_off_leaves_no_verdict_and_no_folder(accident: str, 
 
 
 @pytest.mark.long
-def test_a_full_disk_fails_the_drill_and_not_the_backup_and_one_in_the_repository_costs_the_verdict(
-    desk: Desk, small_repository: Path
+def test_a_full_scratch_disk_fails_the_drill_and_a_full_repository_loses_the_verdict(
+    desk: LocalSite, small_repository: Path
 ) -> None:
     store = ("--backups-path", str(small_repository))
     desk.does("backup", *desk.where, *store)
@@ -144,7 +144,7 @@ def test_a_full_disk_fails_the_drill_and_not_the_backup_and_one_in_the_repositor
 
 @pytest.mark.parametrize("accident", [*ACCIDENTS, "full disk"])
 def test_a_run_whose_repository_breaks_does_its_other_jobs_and_the_next_one_does_all(
-    accident: str, desk: Desk, template: Path, small_repository: Path
+    accident: str, desk: LocalSite, template: Path, small_repository: Path
 ) -> None:
     shutil.copytree(template, desk.folder / "far")
     near = str(small_repository) if accident == "full disk" else desk.backend.url

@@ -113,7 +113,7 @@ def with_secrets_around(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "for the backend alone")
 
 
-def test_no_process_of_a_save_was_told_the_password_and_the_helper_no_other_secret(
+def test_no_process_of_a_save_gets_the_password_and_the_helper_no_other_secret(
     with_secrets_around: None,
     open_at: Callable[..., ResticRepository],
     location: Path,

@@ -70,14 +70,14 @@ def test_a_repository_is_remembered_and_another_in_its_place_is_refused(tmp_path
     assert [path.name for path in file.parent.iterdir()] == ["repositories.json"]
 
 
-def test_without_a_place_to_remember_nothing_is_remembered() -> None:
+def test_without_a_state_file_nothing_is_remembered() -> None:
     for file in (None, Path("/proc/nowhere/repositories.json")):
         known = KnownRepositories(file)
         known.check("/backups", "a" * 64)
         known.check("/backups", "b" * 64)
 
 
-def test_a_damaged_memory_is_said_and_not_overwritten(tmp_path: Path) -> None:
+def test_a_damaged_state_file_is_reported_and_not_overwritten(tmp_path: Path) -> None:
     file = tmp_path / "repositories.json"
     file.write_text("{")
     with pytest.raises(InvalidInput, match="damaged"):
@@ -93,7 +93,7 @@ def test_the_state_file_follows_the_environment() -> None:
     assert default_state_file({}) is None
 
 
-def test_a_password_does_not_show_itself() -> None:
+def test_a_password_is_hidden_in_its_repr() -> None:
     password = Password(lambda: "geheimnis\n", "a file")
     assert password.reveal() == "geheimnis"
     assert "geheimnis" not in repr(password) + str(password)
@@ -127,14 +127,14 @@ def test_restic_is_given_the_backends_settings_and_no_password() -> None:
         ("write /backups/data/29/x: no space left on device", RunFailed),
     ],
 )
-def test_exit_code_one_is_told_apart_by_restics_words(words: str, kind: type[Exception]) -> None:
+def test_exit_code_one_is_classified_by_restics_message(words: str, kind: type[Exception]) -> None:
     stderr = f'{{"message_type":"exit_error","code":1,"message":"Fatal: {words}\\nat stack.go:1"}}\n'
     error = failure(Outcome(1, b"", stderr), doing="saving x", location="/b", redact=Redactor([]))
     assert type(error) is kind
     assert error.message == f"saving x failed: {words}"
 
 
-def test_a_secret_in_restics_words_is_not_passed_on() -> None:
+def test_a_secret_in_restics_message_is_masked() -> None:
     outcome = Outcome(1, b"", "Fatal: the key wJalrXUtnFEMI at http://joe:pw@host is not good\n")
     error = failure(outcome, doing="saving x", location="/b", redact=Redactor(["wJalrXUtnFEMI"]))
     assert error.message == "saving x failed: the key *** at http://joe:***@host is not good"

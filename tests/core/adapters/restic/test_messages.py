@@ -49,7 +49,7 @@ def test_a_repository_without_snapshots_has_none() -> None:
 
 
 @pytest.mark.parametrize("cut", ["", "[", "[]]", "{}", "no JSON", "whole[:-1]", "whole[:-9]", "whole twice"])
-def test_what_is_no_list_is_not_taken_for_one(cut: str) -> None:
+def test_output_that_is_not_a_list_is_rejected(cut: str) -> None:
     whole = json.dumps([_snapshot(1), _snapshot(2)])
     text = {"whole[:-1]": whole[:-1], "whole[:-9]": whole[:-9], "whole twice": whole * 2}.get(cut, cut)
 

@@ -65,7 +65,7 @@ def test_a_cache_that_another_restic_is_just_making_is_read_again(
     assert repository.open() == known
 
 
-def test_a_cache_that_a_dead_restic_left_unmade_is_named(
+def test_a_cache_that_a_killed_restic_left_incomplete_is_reported(
     open_at: Callable[..., ResticRepository], location: Path, environment: dict[str, str]
 ) -> None:
     repository = open_at(location)
@@ -87,7 +87,7 @@ def test_an_empty_password_is_refused_before_anything_is_started(
         open_at(location, password="\n").open()
 
 
-def test_snapshots_of_other_tools_are_none_of_ours(
+def test_snapshots_of_other_tools_are_ignored(
     repository: ResticRepository, by_hand: Callable[..., str], tmp_path: Path
 ) -> None:
     (tmp_path / "notes.txt").write_text("mine")

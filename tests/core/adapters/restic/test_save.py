@@ -58,7 +58,7 @@ def test_what_was_committed_is_one_snapshot_with_our_tags_and_comes_back(
         assert b"".join(bytes(chunk) for chunk in chunks) == content
 
 
-def test_leaving_without_the_word_saves_nothing_and_leaves_no_lock(
+def test_leaving_without_commit_saves_nothing_and_leaves_no_lock(
     repository: ResticRepository, tags: SnapshotTags, location: Path, saved_files: Callable[[Path], int]
 ) -> None:
     with repository.save(PATH, tags, NOW, stall_seconds=20) as stream:
@@ -82,7 +82,7 @@ def test_an_exception_in_the_middle_passes_through_and_saves_nothing(
     assert saved_files(location) == 0
 
 
-def test_zero_bytes_are_refused_before_the_word(
+def test_zero_bytes_are_refused_before_the_commit(
     repository: ResticRepository, tags: SnapshotTags, location: Path, saved_files: Callable[[Path], int]
 ) -> None:
     with repository.save(PATH, tags, NOW, stall_seconds=20) as stream:
@@ -93,7 +93,7 @@ def test_zero_bytes_are_refused_before_the_word(
     assert saved_files(location) == 0
 
 
-def test_the_manifest_is_saved_while_the_data_waits_for_its_word(
+def test_the_manifest_is_saved_while_the_data_waits_for_its_commit(
     repository: ResticRepository, tags: SnapshotTags
 ) -> None:
     with repository.save(PATH, tags, NOW, stall_seconds=20) as data:
@@ -204,7 +204,7 @@ def test_a_killed_helper_saves_nothing_and_is_an_error(
     assert saved_files(location) == 0
 
 
-def test_a_snapshot_of_another_size_is_taken_back_and_named(
+def test_a_snapshot_of_the_wrong_size_is_removed_and_reported(
     open_at: Callable[..., ResticRepository],
     tags: SnapshotTags,
     location: Path,
@@ -274,7 +274,7 @@ def test_an_unreachable_store_is_a_stall_that_tells_what_restic_tries(
     assert processes.groups(NOWHERE) == set()
 
 
-def test_a_stall_after_the_word_says_that_the_snapshot_may_exist(
+def test_a_stall_after_the_commit_says_that_the_snapshot_may_exist(
     repository: ResticRepository, tags: SnapshotTags, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("hasteward.adapters.restic.process._TERM_SECONDS", 0.2)
@@ -288,7 +288,7 @@ def test_a_stall_after_the_word_says_that_the_snapshot_may_exist(
     assert "not known" in told.value.hint
 
 
-def test_a_missing_repository_is_ten_and_a_missing_directory_asks_for_the_volume(
+def test_a_missing_repository_exits_10_and_a_missing_directory_asks_for_the_volume(
     open_at: Callable[..., ResticRepository], tags: SnapshotTags, tmp_path: Path
 ) -> None:
     with (
@@ -300,7 +300,7 @@ def test_a_missing_repository_is_ten_and_a_missing_directory_asks_for_the_volume
     assert "hasteward init --backups-path" in told.value.hint
 
 
-def test_a_wrong_password_is_twelve_and_is_not_repeated(
+def test_a_wrong_password_exits_12_and_is_not_echoed(
     open_at: Callable[..., ResticRepository], tags: SnapshotTags, location: Path
 ) -> None:
     with (
@@ -324,7 +324,7 @@ def test_the_lock_of_a_prune_that_was_killed_stops_no_backup(
     assert (saved.size, list((location / "locks").iterdir())) == (5, [])
 
 
-def test_an_exclusive_lock_is_eleven_and_names_its_holder(
+def test_an_exclusive_lock_exits_11_and_names_its_holder(
     repository: ResticRepository, tags: SnapshotTags, pruning: int
 ) -> None:
     with (

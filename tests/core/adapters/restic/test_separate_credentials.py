@@ -55,7 +55,7 @@ def fill(program: Program, request: RepositoryRequest, tags: SnapshotTags) -> No
 
 
 @needs("restic-rest-server")
-def test_a_rest_server_is_shown_its_own_user_alone(
+def test_a_rest_server_receives_only_its_own_credentials(
     tmp_path: Path, program: Program, tags: SnapshotTags
 ) -> None:
     (tmp_path / "source").mkdir()
@@ -175,7 +175,7 @@ def test_what_restic_cannot_keep_apart_is_refused(
 
 @needs("rclone")
 @pytest.mark.parametrize("backend", sorted(RCLONE))
-def test_where_restic_has_one_account_the_way_out_is_one_that_rclone_knows(backend: str) -> None:
+def test_where_restic_supports_one_account_the_hint_names_an_rclone_backend(backend: str) -> None:
     kind, *needed = RCLONE[backend]
     one, other = (launcher(f"{backend}:{name}:/", **_account(backend, name)) for name in ("one", "two"))
     with pytest.raises(InvalidInput) as told:

@@ -25,7 +25,7 @@ def _lacks(found: list[DamagedBackup]) -> list[tuple[str, Lack]]:
     return [(one.snapshot.id, one.lack) for one in found]
 
 
-def test_what_is_whole_is_not_named() -> None:
+def test_intact_backups_are_not_listed() -> None:
     assert damaged([*_backup(1), *_backup(2)], ()) == []
 
 
@@ -52,7 +52,7 @@ def test_a_copy_in_the_same_repository_shares_the_damage() -> None:
     assert {one.snapshot.id for one in damaged([*_backup(1), again], ("backup1",))} == {"backup1", "again"}
 
 
-def test_a_cluster_has_what_is_left_of_what_was_made() -> None:
+def test_each_cluster_counts_its_intact_and_its_total_backups() -> None:
     other = _snapshot("backup", 5, proof="")
     there = [*_backup(1), *_backup(2), _snapshot("manifest", 3), other]
     (left,) = by_cluster(there, damaged(there, ("backup2",), seen=["manifest3"]))

@@ -198,7 +198,7 @@ def test_a_whole_repository_is_whole(location: Path, check: Callable[..., Finish
         *(pytest.param("keys", way, marks=pytest.mark.long) for way in ("cut", "remove")),
     ],
 )
-def test_damage_that_keeps_everybody_out_is_called_damage(
+def test_damage_that_prevents_opening_the_repository_is_reported_as_damage(
     kind: str, way: str, location: Path, check: Callable[..., Finished]
 ) -> None:
     _damage(location / "config" if kind == "config" else _files(location, "keys")[0], way)
@@ -210,7 +210,7 @@ def test_damage_that_keeps_everybody_out_is_called_damage(
     assert "nothing in the repository can be restored" in finished.error.message
 
 
-def test_a_damaged_lock_is_named_for_no_backup_can_begin(
+def test_a_damaged_lock_is_reported_because_it_blocks_backups(
     location: Path, check: Callable[..., Finished], by_hand: Callable[..., str]
 ) -> None:
     (location / LOCK).write_bytes(b"cut")
@@ -305,7 +305,7 @@ def test_a_run_that_never_became_a_backup_is_no_damage(
     assert (data.whole, data.leftovers, data.backups) == (True, 1, 3)
 
 
-def test_a_repository_without_backups_is_not_called_well(
+def test_a_repository_without_backups_is_not_reported_as_healthy(
     template: Path, tmp_path: Path, check: Callable[..., Finished]
 ) -> None:
     finished = check(at=shutil.copytree(template, tmp_path / "empty"), days=0)
@@ -326,7 +326,7 @@ def test_what_was_read_is_remembered_for_every_machine(
     assert len(entries(open_at(location).snapshots())) == 3, "the note is no backup"
 
 
-def test_a_check_that_cannot_be_remembered_is_a_check(
+def test_a_check_succeeds_even_if_it_cannot_be_recorded(
     small_repository: Path, check: Callable[..., Finished]
 ) -> None:
     with contextlib.suppress(OSError):
@@ -366,7 +366,7 @@ def test_a_backend_that_fails_is_no_damage_and_leaves_no_lock(
         pytest.param("index", 0, marks=pytest.mark.long, id="index"),
     ],
 )
-def test_a_file_that_the_backend_never_delivers_is_as_good_as_gone(
+def test_a_file_that_the_backend_never_delivers_counts_as_missing(
     kind: str,
     which: int,
     backend: Backend,

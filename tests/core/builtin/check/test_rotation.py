@@ -52,7 +52,7 @@ def test_a_check_from_the_future_counts_for_nothing() -> None:
     assert share_due(START, START + 400 * DAY, 30) == share_due(START, None, 30)
 
 
-def test_it_says_what_it_is() -> None:
+def test_a_share_describes_itself() -> None:
     assert [str(one) for one in (EVERYTHING, Share((7,), 30), Share((7, 8), 30))] == [
         "all",
         "part 7 of 30",

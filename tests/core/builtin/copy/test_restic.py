@@ -135,7 +135,7 @@ def test_one_repository_that_fails_does_not_stop_the_others(
     assert len(done.data.targets[1].copied) == 1
 
 
-def test_what_no_repository_can_be_given_is_an_error(
+def test_a_copy_that_no_repository_can_receive_is_an_error(
     repository: ResticRepository, location: Path, tmp_path: Path
 ) -> None:
     with pytest.raises(RepositoryMissing):
@@ -195,7 +195,7 @@ def test_killed_between_manifest_and_data_it_leaves_nothing_unproven_and_the_nex
     assert listed(there) == listed(repository)
 
 
-def test_the_lock_of_a_killed_prune_is_in_nobodys_way(
+def test_the_lock_of_a_killed_prune_does_not_block_a_copy(
     repository: ResticRepository,
     location: Path,
     target: Path,
@@ -263,7 +263,7 @@ def test_a_full_disk_leaves_a_repository_that_can_be_read_and_the_next_run_compl
     assert listed(open_at(target, password=OTHER)) == listed(repository)
 
 
-def test_with_the_chunker_of_the_first_a_backup_into_both_is_copied_for_nothing(
+def test_with_the_same_chunker_a_backup_that_is_in_both_repositories_costs_no_data(
     repository: ResticRepository, location: Path, tmp_path: Path, open_at: Opened, tags: SnapshotTags
 ) -> None:
     data = os.urandom(3_000_000)
@@ -303,7 +303,7 @@ snapshot bbbbbbbb of [/db/pg/dump.sql] at 2026-12-01 00:00:00 +0000 UTC by root@
     ],
     ids=["nothing yet", "one is done", "a quarter of the next", "and more"],
 )
-def test_how_far_a_copy_is_can_be_read_while_it_goes_on(printed: bytes, done: list[int]) -> None:
+def test_progress_is_reported_during_a_copy(printed: bytes, done: list[int]) -> None:
     told: list[int] = []
 
     _progress({"a" * 64: 100, "b" * 64: 200}, 1000, told.append)(printed)

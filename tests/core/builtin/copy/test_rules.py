@@ -49,7 +49,7 @@ def test_what_is_there_is_not_copied_again() -> None:
 
 
 @pytest.mark.parametrize("gone", ["manifest", "verdict", "backup"])
-def test_what_a_killed_run_or_a_later_drill_has_left_to_do_is_done(gone: str) -> None:
+def test_work_left_by_a_killed_run_or_a_later_drill_is_copied(gone: str) -> None:
     source = backup("pg", 1, verified=True)
 
     assert kinds(source, [one for one in copies(source) if one.tags.type != gone]) == [[gone]]

@@ -27,7 +27,7 @@ def test_the_greatest_changes_come_first_and_what_is_equal_is_left_out() -> None
     assert [one.by for one in found] == [-40, 20, -9]
 
 
-def test_what_an_engine_records_of_its_databases_is_found_under_its_own_word_for_them() -> None:
+def test_an_engines_database_records_are_found_under_its_own_key() -> None:
     there = _manifest(
         schemas={"app": {"sizes": {"t": 5}, "counts": None}, "odd": "text"}, excluded=["x"], flavour="y"
     )

@@ -45,7 +45,7 @@ def test_what_an_engine_finds_is_shown_with_the_cluster_and_the_remedy(cli: Any)
     assert "next: kubectl get boxes -n db\n" in cli("doctor", "-n", "db").out
 
 
-def test_a_problem_of_a_cluster_is_one_of_the_run(cli: Any) -> None:
+def test_a_problem_of_a_cluster_fails_the_run(cli: Any) -> None:
     cli.toy.checked = (Check("key", "it has no key", Verdict.PROBLEM),)
 
     assert of_engines(cli)[0] == 4

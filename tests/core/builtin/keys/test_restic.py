@@ -136,7 +136,7 @@ def test_a_password_is_replaced_in_its_secret(location: Path) -> None:
     assert run(KeyListRequest(asked), world=world).result().keys[0].id == done.added.id
 
 
-def test_a_secret_that_somebody_else_makes_is_left_alone() -> None:
+def test_a_secret_managed_by_another_controller_is_left_alone() -> None:
     api = secret("x", ownerReferences=[{"kind": "ExternalSecret", "name": "restic"}])
     with pytest.raises(Refused, match="is made by its ExternalSecret"):
         PasswordInSecret(api, "db/restic/password", "a test")
@@ -162,7 +162,7 @@ def test_where_nothing_can_be_written_nothing_is_begun(
         place.following()
 
 
-def test_a_pipe_is_no_place_for_a_password(location: Path) -> None:
+def test_a_pipe_is_refused_as_password_file(location: Path) -> None:
     with pytest.raises(InvalidInput, match="is not a regular file"):
         PasswordInFile("/dev/null")
     with pytest.raises(InvalidInput, match="where it cannot be replaced"):
@@ -176,7 +176,7 @@ def test_a_pipe_is_no_place_for_a_password(location: Path) -> None:
 @pytest.mark.parametrize(
     "step", [("POST", "keys", 1), ("DELETE", "keys", 1)], ids=["while a key is added", "while one is removed"]
 )
-def test_whatever_breaks_the_password_in_its_file_opens_and_the_next_run_ends_it(
+def test_after_any_failure_the_stored_password_works_and_the_next_run_finishes(
     step: tuple[str, str, int], accident: str, location: Path, file: Path, processes: Any
 ) -> None:
     backend = Backend(location)

@@ -86,9 +86,7 @@ def test_the_old_password_opens_nothing_and_the_others_are_left_alone() -> None:
 
 @pytest.mark.parametrize("after", [False, True], ids=["before it", "after it"])
 @pytest.mark.parametrize("last", range(5))
-def test_killed_anywhere_the_password_in_its_place_opens_and_the_next_run_ends_it(
-    last: int, after: bool
-) -> None:
+def test_after_any_kill_the_stored_password_works_and_the_next_run_finishes(last: int, after: bool) -> None:
     world = World(last=last, after=after)
     with pytest.raises(Killed):
         rotate(world, world, silent)
@@ -116,7 +114,7 @@ def test_several_keys_of_the_old_password_all_go() -> None:
     assert [key.id for key in done.removed] == ["k0", "k00"]
 
 
-def test_where_somebody_puts_the_old_password_back_both_go_on_to_open() -> None:
+def test_if_the_old_password_is_put_back_both_keep_working() -> None:
     world = World(overwritten=True)
 
     with pytest.raises(RunFailed, match="does not contain the new password"):
@@ -125,7 +123,7 @@ def test_where_somebody_puts_the_old_password_back_both_go_on_to_open() -> None:
     assert {"old", "new 1"} <= set(world.opens.values())
 
 
-def test_a_repository_that_lets_no_key_go_is_told() -> None:
+def test_a_key_that_cannot_be_removed_is_reported() -> None:
     world = World(append_only=True)
 
     with pytest.raises(RunFailed, match="key k0 of the old one cannot be removed"):

@@ -78,7 +78,7 @@ def test_a_backup_is_a_file_until_it_is_interrupted(
     assert not directory.is_mount()
 
 
-def test_what_is_in_a_directory_is_not_hidden(
+def test_a_directory_that_is_not_empty_is_not_mounted_over(
     location: Path, directory: Path, open_at: Callable[..., ResticRepository]
 ) -> None:
     (directory / "mine").touch()

@@ -278,7 +278,7 @@ def test_a_list_that_expires_between_two_pages_is_repeated(site: Site) -> None:
     assert len(site.names()) == 1201
 
 
-class Odd(FakeKubernetes):
+class InvalidEvents(FakeKubernetes):
     """An API server whose watches return invalid events."""
 
     events: list[Any]
@@ -304,7 +304,7 @@ class Odd(FakeKubernetes):
     ],
 )
 def test_after_an_invalid_event_the_objects_are_listed_again(event: Json) -> None:
-    clock, api = VirtualClock(), Odd()
+    clock, api = VirtualClock(), InvalidEvents()
     api.events = [event]
     api.add(CONFIG_MAPS, {"metadata": {"name": "a", "namespace": "db"}})
     client = CachedClient(api, clock)

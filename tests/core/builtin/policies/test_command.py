@@ -113,7 +113,7 @@ def test_a_suspended_cluster_has_no_next_run(cli: Any) -> None:
     assert "  suspended" in cli("get", "status").out
 
 
-def test_who_may_not_read_policies_sees_what_the_operator_wrote(shelf: Any) -> None:
+def test_without_the_right_to_read_policies_the_annotations_are_shown(shelf: Any) -> None:
     def denied(call: str) -> None:
         if call == "list backuppolicies":
             raise ApiForbidden("not allowed")

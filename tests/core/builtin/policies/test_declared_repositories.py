@@ -64,7 +64,7 @@ def test_without_credentials_of_its_own_it_has_those_of_the_environment(cli: Any
     assert cli.asked[0].credentials is None
 
 
-def test_a_flag_goes_before_the_object_and_the_environment_does_not(
+def test_a_flag_overrides_the_object_and_the_environment_does_not(
     cli: Any, calls: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("RESTIC_PASSWORD", "of another")
@@ -74,7 +74,9 @@ def test_a_flag_goes_before_the_object_and_the_environment_does_not(
     assert [one.value.strip() for one in cli.secrets] == [HUSH, "x"]
 
 
-def test_a_copy_between_two_of_them_shows_each_its_own(cli: Any, calls: list[str]) -> None:
+def test_a_copy_between_two_declared_repositories_uses_each_ones_credentials(
+    cli: Any, calls: list[str]
+) -> None:
     keep(cli, "far", password="far away")
     declare(cli, "far", "/mnt/far", "far")
 
@@ -140,7 +142,7 @@ def test_what_is_wrong_with_it_is_said_and_nothing_is_opened(
     assert HUSH not in done.err
 
 
-def test_a_name_that_does_not_exist_brings_those_that_do(cli: Any, calls: list[str]) -> None:
+def test_an_unknown_name_lists_the_existing_ones(cli: Any, calls: list[str]) -> None:
     done = cli("backup", "-e", "toy", "-n", "db", "-c", "box", "--backups-path", "kubernetes:mian")
 
     assert done.code == 3

@@ -102,7 +102,7 @@ def test_a_breach_names_the_task_and_where_it_writes(promise: Promise, repositor
     assert breach == Breach(promise.kind, repository, DUE, "e", f"no {text} {SINCE}: why")
 
 
-def test_what_is_not_due_cannot_be_broken() -> None:
+def test_a_task_that_is_not_due_is_never_overdue() -> None:
     assert judge(Promise(Kind.CHECK, "a"), Record(error="e"), at(10_000)) is None
 
 
@@ -114,7 +114,7 @@ def test_the_usual_time_rises_at_once_and_falls_slowly(usual: int | None, took: 
 
 
 @pytest.mark.parametrize(("due", "then"), [(DUE, DUE), (at(60), at(5)), (None, at(5))])
-def test_a_run_that_fails_is_due_from_then_on_at_the_latest(due: datetime | None, then: datetime) -> None:
+def test_a_failed_run_is_due_from_its_failure_at_the_latest(due: datetime | None, then: datetime) -> None:
     record = Record(due, at(-60), 30, queued=at(0), begun=at(1))
 
     assert record.after_failure(at(5), "e", "x" * 601) == Record(

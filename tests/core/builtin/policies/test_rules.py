@@ -147,11 +147,11 @@ def test_all_that_a_policy_says_is_taken_over() -> None:
     )
 
 
-def test_never_is_a_schedule_too() -> None:
+def test_never_is_a_valid_schedule() -> None:
     assert read(verify_schedule="Never", backup_schedule="never") == replace(PLAIN, verify=None, backup=None)
 
 
-def test_what_is_spread_has_a_time_for_each_cluster_and_act_and_one_for_each_repository() -> None:
+def test_spread_schedules_differ_by_cluster_task_and_repository() -> None:
     spread = PolicySpec(
         backup_schedule="H H * * *",
         triage_schedule="H H * * *",
@@ -212,7 +212,7 @@ NO_LIST = "is not a list of BackupRepositories; those of the policy are also use
         ({"delete_timeout": "0"}, {}, "annotation delete-timeout: '0' is too short"),
     ],
 )
-def test_what_is_not_understood_is_told_and_the_careful_choice_is_made(
+def test_an_invalid_value_is_reported_and_a_safe_one_is_used(
     annotations: dict[str, str], changed: dict[str, object], problem: str
 ) -> None:
     found = read(**annotations)
@@ -301,7 +301,7 @@ def test_a_policy_without_a_repository_is_told() -> None:
     assert told(read(replace(alone, backup_schedule=""))) == ()
 
 
-def test_what_the_operator_writes_and_what_others_write_is_no_misspelt_annotation() -> None:
+def test_foreign_and_operator_annotations_are_not_reported_as_misspelt() -> None:
     written = (
         *("managed", "managed-since", "last-backup", "last-backup-duration", "last-triage", "last-verify"),
         *("last-triage-result", "last-repair", "next-backup"),
@@ -338,7 +338,7 @@ texts = st.text(max_size=12) | st.sampled_from(
 
 @settings(max_examples=100, deadline=None, derandomize=True)
 @given(st.dictionaries(st.sampled_from(SETTINGS), texts), st.sampled_from((*Mode,)))
-def test_whatever_people_write_it_is_never_an_error_and_never_careless(
+def test_arbitrary_input_never_raises_and_never_gives_an_unsafe_policy(
     values: dict[str, str], mode: Mode
 ) -> None:
     spec = replace(SPEC, mode=mode)

@@ -226,7 +226,7 @@ def test_what_runs_every_hour_runs_every_hour_also_when_clocks_change() -> None:
 
 
 @pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/New_York"])
-def test_the_time_zone_of_the_machine_means_nothing(monkeypatch: pytest.MonkeyPatch, zone: str) -> None:
+def test_the_hosts_time_zone_has_no_effect(monkeypatch: pytest.MonkeyPatch, zone: str) -> None:
     """Uses zones in which the date differs from UTC's."""
     schedule = Schedule.parse("30 * * * *")
     monkeypatch.setenv("TZ", zone)

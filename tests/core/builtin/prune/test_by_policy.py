@@ -80,7 +80,7 @@ def test_the_plan_has_a_line_for_each_and_needs_no_yes(store: Any) -> None:
     ]
 
 
-def test_who_cannot_be_read_is_left_alone(store: Any) -> None:
+def test_a_cluster_that_cannot_be_read_is_left_alone(store: Any) -> None:
     store.toy.clusters = Unread("a time-out")
 
     done = prune(store)

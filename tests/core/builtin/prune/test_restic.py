@@ -167,7 +167,7 @@ def test_it_counts_as_restic_does(empty: Store, open_at: Callable[..., ResticRep
         assert ours == as_restic_counts(empty, policy), policy
 
 
-def test_it_removes_snapshots_with_what_is_beside_them_and_frees_their_data(store: Store) -> None:
+def test_it_removes_snapshots_with_their_manifests_and_frees_their_data(store: Store) -> None:
     before = store.size()
 
     planned = store.prune(LAST_ONE, dry_run=True).result()
@@ -195,7 +195,7 @@ def test_several_clusters_have_to_be_agreed_to(store: Store) -> None:
     assert unknown.error.message == "the repository holds no snapshot of shop/pgg"
 
 
-def test_what_a_run_that_was_cut_short_has_left_goes_with_the_next(store: Store) -> None:
+def test_leftovers_of_an_interrupted_prune_are_removed_by_the_next(store: Store) -> None:
     """It stopped after the data and before the manifests, so the policy alone would remove nothing."""
     store.restic("forget", *[one.id for one in store.prune(LAST_ONE, dry_run=True).result().removed])
     assert store.types() == ["backup"] + ["manifest"] * 3
@@ -277,7 +277,7 @@ def state(location: Path) -> tuple[int, bool]:
     return len([*(location / "snapshots").iterdir()]), any((location / "locks").iterdir())
 
 
-def test_a_full_disk_is_freed_as_far_as_that_needs_no_room(
+def test_a_full_disk_is_freed_as_far_as_possible_without_repacking(
     small_repository: Path, program: Program, environment: dict[str, str], tmp_path: Path
 ) -> None:
     """A partly used pack would have to be rewritten, which needs space."""

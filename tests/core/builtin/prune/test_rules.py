@@ -85,7 +85,7 @@ def test_where_a_rule_asks_for_more_than_there_is_the_oldest_stays() -> None:
         assert gone(*found, **{rule: 1}) == {"b": reason, "c": reason}
 
 
-def test_within_counts_from_the_newest_so_that_nothing_ends_when_backups_do() -> None:
+def test_keep_within_counts_from_the_newest_snapshot_and_not_from_now() -> None:
     found = [one(name, age * DAY) for name, age in zip("abc", (100, 101, 103), strict=True)]
 
     assert kept(*found, within="2d") == {"a": ("within 2d", "newest proven"), "b": ("within 2d",)}
@@ -113,7 +113,7 @@ def test_months_and_years_are_those_of_the_calendar(span: str, limit: datetime) 
 
 
 @pytest.mark.parametrize("wrong", ["5x", "d", "30", "1d ", "-1d"])
-def test_what_is_no_length_of_time_is_refused(wrong: str) -> None:
+def test_an_invalid_duration_is_refused(wrong: str) -> None:
     with pytest.raises(InvalidInput) as told:
         Policy(within=wrong)
 
@@ -167,14 +167,14 @@ def test_each_type_and_each_file_of_a_backup_counts_for_itself() -> None:
     assert set(gone(*found, last=1)) == {"d", "f"}
 
 
-def test_a_cluster_of_the_same_name_pushes_nothing_out() -> None:
+def test_a_cluster_of_the_same_name_displaces_nothing() -> None:
     here, there = {"uid": "1", "system-identifier": "1"}, {"uid": "2", "system-identifier": "2"}
     found = [one("a", 0 * DAY, whose=here), one("b", 1 * DAY, whose=there), one("c", 2 * DAY, whose=there)]
 
     assert kept(*found, last=1) == {"a": ("last", "newest proven"), "b": ("last", "newest proven")}
 
 
-def test_a_cluster_that_changed_goes_on_with_its_count_and_a_copy_beside_it_does_not() -> None:
+def test_a_changed_cluster_continues_its_count_and_a_clone_does_not() -> None:
     before, after = {"uid": "1", "system-identifier": "1"}, {"uid": "1", "system-identifier": "2"}
     upgraded = [one("a", 0 * DAY, whose=after), one("b", DAY, whose=before), one("c", 2 * DAY, whose=before)]
     copied = [*upgraded, one("d", 0.2 * DAY, whose=before), one("e", 0.5 * DAY, whose=after)]
@@ -186,7 +186,7 @@ def test_a_cluster_that_changed_goes_on_with_its_count_and_a_copy_beside_it_does
     assert set(kept(*upgraded, one("f", DAY, whose=after), last=2)) == {"a", "f", "b", "c"}
 
 
-def test_what_does_not_say_whose_it_is_ages_with_the_cluster_that_came_after_it() -> None:
+def test_snapshots_without_identity_age_with_the_next_cluster() -> None:
     here, there = {"uid": "1"}, {"uid": "2"}
     old = [one("x", 9 * DAY), one("y", 10 * DAY), one("z", 11 * DAY)]
     new = [one("b", 2 * DAY, whose=here), one("c", 3 * DAY, whose=here)]
@@ -221,20 +221,20 @@ def test_the_newest_proven_and_verified_stay_whatever_the_policy_says() -> None:
     assert kept(*found, last=1, min_backups=0) == kept(*found, last=1)
 
 
-def test_what_is_worth_less_pushes_nothing_out_and_is_pushed_out() -> None:
+def test_a_lower_ranked_snapshot_displaces_nothing_and_is_displaced() -> None:
     good = [one("a", 5 * DAY), one("b", 6 * DAY)]
     bad = [one("c", 1 * DAY, proven=False), one("d", 2 * DAY, proven=False), one("e", 9 * DAY, proven=False)]
 
     assert set(kept(*good, *bad, last=2)) == {"a", "b", "c", "d"}
 
 
-def test_a_backup_that_a_drill_found_to_differ_is_worth_less_than_one_nobody_has_tried() -> None:
+def test_a_backup_that_failed_its_drill_ranks_below_an_unverified_one() -> None:
     found = [one("a", 0 * DAY, drill="differs"), one("b", DAY), one("c", 2 * DAY)]
 
     assert kept(*found, last=1) == {"a": ("last",), "b": ("last", "newest proven")}
 
 
-def test_dates_in_the_future_push_nothing_out() -> None:
+def test_future_dates_displace_nothing() -> None:
     good = [one("a", 2 * DAY), one("b", 3 * DAY)]
     future = [one("c", -1 * DAY), one("d", -400 * DAY)]
 
@@ -243,7 +243,7 @@ def test_dates_in_the_future_push_nothing_out() -> None:
     assert set(kept(one("e", 40 * DAY), *future, within="30d")) == {"c", "d", "e"}
 
 
-def test_what_is_dated_before_a_snapshot_that_was_there_pushes_nothing_out() -> None:
+def test_a_backdated_snapshot_displaces_nothing() -> None:
     newest, good = one("a", 2 * DAY, made=2 * DAY), one("b", 5.3 * DAY, made=5.3 * DAY)
     backdated = one("c", 5.1 * DAY, made=1 * DAY)
     waited = one("d", 6 * DAY, made=5 * DAY)
@@ -255,7 +255,7 @@ def test_what_is_dated_before_a_snapshot_that_was_there_pushes_nothing_out() -> 
     assert set(kept(newest, good, before_it, daily=2)) == {"a", "e"}
 
 
-def test_a_job_is_worth_as_much_as_its_best_snapshot_and_as_old() -> None:
+def test_a_job_has_the_rank_and_the_age_of_its_best_snapshot() -> None:
     """A snapshot that joins the job later cannot make it look older."""
     found = [
         one("a", 1 * DAY, job="2"),
@@ -278,7 +278,7 @@ def beside(name: str, kind: str, **tags: str) -> Snapshot:
     return Snapshot(name, NOW, path, SnapshotTags("toy", "pg", "shop", kind, **tags), f"tree of {name}")
 
 
-def test_what_is_about_nothing_any_more_is_left_over() -> None:
+def test_orphaned_manifests_and_verdicts_are_leftovers() -> None:
     data = Snapshot(
         "data", NOW, "shop/pg/dump.sql", SnapshotTags("toy", "pg", "shop", "backup", run="1"), "t"
     )

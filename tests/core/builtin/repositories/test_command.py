@@ -116,7 +116,7 @@ def test_the_command_that_confirms_a_restore_names_the_same_repository(cli: Any,
     assert ("--backups-path offsite" in again, again.endswith(" --yes")) == (True, True), again
 
 
-def test_the_targets_of_copies_in_the_file_are_no_time_to_recover_to(cli: Any, tmp_path: Path) -> None:
+def test_copy_targets_in_the_file_do_not_set_the_time_to_recover_to(cli: Any, tmp_path: Path) -> None:
     (tmp_path / "config.toml").write_text('to = ["offsite"]')
 
     done = cli("recover", "--backups-path", "/nowhere", "--config", str(tmp_path / "config.toml"))

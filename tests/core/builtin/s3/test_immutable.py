@@ -166,7 +166,7 @@ def test_doctor_says_what_protects_the_backups(repository: Repository, who: str,
     assert found[0][1] == "new files are locked for 30 days (COMPLIANCE)"
 
 
-def test_a_server_that_only_adds_is_backed_up_to_without_a_word(
+def test_a_backup_to_an_append_only_server_gives_no_warning(
     program: Program, environment: dict[str, str], tmp_path: Path
 ) -> None:
     with rest_server(tmp_path, options=["--append-only"]) as url:
@@ -183,7 +183,7 @@ def test_a_server_that_only_adds_is_backed_up_to_without_a_word(
         assert (warned, list((tmp_path / "r" / "locks").iterdir())) == ([], [])
 
 
-def test_a_place_without_versions_says_so() -> None:
+def test_a_store_without_versioning_is_reported() -> None:
     asked = RecoverRequest(RepositoryRequest("/backups", PasswordText(PASSWORD)), datetime.now(UTC))
 
     with pytest.raises(InvalidInput, match="keeps no versions"):

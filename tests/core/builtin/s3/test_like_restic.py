@@ -98,7 +98,7 @@ def test_a_proxy_is_used_unless_the_host_is_exempt(host: str, proxied: bool) -> 
     assert proxy_for(f"https://{host}", environment) == ("http://proxy" if proxied else "")
 
 
-def test_each_place_for_credentials_goes_before_the_next(tmp_path: Path) -> None:
+def test_credential_sources_are_tried_in_order(tmp_path: Path) -> None:
     for name, text in {
         ".aws/credentials": "[work]\n  aws_access_key_id = profile\naws_secret_access_key = s%\n"
         "[tool]\ncredential_process = tool get",

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]
 PASSWORD = "a password"
 
 
-def test_it_takes_the_administrator_who_also_prolongs_the_locks(
+def test_a_prune_needs_the_administrator_and_extends_the_locks(
     locked: Any, program: Program, environment: dict[str, str], monkeypatch: pytest.MonkeyPatch, tmp_path: Any
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))

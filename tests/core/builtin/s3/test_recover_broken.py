@@ -30,7 +30,7 @@ TAGS = SnapshotTags("cnpg", "pg", "db", "backup", run="r", proof="commit-1")
 CUT = -1
 
 
-class Between(ThreadingHTTPServer):
+class FaultyProxy(ThreadingHTTPServer):
     """A proxy for an S3 server.
 
     After the first copies, each further one gets `trouble`: an HTTP status or a cut connection.
@@ -50,7 +50,7 @@ class Between(ThreadingHTTPServer):
 
 
 class _Request(BaseHTTPRequestHandler):
-    server: Between
+    server: FaultyProxy
     protocol_version = "HTTP/1.1"
 
     def log_message(self, *_words: object) -> None:
@@ -91,8 +91,8 @@ class _Request(BaseHTTPRequestHandler):
 
 
 @pytest.fixture
-def between(locked: Any) -> Iterator[Between]:
-    server = Between(locked.url)
+def between(locked: Any) -> Iterator[FaultyProxy]:
+    server = FaultyProxy(locked.url)
     thread = threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True)
     thread.start()
     yield server
@@ -102,8 +102,8 @@ def between(locked: Any) -> Iterator[Between]:
 
 
 @pytest.mark.parametrize("trouble", [500, 507, CUT, "killed"], ids=["500s", "full", "cut off", "killed"])
-def test_what_was_not_brought_back_the_next_run_brings(
-    trouble: int | str, locked: Any, between: Between, program: Program, environment: dict[str, str]
+def test_the_next_run_recovers_what_an_interrupted_one_did_not(
+    trouble: int | str, locked: Any, between: FaultyProxy, program: Program, environment: dict[str, str]
 ) -> None:
     place = f"{BUCKET}/{uuid4().hex}"
     secret = Password(lambda: PASSWORD, "the tests")

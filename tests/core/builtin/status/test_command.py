@@ -91,7 +91,7 @@ def test_a_namespace_limits_the_list_and_all_namespaces_do_not(
     assert cli("get", "status", "-A", "-n", "web").code == 3
 
 
-class Silent(EngineSpec):
+class WithoutDiscovery(EngineSpec):
     """An engine that predates the `discover` hook."""
 
     @hookimpl
@@ -101,7 +101,7 @@ class Silent(EngineSpec):
 
 def test_an_engine_that_cannot_discover_is_named_and_is_no_failure(cli: Any) -> None:
     cli.toy.clusters = clusters("db/box")
-    cli.entries.append(type(cli.entries[0])("silent", ENGINE_GROUP, Silent()))
+    cli.entries.append(type(cli.entries[0])("silent", ENGINE_GROUP, WithoutDiscovery()))
 
     done = cli("get", "status")
 
@@ -197,7 +197,7 @@ def test_an_interrupt_does_not_wait_for_a_server_that_does_not_answer(cli: Any) 
         (Authority.LEADER_NOT_PRIMARY, False, "unhealthy"),
     ],
 )
-def test_a_cluster_in_one_word(authority: Authority, grave: bool, state: str, cli: Any) -> None:
+def test_the_one_word_status_of_a_cluster(authority: Authority, grave: bool, state: str, cli: Any) -> None:
     from dataclasses import replace
 
     from hasteward import Diagnosis

@@ -99,7 +99,9 @@ def test_the_right_to_restore_is_enough_to_undo_a_restore(cli: Any, restored: st
     assert (done.code, f"Undone: all changes of run {restored}" in done.out) == (0, True)
 
 
-def test_if_the_engine_cannot_tell_the_answer_is_not_that_there_is_nothing(cli: Any, restored: str) -> None:
+def test_an_engine_that_cannot_tell_is_not_reported_as_having_nothing_to_undo(
+    cli: Any, restored: str
+) -> None:
     @hookimpl
     def gate(context: Any, cluster: Any, run: str) -> Any:
         raise Refused("pg-2 is fenced", hint="hasteward triage", code="restore.fenced")

@@ -70,7 +70,7 @@ def test_undeterminable_is_a_hard_stop_that_nothing_overrides(instance: int | No
     [(Remediation.NONE, "hasteward repair"), (Remediation.RESEED, "hasteward triage")],
     ids=["all return", "one does not"],
 )
-def test_who_merely_comes_back_is_asked_again_by_the_same_command(
+def test_a_member_in_transition_leads_to_a_retry_of_the_same_command(
     third: Remediation, next_command: str
 ) -> None:
     """During a rolling restart, each attempt may find one pod that is being replaced."""
@@ -85,7 +85,7 @@ def test_who_merely_comes_back_is_asked_again_by_the_same_command(
 
 
 @pytest.mark.parametrize("force", [False, True])
-def test_diverged_is_a_hard_stop_for_everybody_at_once(force: bool) -> None:
+def test_diverged_is_a_hard_stop_for_an_untargeted_repair(force: bool) -> None:
     split = report(member(1), member(2, Remediation.RESEED, SOME), member(3), authority=Authority.DIVERGED)
 
     assert rule_of(decide(split, RepairRequest(force=force))) is Rule.DIVERGED
@@ -196,7 +196,7 @@ def test_a_restart_needs_no_donor() -> None:
     assert [target.member for target in targets_of(decide(alone, RepairRequest()))] == ["box-2"]
 
 
-def test_what_overwrites_nothing_is_treated_first() -> None:
+def test_remediations_that_overwrite_nothing_come_first() -> None:
     """A restarted member may be needed by those that are rebuilt, or that still have to recover."""
     sick = (member(2, Remediation.RESEED), member(3, Remediation.RESTART), member(4, Remediation.REWIND))
 
@@ -249,7 +249,7 @@ def test_nobody_gets_space_while_it_is_unknown_who_has_the_latest_data() -> None
     assert rule_of(decide(full, RepairRequest())) is Rule.UNDETERMINABLE
 
 
-def test_a_number_that_no_member_has_names_those_there_are() -> None:
+def test_an_unknown_member_number_lists_the_existing_ones() -> None:
     refusal = decide(BROKEN, RepairRequest(9))
 
     assert isinstance(refusal, Refusal)
@@ -304,7 +304,7 @@ LOST = report(
 
 
 @pytest.mark.parametrize("request_", [RepairRequest(), RepairRequest(force=True), RepairRequest(1)])
-def test_a_lost_majority_is_for_a_person_to_give_up_by_name_and_force(request_: RepairRequest) -> None:
+def test_a_lost_majority_needs_a_named_member_and_force(request_: RepairRequest) -> None:
     refusal = decide(LOST, request_)
 
     assert isinstance(refusal, Refusal)
@@ -325,7 +325,7 @@ def test_where_a_majority_is_lost_the_survivor_is_captured_and_what_is_lost_is_s
     )
 
 
-def test_where_a_majority_is_lost_nobody_else_goes_on_and_nothing_goes_uncaptured() -> None:
+def test_with_a_lost_majority_only_the_survivor_continues_and_all_data_is_captured() -> None:
     assert rule_of(decide(LOST, RepairRequest(2, force=True))) is Rule.SURVIVOR
     assert rule_of(decide(LOST, RepairRequest(1, force=True, escrow=False))) is Rule.UNCAPTURED
     assert rule_of(decide(LOST, RepairRequest(1, force=True, discard_branch=1))) is Rule.UNCAPTURED
@@ -401,7 +401,7 @@ def test_in_every_state_the_newest_is_safe_and_commits_are_captured_or_given_up_
     assert checked == 21 * 21 * 5 * 9 * 32
 
 
-def test_a_refusal_without_force_is_never_bolder_with_less_known() -> None:
+def test_less_evidence_never_turns_a_refusal_into_a_repair() -> None:
     """Without knowing which member has the latest data, every gate refuses."""
     for known, request in itertools.islice(everything(), 0, None, 97):
         hidden = report(

@@ -117,7 +117,7 @@ def test_if_the_engine_can_carry_out_no_choice_its_reason_and_its_hint_are_given
     assert told.message.endswith("; the first member is always the primary")
 
 
-def test_a_member_that_could_not_be_read_closes_the_way(world: ToyWorld) -> None:
+def test_an_unread_member_blocks_the_exception(world: ToyWorld) -> None:
     world.harm("illegible", "box-3")
     world.harm("hanging", "box-2")
 

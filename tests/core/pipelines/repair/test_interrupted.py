@@ -56,7 +56,7 @@ def interrupted(cluster: Any, k: int) -> tuple[Any, bool, bool]:
     return world, arrived, False
 
 
-def test_at_every_call_it_is_well_or_as_it_was_or_the_command_that_ends_it_was_named(cluster: Any) -> None:
+def test_after_ctrl_c_at_any_call_the_cluster_is_healed_unchanged_or_resumable(cluster: Any) -> None:
     resumed = 0
     for k in itertools.count():
         world, arrived, raised = interrupted(cluster, k)
@@ -76,7 +76,7 @@ def test_at_every_call_it_is_well_or_as_it_was_or_the_command_that_ends_it_was_n
     assert resumed > 5
 
 
-def test_who_agrees_to_the_treatment_and_not_to_what_waited_leaves_that_in_the_journal(cluster: Any) -> None:
+def test_approving_the_repair_but_not_the_pending_acts_leaves_them_in_the_journal(cluster: Any) -> None:
     world = sick()
 
     def on_call(name: str) -> None:

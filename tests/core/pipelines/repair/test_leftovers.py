@@ -29,7 +29,7 @@ def run(world: Any, cluster: Any) -> Any:
     return repair(world.engine, world.context(), cluster, None, RepairRequest(escrow=False))
 
 
-def test_with_nothing_else_to_do(left: Any, cluster: Any) -> None:
+def test_leftover_pods_are_deleted_when_nothing_needs_repair(left: Any, cluster: Any) -> None:
     result = run(left, cluster)
 
     assert (result.treated, result.dry_run) == ((), False)
@@ -37,21 +37,21 @@ def test_with_nothing_else_to_do(left: Any, cluster: Any) -> None:
     assert pods(left) == ["box-1", "box-2", "box-3"]
 
 
-def test_before_a_member_is_treated(left: Any, cluster: Any) -> None:
+def test_leftover_pods_are_deleted_before_a_member_is_repaired(left: Any, cluster: Any) -> None:
     left.harm("torn", "box-2")
 
     assert run(left, cluster).after.healthy
     assert pods(left) == ["box-1", "box-2", "box-3"]
 
 
-def test_when_there_is_nothing_to_take_back(left: Any, cluster: Any) -> None:
+def test_leftover_pods_are_deleted_by_an_undo_with_nothing_to_revert(left: Any, cluster: Any) -> None:
     result = undo(left.engine, left.context(), cluster)
 
     assert (result.run, result.undone, result.dry_run) == ("", (), False)
     assert pods(left) == ["box-1", "box-2", "box-3"]
 
 
-def test_not_in_a_dry_run(left: Any, cluster: Any) -> None:
+def test_a_dry_run_keeps_leftover_pods(left: Any, cluster: Any) -> None:
     left.approval.answer = False
     before = left.picture()
 

@@ -37,7 +37,7 @@ def promote(found: TriageReport, number: int, **flags: Any) -> Target | Rule | N
     return decision.targets[0] if decision.targets else None
 
 
-def test_who_has_the_latest_data_is_promoted_after_it_was_captured() -> None:
+def test_the_member_with_the_latest_data_is_promoted_after_it_was_captured() -> None:
     target = promote(report(Authority.LEADER_NOT_PRIMARY, None, SOME, None), 2)
 
     assert isinstance(target, Target)
@@ -46,7 +46,7 @@ def test_who_has_the_latest_data_is_promoted_after_it_was_captured() -> None:
 
 
 @pytest.mark.parametrize("force", [False, True])
-def test_who_lacks_data_is_never_promoted(force: bool) -> None:
+def test_a_member_that_lacks_data_is_never_promoted(force: bool) -> None:
     found = report(Authority.LEADER_NOT_PRIMARY, None, SOME, None)
 
     assert promote(found, 3, force=force) is Rule.NOT_NEWEST

@@ -28,7 +28,7 @@ def paths(world: Any) -> list[str]:
     return [snapshot.path for snapshot in world.repository.listed if snapshot.id in proven]
 
 
-def test_a_broken_member_is_saved_fenced_built_anew_and_released(world: Any, cluster: Any) -> None:
+def test_a_broken_member_is_saved_fenced_rebuilt_and_released(world: Any, cluster: Any) -> None:
     world.harm("torn", "box-2")
 
     result = run(world, cluster)
@@ -42,7 +42,7 @@ def test_a_broken_member_is_saved_fenced_built_anew_and_released(world: Any, clu
     assert not world.unfinished
 
 
-def test_a_plan_of_nothing_does_nothing(world: Any, cluster: Any) -> None:
+def test_an_empty_plan_does_nothing(world: Any, cluster: Any) -> None:
     before = world.essence()
 
     result = run(world, cluster)
@@ -152,7 +152,7 @@ def test_without_escrow_nothing_is_saved_and_that_is_said(world: Any, cluster: A
     ("state", "code"),
     [("hanging", "gate.undeterminable"), ("diverged", "gate.diverged"), ("newer", "gate.leader_not_primary")],
 )
-def test_a_closed_gate_touches_nothing(world: Any, cluster: Any, state: str, code: str) -> None:
+def test_a_refused_repair_touches_nothing(world: Any, cluster: Any, state: str, code: str) -> None:
     world.harm("torn", "box-2")
     world.harm(state, "box-3")
     before = world.essence()
@@ -177,7 +177,7 @@ def test_a_member_that_is_not_there_is_the_users_error(world: Any, cluster: Any)
 # --- an engine's plan is checked against the gates ---
 
 
-def test_a_plan_about_somebody_else_is_not_followed(world: Any, cluster: Any, monkeypatch: Any) -> None:
+def test_a_plan_for_another_member_is_rejected(world: Any, cluster: Any, monkeypatch: Any) -> None:
     world.harm("torn", "box-2")
     before = world.essence()
     monkeypatch.setattr(world.engine.hooks, "plan", lambda **_: RepairPlan(()))

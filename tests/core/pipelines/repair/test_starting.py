@@ -56,7 +56,7 @@ def fenced() -> ToyWorld:
     return world
 
 
-def test_what_cannot_be_told_yet_is_looked_at_again(fenced: ToyWorld) -> None:
+def test_an_undeterminable_member_is_checked_again(fenced: ToyWorld) -> None:
     clock = Waking(fenced, 3)
 
     result = run(fenced, clock)
@@ -67,7 +67,7 @@ def test_what_cannot_be_told_yet_is_looked_at_again(fenced: ToyWorld) -> None:
     assert clock.slept == 6
 
 
-def test_what_can_never_be_told_is_refused_within_a_minute(fenced: ToyWorld) -> None:
+def test_a_member_that_stays_undeterminable_is_refused_within_a_minute(fenced: ToyWorld) -> None:
     clock = Waking(fenced, 1000)
 
     with pytest.raises(Refused, match="cannot tell which member has the latest data"):
@@ -77,7 +77,7 @@ def test_what_can_never_be_told_is_refused_within_a_minute(fenced: ToyWorld) -> 
     assert 58 <= clock.slept <= 62
 
 
-def test_where_nothing_was_left_nobody_waits() -> None:
+def test_without_a_dead_run_there_is_no_wait() -> None:
     world = ToyWorld("hanging")
     clock = Waking(world, 1)
 

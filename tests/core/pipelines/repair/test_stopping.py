@@ -44,7 +44,7 @@ def told(world: ToyWorld, kind: type[E]) -> list[E]:
     return [event for event in world.reporter.events if isinstance(event, kind)]
 
 
-def test_it_is_stopped_read_and_let_go_again(hanging: ToyWorld) -> None:
+def test_a_hung_server_is_stopped_read_and_released(hanging: ToyWorld) -> None:
     report = look(hanging)
 
     assert hanging.kubernetes.writes.count(FENCING) == 2
@@ -57,7 +57,7 @@ def test_it_is_stopped_read_and_let_go_again(hanging: ToyWorld) -> None:
     assert "while box-3 was stopped: box-1 holds all there is" in hanging.reporter.steps()
 
 
-def test_of_one_that_hangs_again_is_told_what_was_read(hanging: ToyWorld) -> None:
+def test_a_server_that_hangs_again_is_reported_with_what_was_read(hanging: ToyWorld) -> None:
     hanging.servers.stubborn.add("box-3")
 
     report = look(hanging)
@@ -67,7 +67,7 @@ def test_of_one_that_hangs_again_is_told_what_was_read(hanging: ToyWorld) -> Non
     assert (hanging.fences, hanging.unfinished) == ("box-9", False)
 
 
-def test_nor_is_it_treated(hanging: ToyWorld) -> None:
+def test_a_server_that_hangs_again_is_not_repaired(hanging: ToyWorld) -> None:
     hanging.servers.stubborn.add("box-3")
     before = hanging.essence()
 
@@ -89,7 +89,7 @@ def test_where_all_can_be_read_nobody_is_stopped(world: ToyWorld) -> None:
     assert (world.kubernetes.writes, world.approval.plans) == ([], [])
 
 
-def test_who_does_not_agree_has_the_plan_and_the_report(hanging: ToyWorld) -> None:
+def test_without_approval_the_plan_and_the_report_are_still_returned(hanging: ToyWorld) -> None:
     hanging.approval.answer = False
     before = hanging.picture()
 
@@ -110,7 +110,7 @@ def test_an_engine_that_cannot_says_so_once() -> None:
     assert [event.code for event in told(hanging, Warned)] == ["triage.no_stop"]
 
 
-def test_what_must_not_be_stopped_is_not_and_the_report_is_still_there(hanging: ToyWorld) -> None:
+def test_a_server_that_must_not_be_stopped_is_left_running_and_reported(hanging: ToyWorld) -> None:
     hanging.harm("hanging", "box-1")
     before = hanging.picture()
 
@@ -219,7 +219,7 @@ def _die(world: ToyWorld, error: type[BaseException], k: int) -> bool:
 
 
 @pytest.mark.parametrize("how", ["fails", "ctrl-c", "killed"])
-def test_at_every_call_it_is_let_go_or_one_command_lets_it_go(how: str) -> None:
+def test_after_a_failure_at_any_call_the_server_is_released_or_one_command_releases_it(how: str) -> None:
     error = {"fails": RunFailed, "ctrl-c": KeyboardInterrupt, "killed": Killed}[how]
     resumed = 0
     for k in itertools.count():

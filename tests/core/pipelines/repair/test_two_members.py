@@ -57,7 +57,7 @@ def undisturbed(_name: str) -> None:
     """Every call succeeds."""
 
 
-def test_what_must_wait_for_the_other_member_is_done_at_the_end(cluster: Any) -> None:
+def test_acts_that_wait_for_the_other_member_run_at_the_end(cluster: Any) -> None:
     world = sick()
 
     result = run(world, cluster)
@@ -131,7 +131,7 @@ def test_killed_at_every_call_undo_takes_back_or_names_what_ends_it(cluster: Any
             assert state(world) in (WELL, AS_IT_WAS), (k, fired)
 
 
-def test_what_cannot_be_done_at_the_end_either_stays_in_the_journal_until_it_can(cluster: Any) -> None:
+def test_acts_that_still_cannot_run_stay_in_the_journal(cluster: Any) -> None:
     world = sick()
 
     run(world, cluster, instance=2)

@@ -37,7 +37,7 @@ def stopped(world: Any, cluster: Any, killed: Any) -> Any:
     return world
 
 
-def test_nothing_unfinished_is_nothing_to_take_back(world: Any, cluster: Any) -> None:
+def test_without_an_unfinished_repair_there_is_nothing_to_undo(world: Any, cluster: Any) -> None:
     result = undo(world.engine, world.context(), cluster)
 
     assert (result.run, result.undone) == ("", ())
@@ -69,7 +69,7 @@ def test_another_runs_id_is_the_users_error(stopped: Any, cluster: Any) -> None:
     assert error.value.hint == "hasteward undo 0000000000000001 -e toy -c box -n db"
 
 
-def test_taking_back_is_tried_again_and_then_names_the_command(stopped: Any, cluster: Any) -> None:
+def test_a_failed_undo_is_retried_and_then_names_the_command(stopped: Any, cluster: Any) -> None:
     def refuse(name: str) -> None:
         if name == "replace configmaps":
             raise DependencyError("the API is away")

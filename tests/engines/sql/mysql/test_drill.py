@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 
 @pytest.mark.usefixtures("shop")
-def test_all_that_a_server_can_hold_comes_back_and_is_verified(steward: Any) -> None:
+def test_every_kind_of_object_is_restored_and_verified(steward: Any) -> None:
     steward.backup()
 
     result = steward.verify()

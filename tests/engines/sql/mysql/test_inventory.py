@@ -99,7 +99,7 @@ def test_only_values_that_no_dump_determines_are_left_out(
     assert (differs(b"('x',2);\n"), differs(b"('y',1);\n")) == (compared, True)
 
 
-def test_a_negative_zero_is_zero_but_not_in_a_text() -> None:
+def test_a_negative_zero_equals_zero_except_in_text() -> None:
     stored, number, text = (
         table(b"`a` double", b"`b` text") + b"INSERT INTO `t` VALUES (%b,'(%b)');\n" % pair
         for pair in ((b"-0", b"-0"), (b"0", b"-0"), (b"-0", b"0"))

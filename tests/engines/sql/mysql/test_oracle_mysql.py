@@ -148,7 +148,7 @@ def test_accounts_without_a_host_and_views_over_what_was_dropped_come_back(
     mysql.sql(f"{caught.value.hint.partition(': ')[2]}; DROP USER ''@'', one@''; DROP SERVER far")
 
 
-def test_an_account_whose_plugin_the_server_lacks_is_named_and_costs_no_other(
+def test_an_account_whose_plugin_is_missing_is_reported_and_the_others_are_restored(
     mysql: MySQL, steward: Any
 ) -> None:
     """Stands in for mysql_native_password on MySQL 9, where such an account cannot be created."""

@@ -73,7 +73,7 @@ def by_the_raw_tool(source: Any, target: Any) -> dict[str, str]:
     return objects(target)
 
 
-class Ways:
+class Copies:
     """One source, copied three ways: by the raw tools, by hasteward into an empty server, and over
     live data.
     """
@@ -113,10 +113,10 @@ class Ways:
 
 
 @pytest.fixture(scope="module")
-def ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ways]:
+def ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Copies]:
     secret = tmp_path_factory.mktemp("ways") / "secret"
     secret.write_text(standalone_kit.PASSWORD)
-    made = Ways(secret)
+    made = Copies(secret)
     yield made
     made.stop()
 
@@ -128,7 +128,7 @@ def of(name: str, found: dict[str, str]) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("name", INPUTS)
-def test_an_empty_server_gets_what_the_raw_tool_brings_and_more(ways: Ways, name: str) -> None:
+def test_an_empty_server_gets_what_the_raw_tool_brings_and_more(ways: Copies, name: str) -> None:
     before = of(name, ways.before)
     assert before
     ours = differences(before, of(name, ways.into_empty))
@@ -137,25 +137,25 @@ def test_an_empty_server_gets_what_the_raw_tool_brings_and_more(ways: Ways, name
 
 
 @pytest.mark.parametrize("name", INPUTS)
-def test_live_schemas_are_replaced_by_the_same(ways: Ways, name: str) -> None:
+def test_live_schemas_are_replaced_by_the_same(ways: Copies, name: str) -> None:
     ours = differences(of(name, ways.before), of(name, ways.over_live))
     assert set(ours) <= LOST, ours
 
 
-def test_accounts_roles_and_their_rights_are_the_same(ways: Ways) -> None:
+def test_accounts_roles_and_their_rights_are_the_same(ways: Copies) -> None:
     assert differences(ways.users, ways.users_there) == {}
     assert differences(ways.users, ways.users_after) == {}
 
 
-def test_the_backup_is_verified(ways: Ways) -> None:
+def test_the_backup_is_verified(ways: Copies) -> None:
     assert (ways.verified.result, ways.verified.differences) == ("verified", ())
 
 
-def test_an_undo_brings_back_what_was_there(ways: Ways) -> None:
+def test_an_undo_brings_back_what_was_there(ways: Copies) -> None:
     assert set(ways.undone) <= LOST, ways.undone
 
 
-def test_what_cannot_be_made_again_is_named(ways: Ways) -> None:
+def test_what_cannot_be_made_again_is_named(ways: Copies) -> None:
     assert "dump.broken_views" in ways.said
 
 
@@ -177,7 +177,7 @@ CREATE ROLE low; CREATE ROLE high; GRANT low TO high; GRANT SELECT, DELETE ON ag
 """
 
 
-def test_an_aged_schema_comes_back_to_the_letter_but_for_a_trigger_that_no_server_takes(
+def test_an_aged_schema_is_restored_exactly_except_for_a_trigger_that_no_server_accepts(
     mariadb: Any, steward: Any
 ) -> None:
     try:

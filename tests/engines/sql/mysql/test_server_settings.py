@@ -101,7 +101,7 @@ def test_a_user_who_could_not_create_the_programs_of_others_again_drops_none(
         mariadb.sql("DROP DATABASE s; DROP USER adm@localhost")
 
 
-def test_one_grant_that_fails_is_named_and_costs_no_other(shop: Any, steward: Any) -> None:
+def test_a_failing_grant_is_reported_and_the_others_are_applied(shop: Any, steward: Any) -> None:
     """A grant on a table that is not restored cannot be recreated; the next run reports that too."""
     before = shop.sql("SHOW GRANTS FOR reader; SHOW GRANTS FOR 'clerk'@'%'").splitlines()
     steward.backup()
@@ -129,7 +129,7 @@ def test_a_replica_that_can_be_written_to_is_not_restored_into(shop: Any, stewar
     assert "--force" in caught.value.hint
 
 
-def test_a_volume_that_was_formatted_and_names_in_small_letters_are_no_obstacle(tmp_path: Path) -> None:
+def test_lost_and_found_and_lower_case_table_names_are_supported(tmp_path: Path) -> None:
     """Jira and migrated servers use lower_case_table_names; every new ext4 volume has `lost+found`."""
     server = standalone_kit.MariaDB(
         Path(tempfile.mkdtemp(prefix="hsl-")), options=("--lower-case-table-names=1", "--log-bin=log")

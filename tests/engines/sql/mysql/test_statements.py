@@ -44,7 +44,9 @@ def test_a_session_sets_only_what_the_server_sets_otherwise() -> None:
         ([SEES_ALL, "REVOKE SELECT ON `pay`.* FROM `b`@`localhost`"], ["REVOKE SELECT ON `pay`.*"]),
     ],
 )
-def test_who_sees_less_than_everything_is_told_what_is_missing(grants: list[str], missing: list[str]) -> None:
+def test_an_account_with_too_few_privileges_is_told_which_are_missing(
+    grants: list[str], missing: list[str]
+) -> None:
     assert missing_rights(grants)[: len(missing) or 1] == missing
 
 
@@ -68,7 +70,7 @@ def test_a_default_role_of_mysql_is_set_after_it_was_granted() -> None:
     )
 
 
-def test_rights_of_everybody_are_revoked_and_not_dropped() -> None:
+def test_privileges_of_public_are_revoked_and_not_dropped() -> None:
     assert drop_sql(["a@b@%", "reader", "PUBLIC"]) == [
         "DROP USER IF EXISTS `a@b`@`%`",
         "DROP ROLE IF EXISTS `reader`",
@@ -81,7 +83,7 @@ def view(name: str, text: str, definer: str = "`root`@`localhost`", lost: str = 
     return View(name, create, "utf8mb4", "utf8mb4_general_ci", lost)
 
 
-def test_views_come_after_those_in_their_from_and_one_of_somebody_gone_is_given_back_last() -> None:
+def test_views_are_ordered_by_dependency_and_a_missing_definer_is_restored_last() -> None:
     his = view("his", "select 1 AS `x`", "`gone`@`%`")
     top = view("a", "select `his`.`x` AS `b` from (`his` join `s`.`b` on(1))")
     found = in_order("s", [top, view("b", "select 2 AS `a`"), his])
@@ -154,7 +156,7 @@ INSERT INTO `plain` (`id`, `row_end`) VALUES (1,SAME);
 """.replace(b" ON ", b" @@session.system_versioning_insert_history=1 ")
 
 
-def test_a_row_that_is_valid_stays_so_where_time_ends_later_and_no_other_value_changes() -> None:
+def test_a_current_row_stays_current_where_the_end_of_time_is_later_and_no_other_value_changes() -> None:
     old, new = b"'2038-01-19 03:14:07.999999'", b"'2106-02-07 06:28:15.999999'"
     marked = WITH_HISTORY.replace(b"SAME", old)
     dump = marked.replace(b",END", b"," + old)

@@ -40,5 +40,5 @@ def script(folder: Path) -> str:
 
 
 @pytest.mark.timeout(900)
-def test_what_the_databases_own_tools_bring_back_is_brought_back(oracle: Any) -> None:
+def test_a_restore_matches_pg_dumpall(oracle: Any) -> None:
     assert oracle.compare(script(INPUTS)) == ""

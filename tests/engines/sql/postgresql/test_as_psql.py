@@ -144,7 +144,7 @@ def test_options_that_only_a_superuser_may_give_are_named_at_backup(clean: Postg
     ]
 
 
-def test_a_table_lies_where_it_lay(clean: Postgres, keeper: Any) -> None:
+def test_a_table_keeps_its_tablespace(clean: Postgres, keeper: Any) -> None:
     """Also if it is in pg_default while its database has another default tablespace."""
     clean.psql(
         "SET allow_in_place_tablespaces = on; CREATE TABLESPACE fast LOCATION '';"

@@ -43,7 +43,7 @@ ALTER ROLE ALL SET statement_timeout TO '1h';
 """
 
 
-def test_all_that_a_server_can_hold_comes_back_and_is_verified(clean: Any, keeper: Any) -> None:
+def test_every_kind_of_object_is_restored_and_verified(clean: Any, keeper: Any) -> None:
     clean.fill()
     clean.psql(REWRITTEN)
     keeper.backup()

@@ -31,7 +31,7 @@ def test_a_section_of_one_long_transaction_is_fed_in_short_ones() -> None:
     assert normalized_rights(fed.encode()).decode() == fed
 
 
-def test_who_grants_on_reaches_the_schema_before_or_the_owner_does_it() -> None:
+def test_a_grantor_gets_access_to_the_schema_first_or_the_owner_grants_instead() -> None:
     by_other = (
         'SET LOCAL SESSION AUTHORIZATION "p"; GRANT SELECT ON TABLE s.t TO "q"; RESET SESSION AUTHORIZATION;'
     )
@@ -50,7 +50,7 @@ def test_a_section_with_a_name_of_several_lines_stays_as_it_is() -> None:
     assert normalized_rights(text) == text
 
 
-def test_a_role_granted_by_who_needed_no_right_to_is_granted_by_the_superuser_since_16() -> None:
+def test_since_16_the_superuser_grants_a_role_whose_grantor_had_no_admin_option() -> None:
     row: dict[str, Any] = {"role": "r", "member": "m", "grantor": "g", "admin": False}
     old, new = {**row, "inherit": None, "set": None}, {**row, "inherit": True, "set": True}
 

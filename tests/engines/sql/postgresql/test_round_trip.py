@@ -212,7 +212,7 @@ def local_only() -> Iterator[Postgres]:
     server.stop()
 
 
-def test_the_role_that_loads_comes_in_by_whatever_door_is_open(local_only: Postgres, keep: Any) -> None:
+def test_the_loading_role_connects_by_whichever_method_is_allowed(local_only: Postgres, keep: Any) -> None:
     keeper = keep(local_only)
     keeper.options["secret_file"] = None
     keeper.backup()
@@ -232,7 +232,7 @@ def test_the_role_that_loads_comes_in_by_whatever_door_is_open(local_only: Postg
     keeper.restore(as_superuser=True)
 
 
-def test_who_cannot_see_everything_makes_no_backup(app: Postgres, keeper: Any, tmp_path: Path) -> None:
+def test_a_user_who_cannot_see_everything_makes_no_backup(app: Postgres, keeper: Any, tmp_path: Path) -> None:
     app.psql("ALTER ROLE app PASSWORD 'not-a-secret'")
     (tmp_path / "clerk").write_text("not-a-secret")
     with pytest.raises(Refused, match="app is not a superuser"):
@@ -249,7 +249,7 @@ def test_who_cannot_see_everything_makes_no_backup(app: Postgres, keeper: Any, t
 
 def test_the_password_is_in_no_argument(app: Postgres, keeper: Any) -> None:
     """Arguments are visible in ``ps`` and in the API server's audit log."""
-    keeper.host = Noting(keeper.host)
+    keeper.host = RecordingHost(keeper.host)
     keeper.backup()
     keeper.restore()
 
@@ -259,7 +259,7 @@ def test_the_password_is_in_no_argument(app: Postgres, keeper: Any) -> None:
 
 
 @dataclasses.dataclass
-class Noting:
+class RecordingHost:
     """A host that records the commands it runs."""
 
     inner: Any
@@ -282,7 +282,7 @@ class Noting:
 # --- what must not be saved, or replaced ------------------------------------------------------------------
 
 
-def test_a_server_as_it_was_made_is_no_backup(postgres: Postgres, keeper: Any) -> None:
+def test_an_empty_server_makes_no_backup(postgres: Postgres, keeper: Any) -> None:
     """The dump program succeeds on an empty server, but the result would be useless as a backup."""
     with pytest.raises(Refused, match="no user database and no tables") as caught:
         keeper.backup()
@@ -352,13 +352,13 @@ def test_a_disk_that_is_too_small_is_refused_and_one_that_cannot_be_read_takes_f
     assert any("FORCED past" in note for note in keeper.approval.plans[-1].notes)
 
 
-def test_a_server_that_becomes_another_meanwhile_is_not_swapped(app: Postgres, keeper: Any) -> None:
+def test_a_server_whose_identity_changes_meanwhile_is_not_swapped(app: Postgres, keeper: Any) -> None:
     keeper.backup()
     app.psql("DELETE FROM t", "app")
 
     def become(argv: Sequence[str]) -> None:
         if any("hasteward_new" in word for word in argv):
-            keeper.host.inner = Another(inner)
+            keeper.host.inner = OtherIdentity(inner)
 
     inner = keeper.host
     keeper.host = Watched(inner, become)
@@ -368,7 +368,7 @@ def test_a_server_that_becomes_another_meanwhile_is_not_swapped(app: Postgres, k
 
 
 @dataclasses.dataclass
-class Another:
+class OtherIdentity:
     """The same host, with a server that reports a different identity."""
 
     inner: Any

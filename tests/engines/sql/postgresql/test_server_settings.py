@@ -77,7 +77,7 @@ def test_a_value_stays_within_its_quotes() -> None:
         ("ERROR:  53100: Datei konnte nicht erweitert werden", "give the server more disk space"),
     ],
 )
-def test_an_error_of_the_surroundings_says_what_to_provide(said: str, hint: str) -> None:
+def test_an_environment_error_says_what_to_provide(said: str, hint: str) -> None:
     assert what_to_provide(said, "SET").startswith(hint)
     assert not is_of_rights(said)
 

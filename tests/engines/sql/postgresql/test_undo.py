@@ -235,7 +235,7 @@ def test_a_restore_that_dies_is_taken_back_by_undo(spoilt: Postgres, keeper: Any
     assert die_in_a_restore(spoilt, keeper, (9, 21)) == {OLD, NEW}
 
 
-def test_what_dies_under_a_free_name_is_closed_and_removed_by_undo_or_the_next_run(
+def test_a_killed_restore_under_a_free_name_is_closed_and_removed_by_undo_or_the_next_run(
     spoilt: Postgres, keeper: Any
 ) -> None:
     spoilt.psql("DROP DATABASE app")
