@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import ast
+import pkgutil
 import re
 from pathlib import Path
 
 import hasteward
+from hasteward.deprecated import RENAMED
 
 ROOT = Path(__file__).parents[2]
 SOURCE = Path(hasteward.__file__).read_text(encoding="utf-8")
@@ -15,10 +17,16 @@ SOURCE = Path(hasteward.__file__).read_text(encoding="utf-8")
 def test_a_type_checker_and_a_program_find_the_same_under_each_name() -> None:
     pairs = {name: home for home, name in re.findall(r"from hasteward\.(\S+) import \w+ as (\w+)", SOURCE)}
 
-    assert set(pairs) == set(hasteward.__all__) - {"__version__"}
+    assert set(pairs) == set(hasteward.HOMES)
     for name, home in pairs.items():
         module = __import__(f"hasteward.{home}", fromlist=[name])
         assert getattr(hasteward, name) is getattr(module, name)
+
+
+def test_a_renamed_class_is_also_found_under_its_old_name() -> None:
+    for old, new in RENAMED.items():
+        assert pkgutil.resolve_name(old) is pkgutil.resolve_name(new)
+    assert {"Order", "HealRequest"} <= set(hasteward.__all__)
 
 
 def test_engines_import_from_nowhere_else_in_core() -> None:

@@ -2,7 +2,7 @@
 
 Everything that an engine is written with comes from here; `hasteward.testing` has what it is tested with::
 
-    from hasteward import Capability, EngineInfo, EngineSpec, Supported, hookimpl
+    from hasteward import Capability, EngineInfo, EngineSpec, hookimpl
 
 Each name is documented in its own module (see `_HOMES`). Engines import from nowhere else in core.
 """
@@ -13,7 +13,7 @@ import importlib
 import sys
 from typing import TYPE_CHECKING, Any
 
-from hasteward.deprecated import Finder
+from hasteward.deprecated import RENAMED, Finder
 
 if TYPE_CHECKING:
     from hasteward.domain.capability import Capability as Capability
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from hasteward.domain.events import StepDone as StepDone
     from hasteward.domain.events import Warned as Warned
     from hasteward.domain.identity import Identity as Identity
-    from hasteward.domain.inventory import Thing as Thing
+    from hasteward.domain.inventory import DumpObject as DumpObject
     from hasteward.domain.manifest import Manifest as Manifest
     from hasteward.domain.manifest import Section as Section
     from hasteward.domain.option import Kind as Kind
@@ -105,7 +105,7 @@ if TYPE_CHECKING:
     from hasteward.kit.programs import check_programs as check_programs
     from hasteward.kit.reading import attempt as attempt
     from hasteward.kit.reading import short as short
-    from hasteward.kit.scratch import Quarters as Quarters
+    from hasteward.kit.scratch import ScratchLocation as ScratchLocation
     from hasteward.kit.sections import SectionWriter as SectionWriter
     from hasteward.kit.sections import require_end as require_end
     from hasteward.kit.small_file import read_small as read_small
@@ -128,8 +128,8 @@ if TYPE_CHECKING:
     from hasteward.ports.context import DumpProof as DumpProof
     from hasteward.ports.context import DumpSink as DumpSink
     from hasteward.ports.context import EngineContext as EngineContext
+    from hasteward.ports.context import HealRequest as HealRequest
     from hasteward.ports.context import NativeOutcome as NativeOutcome
-    from hasteward.ports.context import Order as Order
     from hasteward.ports.context import PutBack as PutBack
     from hasteward.ports.context import RestoreOptions as RestoreOptions
     from hasteward.ports.context import RestoreOutcome as RestoreOutcome
@@ -172,7 +172,7 @@ _HOMES = {
     # arguments and results of hooks
     "domain.cluster": "ClusterRef",
     "ports.context": (
-        "Captures Depth DumpOptions DumpProof DumpSink EngineContext NativeOutcome Order PutBack "
+        "Captures Depth DumpOptions DumpProof DumpSink EngineContext NativeOutcome HealRequest PutBack "
         "RestoreOptions RestoreOutcome RestoreSource SectionBytes"
     ),
     "ports.host": "HostRef Place",
@@ -192,9 +192,9 @@ _HOMES = {
     "kit.programs": "check_programs",
     # a restore drill
     "ports.drill": "DrillOptions Inventory Rewording ScratchServer",
-    "domain.inventory": "Thing",
+    "domain.inventory": "DumpObject",
     "kit.drill": "ServerKind helper_like in_a_pod on_this_machine",
-    "kit.scratch": "Quarters",
+    "kit.scratch": "ScratchLocation",
     # the answer of triage
     "domain.report": "Assessment Authority Branch Diagnosis Health Remediation Severity TriageReport",
     # plans, and the execution of a repair
@@ -228,11 +228,14 @@ _HOMES = {
 }
 #: the same by name
 HOMES = {name: home for home, names in _HOMES.items() for name in names.split()}
-__all__ = ["__version__", *HOMES]  # noqa: PLE0604 - strings, made from the one list above
+_OLD_NAMES = [old.rpartition(".")[2] for old in RENAMED if old.count(".") == 1]
+__all__ = ["__version__", *HOMES, *_OLD_NAMES]  # noqa: PLE0604 - strings, made from the lists above
 
 
 def __getattr__(name: str) -> Any:
     """Load a name when it is asked for: ``hasteward --version`` needs none of them."""
+    if renamed := RENAMED.get(f"{__name__}.{name}"):
+        name = renamed.rpartition(".")[2]
     if name not in HOMES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     found = getattr(importlib.import_module(f"hasteward.{HOMES[name]}"), name)

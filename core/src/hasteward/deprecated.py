@@ -7,6 +7,15 @@ import sys
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
+#: old name of a class -> the name that it has now; both in full
+RENAMED = {
+    "hasteward.Order": "hasteward.HealRequest",
+    "hasteward.Quarters": "hasteward.ScratchLocation",
+    "hasteward.Thing": "hasteward.DumpObject",
+    "hasteward.kit.steps.Deed": "hasteward.StepHandler",
+    "hasteward.kit.steps.Deeds": "hasteward.kit.steps.StepHandlers",
+    "hasteward.ports.context.Order": "hasteward.HealRequest",
+}
 #: old name -> the module that it is now, or the modules that have its names now; all below ``hasteward``
 MOVED = {
     "adapters.notices.http": "builtin.notices.http",

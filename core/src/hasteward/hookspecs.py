@@ -40,8 +40,8 @@ if TYPE_CHECKING:
         DumpProof,
         DumpSink,
         EngineContext,
+        HealRequest,
         NativeOutcome,
-        Order,
         PutBack,
         RestoreOptions,
         RestoreOutcome,
@@ -229,7 +229,7 @@ class EngineSpec(PluginSpec):
         raise NotImplementedError
 
     @hookspec
-    def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+    def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Execute the acts in ``order.journal``, or undo them. `hasteward.walk` does this, given a handler
         for each kind of act.
 

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from hasteward.domain.inventory import Thing, differences
+from hasteward.domain.inventory import DumpObject, differences
 
 
 def test_objects_created_or_dropped_during_the_dump_may_be_missing() -> None:
-    stored = {"role a": Thing(1), "role b": Thing(2, sure=False), "role c": Thing(3, sure=False)}
+    stored = {
+        "role a": DumpObject(1),
+        "role b": DumpObject(2, sure=False),
+        "role c": DumpObject(3, sure=False),
+    }
 
-    assert list(differences(stored, {"role c": Thing(3)})) == ["role a is missing"]
+    assert list(differences(stored, {"role c": DumpObject(3)})) == ["role a is missing"]
 
 
 def test_each_difference_is_named_and_what_is_the_same_is_not() -> None:
-    stored = {"a": Thing(1, 5), "b": Thing(2, 5), "c": Thing(3, 5)}
-    restored = {"a": Thing(1, 5), "b": Thing(2, 4), "c": Thing(9, 5), "d": Thing(4)}
+    stored = {"a": DumpObject(1, 5), "b": DumpObject(2, 5), "c": DumpObject(3, 5)}
+    restored = {"a": DumpObject(1, 5), "b": DumpObject(2, 4), "c": DumpObject(9, 5), "d": DumpObject(4)}
 
     assert list(differences(stored, restored)) == [
         "b: 4 instead of 5",

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.domain.identity import Identity, Kinship, describe, from_tag, kinship, to_tag
+from hasteward.domain.identity import Identity, IdentityMatch, describe, from_tag, kinship, to_tag
 from hasteward.domain.latest import Latest, latest
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward.domain.shrink import usual_size
@@ -44,7 +44,7 @@ def number(got: Latest) -> int | None:
 def test_another_clusters_newer_snapshot_is_left_alone(data: Reading[bool]) -> None:
     got = chosen(entries("system=1", "system=1", "system=2"), "system=1", data)
 
-    assert (number(got), got.kin, int(got.newest.snapshot.id, 16)) == (1, Kinship.SAME, 2)
+    assert (number(got), got.kin, int(got.newest.snapshot.id, 16)) == (1, IdentityMatch.SAME, 2)
 
 
 def test_one_identifier_that_agrees_is_enough() -> None:
@@ -63,7 +63,7 @@ def test_a_copy_of_the_cluster_is_not_the_cluster() -> None:
 def test_a_recreated_cluster_takes_the_newest_snapshot_of_its_name() -> None:
     got = chosen(entries("system=1", "system=2"), "system=3", EMPTY)
 
-    assert (number(got), got.kin) == (1, Kinship.OTHER)
+    assert (number(got), got.kin) == (1, IdentityMatch.OTHER)
 
 
 def test_a_cluster_with_data_takes_no_foreign_snapshot_unless_forced() -> None:
@@ -85,8 +85,8 @@ def test_old_snapshots_without_identity_go_by_their_name() -> None:
 
 
 def test_incomparable_identities_do_not_match() -> None:
-    assert kinship({"a": "1"}, {"b": "1"}) is Kinship.UNKNOWN
-    assert kinship({}, {}) is Kinship.UNKNOWN
+    assert kinship({"a": "1"}, {"b": "1"}) is IdentityMatch.UNKNOWN
+    assert kinship({}, {}) is IdentityMatch.UNKNOWN
 
 
 def test_a_tag_holds_whatever_an_engine_answers() -> None:
@@ -113,16 +113,16 @@ def test_where_there_is_no_snapshot_there_is_no_latest() -> None:
 @pytest.mark.parametrize(
     ("stored", "data", "taken", "kin", "unsure"),
     [
-        (("system=2",), EMPTY, 0, Kinship.OTHER, False),
-        (("system=2",), SILENT, 0, Kinship.OTHER, True),
-        (("system=2",), FULL, None, Kinship.OTHER, False),
-        (("", "system=2"), FULL, 0, Kinship.UNKNOWN, False),
-        (("uid=a", "system=2"), FULL, 0, Kinship.UNKNOWN, False),
-        (("system=1&uid=z", "system=2"), FULL, 0, Kinship.SAME, False),
+        (("system=2",), EMPTY, 0, IdentityMatch.OTHER, False),
+        (("system=2",), SILENT, 0, IdentityMatch.OTHER, True),
+        (("system=2",), FULL, None, IdentityMatch.OTHER, False),
+        (("", "system=2"), FULL, 0, IdentityMatch.UNKNOWN, False),
+        (("uid=a", "system=2"), FULL, 0, IdentityMatch.UNKNOWN, False),
+        (("system=1&uid=z", "system=2"), FULL, 0, IdentityMatch.SAME, False),
     ],
 )
 def test_the_answer_says_whose_the_snapshot_is_and_which_is_the_newest_of_all(
-    stored: tuple[str, ...], data: Reading[bool], taken: int | None, kin: Kinship, unsure: bool
+    stored: tuple[str, ...], data: Reading[bool], taken: int | None, kin: IdentityMatch, unsure: bool
 ) -> None:
     found = entries(*stored)
 
@@ -136,14 +136,18 @@ def test_a_restored_cluster_takes_the_snapshots_of_its_origin_and_says_that_they
 
     got = latest(found, wanted, Identity({"system": "3"}, FULL), force=False, origin={"system": "1"})
 
-    assert got == Latest(found[1], Kinship.OTHER, found[0])
+    assert got == Latest(found[1], IdentityMatch.OTHER, found[0])
 
 
 @pytest.mark.parametrize(
     ("other", "kin"),
-    [("a=1&b=2&c=9", Kinship.SAME), ("a=1&b=9", Kinship.CHANGED), ("a=9&b=9", Kinship.OTHER)],
+    [
+        ("a=1&b=2&c=9", IdentityMatch.SAME),
+        ("a=1&b=9", IdentityMatch.CHANGED),
+        ("a=9&b=9", IdentityMatch.OTHER),
+    ],
 )
-def test_identities_are_compared_by_the_identifiers_that_both_have(other: str, kin: Kinship) -> None:
+def test_identities_are_compared_by_the_identifiers_that_both_have(other: str, kin: IdentityMatch) -> None:
     assert kinship({"a": "1", "b": "2", "d": "4"}, from_tag(other)) is kin
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from drills import Drills
 
-from hasteward.domain.inventory import Thing
+from hasteward.domain.inventory import DumpObject
 from hasteward_lab.lab import Lab
 from hasteward_vault.facts.entries import RaftInventory, encoded
 
@@ -22,7 +22,9 @@ def test_entries_are_read_however_they_come() -> None:
         for at in range(0, len(data), size):
             inventory.write(memoryview(data)[at : at + size])
 
-        assert inventory.things() == {f"entry {key.decode()}": Thing(hash(value)) for key, value in entries}
+        assert inventory.things() == {
+            f"entry {key.decode()}": DumpObject(hash(value)) for key, value in entries
+        }
 
 
 @pytest.mark.servers

@@ -35,7 +35,7 @@ class Identity:
         return isinstance(self.data, Known) and not self.data.value
 
 
-class Kinship(StrEnum):
+class IdentityMatch(StrEnum):
     """How the identifiers of a snapshot relate to those of a cluster."""
 
     #: this cluster: all identifiers that both have are equal
@@ -48,14 +48,14 @@ class Kinship(StrEnum):
     UNKNOWN = "unknown"
 
 
-def kinship(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> Kinship:
+def kinship(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> IdentityMatch:
     """Compare the identifiers that both have."""
     equal = {cluster[kind] == snapshot[kind] for kind in cluster.keys() & snapshot.keys()}
     if not equal:
-        return Kinship.UNKNOWN
+        return IdentityMatch.UNKNOWN
     if equal == {True}:
-        return Kinship.SAME
-    return Kinship.CHANGED if True in equal else Kinship.OTHER
+        return IdentityMatch.SAME
+    return IdentityMatch.CHANGED if True in equal else IdentityMatch.OTHER
 
 
 def to_tag(identifiers: Mapping[str, str]) -> str:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 
 @dataclass(slots=True)
-class Thing:
+class DumpObject:
     """An object in a dump: a table's rows, a role, an index, a file.
 
     `digest` is the sum of the digests of its lines, so their order does not matter; it is comparable only
@@ -20,7 +20,7 @@ class Thing:
     sure: bool = True
 
 
-def differences(stored: Mapping[str, Thing], restored: Mapping[str, Thing]) -> Iterator[str]:
+def differences(stored: Mapping[str, DumpObject], restored: Mapping[str, DumpObject]) -> Iterator[str]:
     """What differs between the stored dump and the restored data, as text."""
     for name in dict.fromkeys((*stored, *restored)):
         was, now = stored.get(name), restored.get(name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from hasteward.domain.identity import Identity, Kinship, kinship
+from hasteward.domain.identity import Identity, IdentityMatch, kinship
 from hasteward.domain.reading import Unread
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, newest_proven
 
@@ -20,7 +20,7 @@ class Latest:
     """
 
     entry: SnapshotEntry | None
-    kin: Kinship
+    kin: IdentityMatch
     newest: SnapshotEntry
     unsure: bool = False
 
@@ -44,23 +44,23 @@ def latest(
         return None
     # a restored cluster uses the snapshots of its origin until it has one of its own
     for who, other in ((cluster, False), (Identity(origin or {}), True)):
-        for kin in (Kinship.SAME, Kinship.CHANGED):
+        for kin in (IdentityMatch.SAME, IdentityMatch.CHANGED):
             if own := _newest(found, wanted, who, kin):
-                return Latest(own, Kinship.OTHER if other else kin, newest)
+                return Latest(own, IdentityMatch.OTHER if other else kin, newest)
     whose = kinship(cluster.identifiers, newest.snapshot.identifiers)
     if cluster.empty or force:
         return Latest(newest, whose, newest)
     silent = newest_proven([one for one in found if not one.snapshot.identifiers], *wanted)
     if silent:
-        return Latest(silent, Kinship.UNKNOWN, newest)
+        return Latest(silent, IdentityMatch.UNKNOWN, newest)
     if isinstance(cluster.data, Unread):
         return Latest(newest, whose, newest, unsure=True)
-    nameless = _newest(found, wanted, cluster, Kinship.UNKNOWN)
-    return Latest(nameless, Kinship.UNKNOWN if nameless else whose, newest)
+    nameless = _newest(found, wanted, cluster, IdentityMatch.UNKNOWN)
+    return Latest(nameless, IdentityMatch.UNKNOWN if nameless else whose, newest)
 
 
 def _newest(
-    found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter], cluster: Identity, kin: Kinship
+    found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter], cluster: Identity, kin: IdentityMatch
 ) -> SnapshotEntry | None:
     mine = [one for one in found if kinship(cluster.identifiers, one.snapshot.identifiers) is kin]
     return newest_proven(mine, *wanted)

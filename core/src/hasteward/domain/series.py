@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 
-from hasteward.domain.identity import Kinship, kinship
+from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.tags import Snapshot
 
 #: a backup with less than this part of the size of another is much smaller
@@ -40,7 +40,8 @@ def _succession(clusters: Iterable[Sequence[Snapshot]]) -> Iterator[tuple[str, S
         before = [
             end
             for end in ends
-            if end.time < own[0].time and kinship(end.identifiers, own[0].identifiers) is not Kinship.SAME
+            if end.time < own[0].time
+            and kinship(end.identifiers, own[0].identifiers) is not IdentityMatch.SAME
         ]
         for one in own:
             fuller = [end for end in before if _lacks_data(one, end)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from statistics import median_low
 
-from hasteward.domain.identity import Kinship, kinship
+from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.series import SMALL
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 
@@ -29,7 +29,7 @@ def usual_size(
         for entry in found
         if entry.proven and wanted.matches(entry.snapshot) and entry.snapshot.id != but
     ]
-    kin = {Kinship.SAME, Kinship.CHANGED}
+    kin = {IdentityMatch.SAME, IdentityMatch.CHANGED}
     own = [one for one in earlier if kinship(identity or {}, one.identifiers) in kin]
     sizes = [one.size for one in own or earlier if one.size is not None]
     return median_low(sizes[:COMPARED]) if sizes else None

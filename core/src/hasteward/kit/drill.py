@@ -16,7 +16,7 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.units import size
 from hasteward.kit.admission import Provisions
 from hasteward.kit.helperpod import Helper
-from hasteward.kit.scratch import Quarters, scratch_folder
+from hasteward.kit.scratch import ScratchLocation, scratch_folder
 from hasteward.kit.scratch_pod import scratch_namespace, scratch_pod
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions, ScratchServer
@@ -41,7 +41,7 @@ class ServerKind:
     title: Callable[[Manifest], str]
     databases: str
     programs: Callable[[Manifest], str]
-    start: Callable[[EngineContext, ClusterRef, Manifest, DrillOptions, Quarters], ScratchServer]
+    start: Callable[[EngineContext, ClusterRef, Manifest, DrillOptions, ScratchLocation], ScratchServer]
     port: int
     as_root: bool = False
     takes_settings: bool = False

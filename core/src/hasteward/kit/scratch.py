@@ -42,7 +42,7 @@ rm -rf "$d"
 
 
 @dataclass(frozen=True, slots=True)
-class Quarters:
+class ScratchLocation:
     """Where a scratch server runs. It uses `folder` alone, and MUST write its process id to the file ``pid``
     there.
     """
@@ -54,7 +54,7 @@ class Quarters:
 @contextlib.contextmanager
 def scratch_folder(
     context: EngineContext, programs: str, room: int, *, as_root: bool = False
-) -> Iterator[Quarters]:
+) -> Iterator[ScratchLocation]:
     """A folder below TMPDIR. Raises Untried unless it has `room` bytes free, because a full disk would
     affect others.
 
@@ -70,7 +70,7 @@ def scratch_folder(
             # the prefix contains the folder, so that no other run mistakes these streams for its orphans
             place = HostRef((*prefix, "env", f"TMPDIR={folder}"), host.name, scratch=True)
             _check_room(context, place, folder, room)
-            yield Quarters(place, folder)
+            yield ScratchLocation(place, folder)
         finally:
             _end(context, guard, folder)
 

@@ -14,7 +14,7 @@ from dataclasses import replace
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.kit.helperpod import Helper, Scratch, end_helper, helper_pod, left_helpers
-from hasteward.kit.scratch import Quarters
+from hasteward.kit.scratch import ScratchLocation
 from hasteward.kit.streaming import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions
@@ -57,7 +57,7 @@ def scratch_namespace(options: DrillOptions) -> str:
 @contextlib.contextmanager
 def scratch_pod(
     context: EngineContext, options: DrillOptions, helper: Helper, room: int, sources: Sequence[str]
-) -> Iterator[Quarters]:
+) -> Iterator[ScratchLocation]:
     """Run the pod that `helper` describes, with a volume of `room` bytes. `sources` are the addresses of the
     source cluster's members, each as HOST:PORT. Raises Refused if one of them or the API server can be
     reached.
@@ -82,7 +82,7 @@ def scratch_pod(
     _create_policy(context, namespace)
     with helper_pod(context, namespace, helper) as pod:
         _check_isolated(context, pod, sources)
-        yield Quarters(pod, _FOLDER)
+        yield ScratchLocation(pod, _FOLDER)
 
 
 def _create_policy(context: EngineContext, namespace: str) -> None:

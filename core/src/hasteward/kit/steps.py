@@ -14,7 +14,7 @@ from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RELEASE, Act, ActState, Entry, Record
-from hasteward.ports.context import Direction, EngineContext, Order
+from hasteward.ports.context import Direction, EngineContext, HealRequest
 
 Memo = Mapping[str, str]
 
@@ -51,7 +51,7 @@ Deed = StepHandler
 Deeds = StepHandlers
 
 
-def walk(context: EngineContext, order: Order, deeds: StepHandlers) -> None:
+def walk(context: EngineContext, order: HealRequest, deeds: StepHandlers) -> None:
     """Execute the acts that are not done yet, or undo those that have begun. `deeds` has a handler for each
     kind.
 
@@ -71,7 +71,7 @@ def walk(context: EngineContext, order: Order, deeds: StepHandlers) -> None:
         _undo(context, order, deeds)
 
 
-def _execute(context: EngineContext, order: Order, handlers: StepHandlers) -> None:
+def _execute(context: EngineContext, order: HealRequest, handlers: StepHandlers) -> None:
     journal = order.journal
     for index, entry in enumerate(journal.record.entries):
         if entry.state in {ActState.DONE, ActState.RELEASED}:
@@ -95,7 +95,7 @@ def _execute(context: EngineContext, order: Order, handlers: StepHandlers) -> No
         context.reporter.emit(StepDone("heal", act.text))
 
 
-def _release(context: EngineContext, order: Order, handlers: StepHandlers, index: int) -> None:
+def _release(context: EngineContext, order: HealRequest, handlers: StepHandlers, index: int) -> None:
     """Undo an earlier act as part of the repair, for example delete the helper pod or remove the fence."""
     journal = order.journal
     act = journal.record.entries[index].act
@@ -120,7 +120,7 @@ def _entry_to_release(record: Record, act: Act) -> tuple[int, Entry]:
     )
 
 
-def _undo(context: EngineContext, order: Order, handlers: StepHandlers) -> None:
+def _undo(context: EngineContext, order: HealRequest, handlers: StepHandlers) -> None:
     journal = order.journal
     barrier = journal.record.point_of_no_return
     if barrier is not None:
@@ -142,7 +142,7 @@ def _undo(context: EngineContext, order: Order, handlers: StepHandlers) -> None:
 
 
 def _undo_act(
-    context: EngineContext, order: Order, handlers: StepHandlers, index: int, *, changed: bool
+    context: EngineContext, order: HealRequest, handlers: StepHandlers, index: int, *, changed: bool
 ) -> None:
     """Undo one act, with retries, so that a network error does not leave a cluster half fenced.
 

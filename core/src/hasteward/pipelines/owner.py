@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
-from hasteward.domain.identity import Identity, Kinship, describe, kinship
+from hasteward.domain.identity import Identity, IdentityMatch, describe, kinship
 from hasteward.domain.latest import Latest, latest
 from hasteward.domain.plan import Plan
 from hasteward.domain.reading import Unread, why_not
@@ -90,21 +90,21 @@ class Owner:
         """Warn if the snapshot is not clearly of this cluster."""
         about = f"snapshot {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"
         match self._kin(taken):
-            case Kinship.SAME:
+            case IdentityMatch.SAME:
                 return
-            case Kinship.OTHER:
+            case IdentityMatch.OTHER:
                 code, text = (
                     "snapshot.other_cluster",
                     f"{about} is of another {self._cluster_and_differences(taken)}",
                 )
-            case Kinship.CHANGED:
+            case IdentityMatch.CHANGED:
                 code = "snapshot.changed_cluster"
                 differences = self._differences(taken)
                 text = f"{about} is of this {self.cluster} before it changed, or of a copy: {differences}"
-            case Kinship.UNKNOWN if taken.identifiers and isinstance(self.identity.data, Unread):
+            case IdentityMatch.UNKNOWN if taken.identifiers and isinstance(self.identity.data, Unread):
                 code = "snapshot.no_identity"
                 text = f"{self.cluster} could not be identified, so only its name links it to {about}"
-            case Kinship.UNKNOWN:
+            case IdentityMatch.UNKNOWN:
                 code = "snapshot.no_identity"
                 text = f"{about} does not identify its cluster; it is used because the name matches"
         context.reporter.emit(Warned(code, text))
@@ -114,7 +114,7 @@ class Owner:
         not be identified. The refusal comes after the engine's own gates, which usually know why the cluster
         does not answer.
         """
-        known = self._kin(taken) in {Kinship.SAME, Kinship.CHANGED} or not taken.identifiers
+        known = self._kin(taken) in {IdentityMatch.SAME, IdentityMatch.CHANGED} or not taken.identifiers
         if known or self.force or not isinstance(self.identity.data, Unread):
             return context
 
@@ -132,13 +132,13 @@ class Owner:
 
         def approve(plan: Plan) -> bool:
             agreed = context.approve(plan)
-            if agreed and self._kin(taken) is Kinship.OTHER:
+            if agreed and self._kin(taken) is IdentityMatch.OTHER:
                 lineage.remember(self.identity.identifiers, taken.identifiers)
             return agreed
 
         return replace(context, approve=approve)
 
-    def _kin(self, snapshot: Snapshot) -> Kinship:
+    def _kin(self, snapshot: Snapshot) -> IdentityMatch:
         return kinship(self.identity.identifiers, snapshot.identifiers)
 
     def _differences(self, snapshot: Snapshot) -> str:
@@ -155,9 +155,9 @@ class Owner:
         if newer.time <= entry.snapshot.time:
             return
         kin = self._kin(newer)
-        if kin is Kinship.OTHER:
+        if kin is IdentityMatch.OTHER:
             whose = "is of another cluster"
-        elif kin is Kinship.CHANGED:
+        elif kin is IdentityMatch.CHANGED:
             whose = "is of this cluster before it changed, or of a copy"
         elif newer.identifiers:
             whose = "has no identifier that can be compared with this cluster's"

@@ -288,7 +288,7 @@ class Direction(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class HealRequest:
     """What `heal` has to do. `journal` holds the acts and how far each has come, also those of an earlier
     process.
     """
@@ -296,3 +296,7 @@ class Order:
     journal: Journal
     captures: Captures
     direction: Direction = Direction.FORWARD
+
+
+#: the name in 0.1.0
+Order = HealRequest

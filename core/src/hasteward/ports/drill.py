@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Protocol, runtime_checkable
 
-from hasteward.domain.inventory import Thing
+from hasteward.domain.inventory import DumpObject
 from hasteward.ports.context import DumpProof, DumpSink, RestoreOutcome, RestoreSource
 
 
@@ -41,7 +41,7 @@ class Inventory(Protocol):
     def write(self, data: bytes | memoryview) -> None:
         """Read the next bytes; `data` is valid until this returns."""
 
-    def things(self) -> Mapping[str, Thing]:
+    def things(self) -> Mapping[str, DumpObject]:
         """Everything that the dump contains, by names that people recognise, with database and table."""
 
 

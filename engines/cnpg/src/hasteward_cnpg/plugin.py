@@ -28,10 +28,10 @@ if TYPE_CHECKING:
         DumpSink,
         EngineContext,
         FoundCluster,
+        HealRequest,
         Identity,
         Manifest,
         NativeOutcome,
-        Order,
         PutBack,
         Reading,
         RepairPlan,
@@ -199,7 +199,7 @@ class CnpgEngine(EngineSpec):
         return stop_plan(cluster, evidence, inputs, patience=context.tuning.heal_seconds)
 
     @hookimpl
-    def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+    def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Perform the steps in the journal."""
         from hasteward_cnpg.heal import heal
 

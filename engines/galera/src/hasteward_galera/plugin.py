@@ -25,9 +25,9 @@ if TYPE_CHECKING:
         DumpSink,
         EngineContext,
         FoundCluster,
+        HealRequest,
         Identity,
         Manifest,
-        Order,
         PutBack,
         Reading,
         RepairPlan,
@@ -139,7 +139,7 @@ class GaleraEngine(EngineSpec):
         return stop_outage(cluster, evidence, analyse(evidence), context.run.id)
 
     @hookimpl
-    def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+    def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Perform the steps, or undo them."""
         from hasteward_galera.heal import heal
 

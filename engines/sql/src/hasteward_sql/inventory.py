@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from hasteward import Thing
+from hasteward import DumpObject
 
 #: reads whole lines, and returns the incomplete last one
 Take = Callable[[bytes], bytes]
@@ -18,15 +18,15 @@ class LineInventory:
     """
 
     def __init__(self) -> None:
-        self._things: dict[str, Thing] = {}
-        self._thing = Thing()
+        self._things: dict[str, DumpObject] = {}
+        self._thing = DumpObject()
         self._take: Take = ignored
         self._rest: list[bytes] = [b""]
 
     def begin(self, kind: str, name: str) -> None:
         """Start a section."""
         self._finish()
-        self._thing = Thing()
+        self._thing = DumpObject()
         self._take = self._entered(kind, name)
 
     def write(self, data: bytes | memoryview) -> None:
@@ -36,7 +36,7 @@ class LineInventory:
         else:
             self._rest = [self._take(b"".join((*self._rest, data)))]
 
-    def things(self) -> Mapping[str, Thing]:
+    def things(self) -> Mapping[str, DumpObject]:
         """Each object by its name."""
         self._finish()
         return self._things
@@ -49,8 +49,8 @@ class LineInventory:
             self._take(b"".join((*self._rest, b"\n")))
         self._rest = [b""]
 
-    def _named(self, name: str) -> Thing:
-        return self._things.setdefault(name, Thing())
+    def _named(self, name: str) -> DumpObject:
+        return self._things.setdefault(name, DumpObject())
 
     def _text(self, data: bytes) -> bytes:
         """Add all lines to the digest of the current object."""

@@ -24,10 +24,10 @@ from hasteward import (
     InvalidInput,
     Inventory,
     Manifest,
-    Quarters,
     RestoreOutcome,
     RestoreSource,
     RunFailed,
+    ScratchLocation,
     ScratchServer,
     ServerKind,
     capture,
@@ -133,7 +133,7 @@ class VaultScratch:
     """Implements `hasteward.ScratchServer`. `keys` are the unseal keys from the time of the snapshot."""
 
     context: EngineContext
-    quarters: Quarters
+    quarters: ScratchLocation
     keys: tuple[str, ...]
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
@@ -195,7 +195,11 @@ def _entries(file: IO[bytes]) -> list[tuple[bytes, bytes]]:
 
 
 def start(
-    context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions, quarters: Quarters
+    context: EngineContext,
+    cluster: ClusterRef,
+    manifest: Manifest,
+    options: DrillOptions,
+    quarters: ScratchLocation,
 ) -> VaultScratch:
     """Start an empty server and initialise it. The restore replaces its data, including its own key."""
     del cluster, manifest, options

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
         DumpSink,
         EngineContext,
         FoundCluster,
+        HealRequest,
         Manifest,
-        Order,
         Reading,
         RepairPlan,
         RestoreOptions,
@@ -136,7 +136,7 @@ class VaultEngine(EngineSpec):
         return repair_plan(cluster, evidence, analyse(evidence), targets)
 
     @hookimpl
-    def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+    def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Perform the steps of a repair."""
         from hasteward_vault.heal import heal
 

@@ -3,7 +3,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from hasteward.builtin.check.damage import DamagedBackup, Lack, by_cluster, damaged
+from hasteward.builtin.check.damage import DamagedBackup, DamagedPart, by_cluster, damaged
 from hasteward.domain.snapshot import Snapshot, SnapshotTags, manifest_path
 
 FIRST = datetime(2026, 1, 2, tzinfo=UTC)
@@ -21,7 +21,7 @@ def _backup(day: int) -> list[Snapshot]:
     return [_snapshot("manifest", day), _snapshot("backup", day)]
 
 
-def _lacks(found: list[DamagedBackup]) -> list[tuple[str, Lack]]:
+def _lacks(found: list[DamagedBackup]) -> list[tuple[str, DamagedPart]]:
     return [(one.snapshot.id, one.lack) for one in found]
 
 
@@ -34,15 +34,15 @@ def test_each_backup_is_told_with_what_it_lacks_newest_first() -> None:
     other = _snapshot("backup", 5, proof="")
 
     assert _lacks(damaged([*there, other], ("backup1", "manifest2"), seen=["manifest4"])) == [
-        ("manifest4", Lack.SNAPSHOT),
-        ("backup3", Lack.MANIFEST),
-        ("backup2", Lack.MANIFEST),
-        ("backup1", Lack.DATA),
+        ("manifest4", DamagedPart.SNAPSHOT),
+        ("backup3", DamagedPart.MANIFEST),
+        ("backup2", DamagedPart.MANIFEST),
+        ("backup1", DamagedPart.DATA),
     ]
 
 
 def test_without_an_index_nothing_restores() -> None:
-    assert _lacks(damaged(_backup(1), (), no_index=True)) == [("backup1", Lack.INDEX)]
+    assert _lacks(damaged(_backup(1), (), no_index=True)) == [("backup1", DamagedPart.INDEX)]
 
 
 def test_a_copy_in_the_same_repository_shares_the_damage() -> None:
@@ -80,4 +80,4 @@ def test_a_verdict_shows_that_a_manifest_had_a_backup() -> None:
     verdict = _snapshot("verdict", 3)
     verdict = replace(verdict, tags=replace(verdict.tags, subject="tree of backup2-tree of manifest2"))
 
-    assert _lacks(damaged([_snapshot("manifest", 2), verdict], ())) == [("manifest2", Lack.SNAPSHOT)]
+    assert _lacks(damaged([_snapshot("manifest", 2), verdict], ())) == [("manifest2", DamagedPart.SNAPSHOT)]

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from hasteward.builtin.operator.tasks import Kind, Series, Task
 from hasteward.builtin.operator.timetable import Timetable, copy_tasks, repair_task
-from hasteward.builtin.policies.rules import ClusterPolicy, Method, Mode, Upkeep
+from hasteward.builtin.policies.rules import ClusterPolicy, Maintenance, Method, Mode
 from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain.cluster import ClusterRef
 
@@ -121,9 +121,9 @@ def test_the_tasks_of_a_complete_policy() -> None:
         repositories=("local", "nas"),
         copy_to=("offsite",),
         upkeep=(
-            Upkeep("local", check=Schedule("0 4 * * *"), prune=Schedule("0 5 * * *")),
-            Upkeep("offsite", check=Schedule("0 4 * * *")),
-            Upkeep("nas"),
+            Maintenance("local", check=Schedule("0 4 * * *"), prune=Schedule("0 5 * * *")),
+            Maintenance("offsite", check=Schedule("0 4 * * *")),
+            Maintenance("nas"),
         ),
     )
     timetable = managed(full, replace(full, method=Method.NATIVE, mode=Mode.TRIAGE), now=at(1, 12))
@@ -151,7 +151,7 @@ def test_the_tasks_of_a_complete_policy() -> None:
 
 def test_a_repository_is_pruned_by_the_schedules_of_all_its_clusters() -> None:
     early, late = (
-        replace(NIGHTLY, upkeep=(Upkeep("local", prune=Schedule(f"0 {hour} * * *")),)) for hour in (4, 6)
+        replace(NIGHTLY, upkeep=(Maintenance("local", prune=Schedule(f"0 {hour} * * *")),)) for hour in (4, 6)
     )
     timetable = managed(early, late, now=at(1, 12), known=[((Kind.PRUNE, None, "local", ""), at(1, 6))])
 

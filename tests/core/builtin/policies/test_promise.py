@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta, timezone
 import pytest
 
 from hasteward.builtin.policies.promise import Breach, Kind, Promise, Record, gaps, judge, promises
-from hasteward.builtin.policies.rules import ClusterPolicy, Gap, Method, Upkeep
+from hasteward.builtin.policies.rules import ClusterPolicy, Gap, Maintenance, Method
 from hasteward.builtin.policies.schedule import Schedule
 
 BACKUP, VERIFY, CHECK, PRUNE = (Schedule(f"0 {hour} * * *") for hour in range(4))
@@ -18,7 +18,7 @@ POLICY = ClusterPolicy(
     verify=VERIFY,
     repositories=("a", "b"),
     copy_to=("far",),
-    upkeep=(Upkeep("a", check=CHECK), Upkeep("far", prune=PRUNE)),
+    upkeep=(Maintenance("a", check=CHECK), Maintenance("far", prune=PRUNE)),
 )
 NATIVE = [(Promise(Kind.NATIVE), BACKUP)]
 DUMPS = [

@@ -13,10 +13,10 @@ from hasteward.builtin.policies.rules import (
     SETTINGS,
     ClusterPolicy,
     Gap,
+    Maintenance,
     Method,
     Mode,
     PolicySpec,
-    Upkeep,
     cluster_policy,
 )
 from hasteward.builtin.policies.schedule import Schedule
@@ -35,8 +35,8 @@ SPEC = PolicySpec(
     keep_last=3,
 )
 UPKEEP = (
-    Upkeep("local", Schedule("0 6 * * 0"), Schedule("0 5 * * *")),
-    Upkeep("offsite", Schedule("0 6 * * 0"), Schedule("0 5 * * *")),
+    Maintenance("local", Schedule("0 6 * * 0"), Schedule("0 5 * * *")),
+    Maintenance("offsite", Schedule("0 6 * * 0"), Schedule("0 5 * * *")),
 )
 PLAIN = ClusterPolicy(
     policy="default",
@@ -140,7 +140,7 @@ def test_all_that_a_policy_says_is_taken_over() -> None:
         verify=Schedule("0 4 * * 0", **berlin),
         verify_namespace="drill",
         time_zone="Europe/Berlin",
-        upkeep=(Upkeep("local"), Upkeep("offsite")),
+        upkeep=(Maintenance("local"), Maintenance("offsite")),
         retention=Retention(last=3, within="1y"),
         heal_seconds=1,
         delete_seconds=2,
@@ -268,7 +268,7 @@ def test_schedules_of_a_policy_that_are_not_understood_are_replaced_by_usual_one
         backup=Schedule.parse("H H * * *", name=f"{WHO} backup"),
         triage=Schedule.parse("H/15 * * * *", name=f"{WHO} triage"),
         verify=None,
-        upkeep=(Upkeep("local"), Upkeep("offsite")),
+        upkeep=(Maintenance("local"), Maintenance("offsite")),
         problems=found.problems,
         gaps=tuple(Gap("policy.schedule", text) for text in found.problems[3:]),
     )
@@ -284,7 +284,7 @@ def test_under_a_policy_that_does_not_exist_only_the_annotations_count() -> None
         "default",
         backup=Schedule("0 3 * * *"),
         repositories=("nas",),
-        upkeep=(Upkeep("nas"),),
+        upkeep=(Maintenance("nas"),),
         verify_namespace="hasteward-drills",
         retention=None,
         problems=found.problems,

@@ -14,7 +14,7 @@ from hasteward.domain.repair import HOLD, Act, RepairPlan, RepairRequest, Target
 from hasteward.domain.report import TriageReport
 from hasteward.kit.steps import walk
 from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.ports.context import EngineContext, Order
+from hasteward.ports.context import EngineContext, HealRequest
 from hasteward.testing import Killed, ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import Fence, handlers
 
@@ -64,7 +64,7 @@ class Holding(ToyEngine):
         return RepairPlan((replace(one, acts=(one.acts[0], hold, *one.acts[1:])),))
 
     @hookimpl
-    def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+    def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         walk(context, order, {**handlers(cluster, order), HOLD: Fence(cluster)})
 
 

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from hasteward import InvalidInput, Thing
+from hasteward import DumpObject, InvalidInput
 from hasteward.domain.inventory import differences
 from hasteward_sql.mysql.inventory import DumpInventory
 from hasteward_sql.mysql.setup import server_options
@@ -17,7 +17,7 @@ from hasteward_sql.mysql.wording import same
 NOW = datetime(2030, 6, 1, tzinfo=UTC)
 
 
-def read(kind: str, text: bytes, step: int = 1 << 20, *, zone_known: bool = True) -> Mapping[str, Thing]:
+def read(kind: str, text: bytes, step: int = 1 << 20, *, zone_known: bool = True) -> Mapping[str, DumpObject]:
     inventory = DumpInventory("root", zone_known=zone_known, now=NOW)
     inventory.begin(kind, "app")
     for at in range(0, len(text), step):

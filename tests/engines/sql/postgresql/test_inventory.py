@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hasteward import Thing
+from hasteward import DumpObject
 from hasteward.domain.inventory import differences
 from hasteward_sql.postgresql.facts import inventory
 from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
@@ -18,7 +18,7 @@ HEAD = (
 ROWS = st.lists(st.text("ab\\-", max_size=40).map(lambda text: text.replace("\\", "\\\\").encode()))
 
 
-def read(dump: bytes, step: int, blocks: Blocks) -> dict[str, Thing]:
+def read(dump: bytes, step: int, blocks: Blocks) -> dict[str, DumpObject]:
     """The inventory of a dump that arrives in pieces."""
     found = DumpInventory("postgres", blocks)
     found.begin("database", "app")

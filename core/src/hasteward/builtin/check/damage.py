@@ -10,7 +10,7 @@ from hasteward.domain.records import short
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotEntry, SnapshotType, entries, manifest_path
 
 
-class Lack(StrEnum):
+class DamagedPart(StrEnum):
     """What is damaged or missing."""
 
     #: a part of its data
@@ -30,7 +30,7 @@ class DamagedBackup:
     """
 
     snapshot: Snapshot
-    lack: Lack
+    lack: DamagedPart
 
 
 def damaged(
@@ -50,23 +50,23 @@ def damaged(
     found = [
         DamagedBackup(entry.snapshot, lack)
         for entry in entries(snapshots)
-        if (lack := Lack.INDEX if no_index else _lack(entry, trees))
+        if (lack := DamagedPart.INDEX if no_index else _lack(entry, trees))
     ]
     tried = {one.tags.subject.partition("-")[2] for one in snapshots if one.tags.type == SnapshotType.VERDICT}
     found += [
-        DamagedBackup(one, Lack.SNAPSHOT)
+        DamagedBackup(one, DamagedPart.SNAPSHOT)
         for one in orphaned_manifests(snapshots)
         if short(one.id) in seen or one.tree in tried
     ]
     return sorted(found, key=lambda one: (one.snapshot.time, one.snapshot.id), reverse=True)
 
 
-def _lack(entry: SnapshotEntry, trees: Collection[str]) -> Lack | None:
+def _lack(entry: SnapshotEntry, trees: Collection[str]) -> DamagedPart | None:
     if entry.snapshot.tree in trees:
-        return Lack.DATA
+        return DamagedPart.DATA
     if entry.proven:
-        return Lack.MANIFEST if entry.manifest_tree in trees else None
-    return Lack.MANIFEST if entry.snapshot.tags.proof == PROOF else None
+        return DamagedPart.MANIFEST if entry.manifest_tree in trees else None
+    return DamagedPart.MANIFEST if entry.snapshot.tags.proof == PROOF else None
 
 
 def orphaned_manifests(snapshots: Sequence[Snapshot]) -> list[Snapshot]:
@@ -95,7 +95,7 @@ def by_cluster(snapshots: Sequence[Snapshot], lacking: Iterable[DamagedBackup]) 
     tools, do not count.
     """
     lacks = {one.snapshot.id: one for one in lacking}
-    gone = [one.snapshot for one in lacks.values() if one.lack is Lack.SNAPSHOT]
+    gone = [one.snapshot for one in lacks.values() if one.lack is DamagedPart.SNAPSHOT]
     made: dict[tuple[str, str, str], list[Snapshot]] = {}
     for one in (*(entry.snapshot for entry in entries(snapshots)), *gone):
         if one.tags.proof == PROOF:

@@ -13,7 +13,7 @@ from hasteward.app.document import Shape
 from hasteward.app.execution import launcher_of
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData
-from hasteward.builtin.check.damage import DamagedBackup, Lack, by_cluster, damaged, orphaned_manifests
+from hasteward.builtin.check.damage import DamagedBackup, DamagedPart, by_cluster, damaged, orphaned_manifests
 from hasteward.builtin.check.memory import CheckMemory
 from hasteward.builtin.check.rotation import EVERYTHING, NOTHING, Share, share_again, share_due
 from hasteward.domain.errors import ExitCode, HastewardError, Unproven
@@ -243,9 +243,9 @@ def _next(
     if found.snapshots:
         names = ", ".join(sorted(found.snapshots))
         yield f"restore these files in snapshots/ from a copy of the repository, or remove them: {names}"
-    if any(one.lack is Lack.DATA for one in lacking):
+    if any(one.lack is DamagedPart.DATA for one in lacking):
         yield "then take a new backup, which also repairs older ones with data that the database still has"
-    if gone := [one.snapshot.short_id for one in lacking if one.lack is Lack.SNAPSHOT]:
+    if gone := [one.snapshot.short_id for one in lacking if one.lack is DamagedPart.SNAPSHOT]:
         yield (
             f"only a manifest is left of a backup ({', '.join(gone)}): where a prune was interrupted, or the"
             " backup was removed on purpose, `hasteward prune` does the rest"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.check.damage import Lack
+from hasteward.builtin.check.damage import DamagedPart
 from hasteward.builtin.check.rotation import Share
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.units import moment, table
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 #: a lost disk can cause thousands of lines
 _SHOWN = 20
 _LACKS = {
-    Lack.DATA: "a part of its data is damaged or missing",
-    Lack.MANIFEST: "its manifest is damaged or missing; its data can be exported by id",
-    Lack.SNAPSHOT: "only its manifest exists: the snapshot was lost or removed",
-    Lack.INDEX: "the repository's index is damaged",
+    DamagedPart.DATA: "a part of its data is damaged or missing",
+    DamagedPart.MANIFEST: "its manifest is damaged or missing; its data can be exported by id",
+    DamagedPart.SNAPSHOT: "only its manifest exists: the snapshot was lost or removed",
+    DamagedPart.INDEX: "the repository's index is damaged",
 }
 
 
@@ -43,7 +43,14 @@ def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
         lost = f"{len(data.damaged)} of {count} cannot be restored"
         yield f"{paint.bad('Damaged')}: {lost}; {_read(data)}"
         rows = [
-            (one.id[:8], moment(one.time), one.type, one.namespace, one.cluster, _LACKS[Lack(one.lacks)])
+            (
+                one.id[:8],
+                moment(one.time),
+                one.type,
+                one.namespace,
+                one.cluster,
+                _LACKS[DamagedPart(one.lacks)],
+            )
             for one in data.damaged[:_SHOWN]
         ]
         yield from table(("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "WHY"), rows)

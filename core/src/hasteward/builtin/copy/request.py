@@ -12,7 +12,7 @@ from hasteward.app.execution import launcher_of
 from hasteward.app.lines import plan_data
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData, PlanData
-from hasteward.builtin.copy.rules import Lack, lacking
+from hasteward.builtin.copy.rules import MissingBackup, lacking
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, RepositoryMissing
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
@@ -66,7 +66,7 @@ class _Target:
 
     request: RepositoryRequest
     repository: Repository | None = None
-    lacks: list[Lack] = field(default_factory=list)
+    lacks: list[MissingBackup] = field(default_factory=list)
     there: int = 0
     error: HastewardError | None = None
 

@@ -16,7 +16,7 @@ from hasteward.domain.verdict import subject
 
 
 @dataclass(frozen=True, slots=True)
-class Lack:
+class MissingBackup:
     """A backup that the target lacks at least in part. `parts` are the snapshots to copy, in this order."""
 
     backup: Snapshot
@@ -28,7 +28,7 @@ def lacking(
     target: Sequence[Snapshot],
     wanted: SnapshotFilter,
     since: datetime | None = None,
-) -> tuple[list[Lack], int]:
+) -> tuple[list[MissingBackup], int]:
     """The backups of `source` that match `wanted`, are not older than `since` and are not complete in
     `target`, newest first; and the number of those that are complete.
     """
@@ -47,7 +47,7 @@ def lacking(
         beside = [by_id[entry.manifest_id], *verdicts[about]] if entry.proven else []
         parts = tuple(one for one in (*beside, backup) if _content(one) not in present)
         if parts:
-            found.append(Lack(backup, parts))
+            found.append(MissingBackup(backup, parts))
         else:
             complete += 1
     return found, complete

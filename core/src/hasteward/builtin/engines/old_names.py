@@ -13,19 +13,18 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import hasteward
+from hasteward.deprecated import RENAMED
 
-#: names that were renamed; the others can be imported from `hasteward` under the same name
-_RENAMED = {
-    "hasteward.kit.steps.Deed": "hasteward.StepHandler",
-    "hasteward.kit.steps.Deeds": "hasteward.kit.steps.StepHandlers",
-}
-_IMPORTS = re.compile(r"\b(?:from|import) hasteward\.")
+#: source without a match has no old name, and is not parsed
+_SUSPECT = re.compile(
+    "|".join([r"(?:from|import) hasteward\.", *(old.rpartition(".")[2] for old in RENAMED)])
+)
 
 
 def old_names(module: str) -> dict[str, str]:
     """The old names in the package of `module`, with their new names."""
     now = {f"hasteward.{home}.{name}": f"hasteward.{name}" for name, home in hasteward.HOMES.items()}
-    now |= _RENAMED
+    now |= RENAMED
     used = {name for path in _files(module) for name in _used(path.read_text(encoding="utf-8"))}
     return {name: now[name] for name in sorted(used & now.keys())}
 
@@ -41,7 +40,7 @@ def _files(module: str) -> Iterator[Path]:
 
 def _used(source: str) -> Iterator[str]:
     """The full names that the source imports, or uses through an imported module."""
-    if not _IMPORTS.search(source):
+    if not _SUSPECT.search(source):
         return
     tree = ast.parse(source)
     modules: dict[str, str] = {}

@@ -95,7 +95,7 @@ _MISSING = PolicySpec(prune_schedule="")
 
 
 @dataclass(frozen=True, slots=True)
-class Upkeep:
+class Maintenance:
     """When a repository is checked and pruned. None disables a schedule."""
 
     repository: str
@@ -131,7 +131,7 @@ class ClusterPolicy:
     verify_namespace: str = ""
     repositories: tuple[str, ...] = ()
     copy_to: tuple[str, ...] = ()
-    upkeep: tuple[Upkeep, ...] = ()
+    upkeep: tuple[Maintenance, ...] = ()
     retention: Retention | None = field(default_factory=Retention)
     heal_seconds: float = 600.0
     delete_seconds: float = 300.0
@@ -341,7 +341,7 @@ def _repositories(given: _Annotations, spec: PolicySpec) -> tuple[str, ...]:
     return tuple(dict.fromkeys(valid if valid and valid == names else (*valid, *spec.repositories)))
 
 
-def _upkeep(given: _Annotations, spec: PolicySpec, zone: str, repository: str) -> Upkeep:
+def _upkeep(given: _Annotations, spec: PolicySpec, zone: str, repository: str) -> Maintenance:
     def schedule(kind: str, text: str) -> Schedule | None:
         if text.strip().lower() in {"", NEVER}:
             return None
@@ -350,7 +350,7 @@ def _upkeep(given: _Annotations, spec: PolicySpec, zone: str, repository: str) -
             given.gap("policy.schedule")
         return found
 
-    return Upkeep(
+    return Maintenance(
         repository, check=schedule("check", spec.check_schedule), prune=schedule("prune", spec.prune_schedule)
     )
 

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from hasteward.domain import zone
-from hasteward.domain.identity import Kinship, kinship
+from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.records import open_records
 from hasteward.domain.retention_policy import Policy, before
 from hasteward.domain.series import series_of
@@ -122,7 +122,7 @@ def _histories(jobs: Iterable[_Job]) -> Iterator[list[_Job]]:
         identifiers = own[0].best.identifiers
         for earlier, known in reversed(histories):
             ended = earlier[0].best.time < own[-1].best.time
-            if ended and kinship(known, identifiers) is not Kinship.OTHER:
+            if ended and kinship(known, identifiers) is not IdentityMatch.OTHER:
                 earlier[:0] = own
                 known.update(identifiers)
                 break

@@ -20,7 +20,7 @@ from hasteward.kit.journal import StoredJournal, StoredTreatment, start, unfinis
 from hasteward.pipelines.leased import leased_on_approval
 from hasteward.pipelines.repair.escrow import Escrow
 from hasteward.plugins import Engine
-from hasteward.ports.context import Direction, EngineContext, Order
+from hasteward.ports.context import Direction, EngineContext, HealRequest
 from hasteward.ports.repository import Repository
 
 
@@ -105,7 +105,7 @@ def heal(run: RepairRun, treatment: StoredTreatment, direction: Direction) -> No
     run.engine.require(Capability.HEAL).heal(
         context=run.context,
         cluster=run.cluster,
-        order=Order(journal=treatment, captures=run.escrow, direction=direction),
+        order=HealRequest(journal=treatment, captures=run.escrow, direction=direction),
     )
     done = sum(entry.over for entry in treatment.record.entries)
     total = len(treatment.record.entries)

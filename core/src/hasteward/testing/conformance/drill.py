@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from hasteward.domain.capability import Capability
-from hasteward.domain.inventory import Thing, differences
+from hasteward.domain.inventory import DumpObject, differences
 from hasteward.domain.snapshot import SnapshotEntry
 from hasteward.domain.verdict import VerdictResult
 from hasteward.pipelines.catalog import manifest_of
@@ -145,7 +145,7 @@ def _watched(world: World) -> list[PodRef]:
     return asked
 
 
-def _read(inventory: Inventory, world: World, entry: SnapshotEntry) -> Mapping[str, Thing]:
+def _read(inventory: Inventory, world: World, entry: SnapshotEntry) -> Mapping[str, DumpObject]:
     """The inventory of a stored backup."""
     data = memoryview(world.repository.files[entry.snapshot.id])
     for section in manifest_of(world.repository, entry).sections:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from hasteward.domain.inventory import Thing
+from hasteward.domain.inventory import DumpObject
 from hasteward.kit.streaming import upload
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext, RestoreOutcome, RestoreSource
 from hasteward.ports.drill import Inventory
@@ -19,7 +19,7 @@ class ToyInventory:
     """
 
     def __init__(self) -> None:
-        self._tables: dict[str, Thing] = {}
+        self._tables: dict[str, DumpObject] = {}
         self._rest = b""
 
     def begin(self, kind: str, name: str) -> None:
@@ -31,11 +31,11 @@ class ToyInventory:
         for line in lines:
             if not line.startswith(b"--"):
                 name = line.partition(b" ")[0].decode("utf-8", "replace")
-                table = self._tables.setdefault(f"table {name}", Thing(rows=0))
+                table = self._tables.setdefault(f"table {name}", DumpObject(rows=0))
                 table.digest += hash(line)
                 table.rows = (table.rows or 0) + 1
 
-    def things(self) -> Mapping[str, Thing]:
+    def things(self) -> Mapping[str, DumpObject]:
         """Each table by its name."""
         return self._tables
 

@@ -21,7 +21,7 @@ from hasteward.hookspecs import EngineSpec, hookimpl
 from hasteward.kit.clusters import list_clusters
 from hasteward.kit.drill import ServerKind, in_a_pod
 from hasteward.kit.helperpod import Helper, helper_pod
-from hasteward.kit.scratch import Quarters
+from hasteward.kit.scratch import ScratchLocation
 from hasteward.kit.sections import SectionWriter
 from hasteward.kit.steps import walk
 from hasteward.kit.streaming import upload
@@ -30,8 +30,8 @@ from hasteward.ports.context import (
     DumpProof,
     DumpSink,
     EngineContext,
+    HealRequest,
     NativeOutcome,
-    Order,
     PutBack,
     RestoreOptions,
     RestoreOutcome,
@@ -164,7 +164,7 @@ class ToyEngine(EngineSpec):
         return RepairPlan(treatments, notes=("it may take a minute",))
 
     @hookimpl
-    def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+    def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Walk the journal."""
         walk(context, order, handlers(cluster, order))
 
@@ -277,7 +277,7 @@ class ToyEngine(EngineSpec):
         cluster: ClusterRef,
         manifest: Manifest,
         options: DrillOptions,
-        quarters: Quarters,
+        quarters: ScratchLocation,
     ) -> ScratchServer:
         del cluster, manifest, options
         return ToyScratch(context, quarters.place, self.dumped, self.sealed)

@@ -12,7 +12,7 @@ from hasteward.domain.report import Health, Remediation
 from hasteward.kit.sections import SectionWriter
 from hasteward.kit.steps import Memo, StepHandler, StepHandlers
 from hasteward.kit.streaming import capture
-from hasteward.ports.context import DumpProof, DumpSink, EngineContext, Order
+from hasteward.ports.context import DumpProof, DumpSink, EngineContext, HealRequest
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import CONFIG_MAPS, Json
 from hasteward.streams.proof import Algorithm
@@ -58,7 +58,7 @@ def fence(name: str) -> Act:
     return Act("fence", "fence", name, f"fence {name}", Reversal.REVERSIBLE)
 
 
-def handlers(cluster: ClusterRef, order: Order) -> StepHandlers:
+def handlers(cluster: ClusterRef, order: HealRequest) -> StepHandlers:
     """The handler for each kind of act."""
     return {
         "fence": Fence(cluster),
@@ -113,7 +113,7 @@ def set_fences(context: EngineContext, cluster: ClusterRef, body: Json, names: s
 class Capture(_Handler):
     """Saves the files of a stopped member."""
 
-    order: Order
+    order: HealRequest
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Save the files as a snapshot."""

@@ -4,7 +4,7 @@ repeated.
 
 from __future__ import annotations
 
-from hasteward import Captures, ClusterRef, EngineContext, Order, Remediation, StepHandler, walk
+from hasteward import Captures, ClusterRef, EngineContext, HealRequest, Remediation, StepHandler, walk
 from hasteward_cnpg.heal.client import ClusterClient
 from hasteward_cnpg.heal.data import Adopt, Capture, Clone, Discard, Empty, Rewind, Verify, VolumeMaintenance
 from hasteward_cnpg.heal.pods import HelperPod, MarkUnrecoverable, Rejoin, Restart
@@ -16,7 +16,7 @@ from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.plan.space import SpaceKind
 
 
-def heal(context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
     """Perform the steps in the order's journal."""
     target = order.journal.record.target
     if target.remediation is Remediation.RELIEF:

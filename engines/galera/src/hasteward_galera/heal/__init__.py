@@ -4,7 +4,7 @@ repeated.
 
 from __future__ import annotations
 
-from hasteward import Captures, ClusterRef, EngineContext, Order, StepHandler, walk
+from hasteward import Captures, ClusterRef, EngineContext, HealRequest, StepHandler, walk
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.data import Capture, Clear, HelperPod, JoinOnly, Recover, SavePosition, Volumes
 from hasteward_galera.heal.joining import Rejoin, Restart, Tidy
@@ -14,7 +14,7 @@ from hasteward_galera.heal.switches import Orphan, Stop, Suspend, SwitchPrimary,
 from hasteward_galera.plan.kinds import Kind
 
 
-def heal(context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
     """Perform the steps in the order's journal."""
     starts = any(
         entry.act.kind in {Kind.STOP_ALL, Kind.UNFORCE, Kind.SETTLE} for entry in order.journal.record.entries

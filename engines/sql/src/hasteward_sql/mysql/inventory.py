@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from hasteward import Thing
+from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, ignored
 from hasteward_sql.mysql.catalog import SYSTEM
 from hasteward_sql.mysql.compatibility import unwrapped
@@ -103,7 +103,7 @@ class DumpInventory(LineInventory):
         self._kept = bytearray()
         self._read: Callable[[bytes], object] = ignored
 
-    def things(self) -> Mapping[str, Thing]:
+    def things(self) -> Mapping[str, DumpObject]:
         """Each object by its name."""
         things = super().things()
         for name, digest in self._digests(self._definitions).items():

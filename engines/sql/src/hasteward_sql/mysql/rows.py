@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from hasteward import Thing
+from hasteward import DumpObject
 
 NAME = rb"`(?:[^`]|``)*`"
 TEXT = rb"'[^'\\]*(?:\\.[^'\\]*)*'"
@@ -72,7 +72,9 @@ class Rows:
     each row a new period.
     """
 
-    def __init__(self, thing: Thing, columns: Columns, listed: Sequence[bytes], *, history: bool) -> None:
+    def __init__(
+        self, thing: DumpObject, columns: Columns, listed: Sequence[bytes], *, history: bool
+    ) -> None:
         self._thing = thing
         names = listed or columns.names
         left_out = columns.computed if history else columns.computed | columns.period

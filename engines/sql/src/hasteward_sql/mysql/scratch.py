@@ -19,12 +19,12 @@ from hasteward import (
     HostRef,
     Inventory,
     Manifest,
-    Quarters,
     Refused,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
     RunFailed,
+    ScratchLocation,
     ServerKind,
     Unproven,
     Untried,
@@ -151,7 +151,11 @@ class MysqlScratch:
 
 
 def start(
-    context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions, quarters: Quarters
+    context: EngineContext,
+    cluster: ClusterRef,
+    manifest: Manifest,
+    options: DrillOptions,
+    quarters: ScratchLocation,
 ) -> MysqlScratch:
     """Start an empty server that is set up like the source. Raises DependencyError if the programs are
     missing or have another version, Refused if client programs reach another server, and RunFailed if the

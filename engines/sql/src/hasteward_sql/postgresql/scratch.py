@@ -15,6 +15,7 @@ from hasteward import (
     ClusterRef,
     DependencyError,
     DrillOptions,
+    DumpObject,
     DumpProof,
     DumpSink,
     EngineContext,
@@ -24,13 +25,12 @@ from hasteward import (
     Manifest,
     Place,
     PodRef,
-    Quarters,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
     RunFailed,
+    ScratchLocation,
     ServerKind,
-    Thing,
     Unproven,
     Warned,
     capture,
@@ -207,7 +207,9 @@ class PostgresScratch:
         return found
 
 
-def _check_written_alike(stored: Mapping[str, Thing], restored: Mapping[str, Thing], rejected: str) -> None:
+def _check_written_alike(
+    stored: Mapping[str, DumpObject], restored: Mapping[str, DumpObject], rejected: str
+) -> None:
     """Without a setting of the source, the same rows may be written differently: that is no verdict."""
     for name, was in stored.items():
         now = restored.get(name, was)
@@ -220,7 +222,11 @@ def _check_written_alike(stored: Mapping[str, Thing], restored: Mapping[str, Thi
 
 
 def start(
-    context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions, quarters: Quarters
+    context: EngineContext,
+    cluster: ClusterRef,
+    manifest: Manifest,
+    options: DrillOptions,
+    quarters: ScratchLocation,
 ) -> PostgresScratch:
     """Start an empty server that is set up like the source. Raises DependencyError if the programs are
     missing or have another version, and RunFailed if the server does not start.

@@ -17,10 +17,10 @@ from hasteward import (
     EngineContext,
     Inventory,
     Manifest,
-    Quarters,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
+    ScratchLocation,
     Section,
     SectionBytes,
     ServerKind,
@@ -69,7 +69,7 @@ class FilesScratch:
 
     context: EngineContext
     cluster: ClusterRef
-    quarters: Quarters
+    quarters: ScratchLocation
     folders: tuple[str, ...]
     owned: bool
 
@@ -89,7 +89,11 @@ class FilesScratch:
 
 
 def start(
-    context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions, quarters: Quarters
+    context: EngineContext,
+    cluster: ClusterRef,
+    manifest: Manifest,
+    options: DrillOptions,
+    quarters: ScratchLocation,
 ) -> FilesScratch:
     """Create the empty directories."""
     del options

@@ -12,7 +12,7 @@ import tarfile
 from collections.abc import Mapping
 from threading import Thread
 
-from hasteward import Thing
+from hasteward import DumpObject
 
 _PIECE = 1024 * 1024
 #: pax headers that repeat what other fields say, or describe the tar itself
@@ -54,7 +54,7 @@ class TarInventory:
         while rest and self._pipe is not None:
             rest = rest[os.write(self._pipe, rest) :]
 
-    def things(self) -> Mapping[str, Thing]:
+    def things(self) -> Mapping[str, DumpObject]:
         """Each entry by its path."""
         self._finish()
         return self._reader.things
@@ -71,11 +71,11 @@ class _Reader:
 
     def __init__(self, owned: bool) -> None:
         self._owned = owned
-        self.things: dict[str, Thing] = {}
+        self.things: dict[str, DumpObject] = {}
 
     def read(self, output: int, folder: str) -> None:
         """Read one from a pipe, to the end."""
-        found: dict[str, Thing] = {}
+        found: dict[str, DumpObject] = {}
         with open(output, "rb") as file:
             try:
                 with tarfile.open(fileobj=file, mode="r|") as tar:
@@ -83,14 +83,16 @@ class _Reader:
                         name = member.name.removeprefix("./")
                         found[name] = self._thing(tar, member, found)
             except tarfile.TarError as error:
-                found[""] = Thing(hash(str(error)))
+                found[""] = DumpObject(hash(str(error)))
             while file.read(_PIECE):  # padding at the end
                 pass
         self.things |= {f"{folder}/{name}" if name != "." else folder: one for name, one in found.items()}
 
-    def _thing(self, tar: tarfile.TarFile, member: tarfile.TarInfo, found: Mapping[str, Thing]) -> Thing:
+    def _thing(
+        self, tar: tarfile.TarFile, member: tarfile.TarInfo, found: Mapping[str, DumpObject]
+    ) -> DumpObject:
         if member.islnk():
-            return found.get(member.linkname.removeprefix("./"), Thing(hash(member.linkname)))
+            return found.get(member.linkname.removeprefix("./"), DumpObject(hash(member.linkname)))
         kept = {name: value for name, value in member.pax_headers.items() if not name.startswith(_KNOWN)}
         about: tuple[object, ...] = (
             member.type,
@@ -107,4 +109,4 @@ class _Reader:
         content = tar.extractfile(member) if member.isreg() else None
         while content is not None and (piece := content.read(_PIECE)):
             digest = hash((digest, piece))
-        return Thing(digest)
+        return DumpObject(digest)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from hasteward import Thing
+from hasteward import DumpObject
 from hasteward_vault.facts.archive import Archive, ArchiveError
 
 _KEY, _VALUE = 0x0A, 0x12
@@ -20,7 +20,7 @@ class RaftInventory:
     """
 
     def __init__(self) -> None:
-        self._things: dict[str, Thing] = {}
+        self._things: dict[str, DumpObject] = {}
         self._rest = b""
         self._read: Callable[[bytes | memoryview], None] = self._take
 
@@ -34,10 +34,10 @@ class RaftInventory:
         try:
             self._read(data)
         except ArchiveError as error:
-            self._things[f"archive ({error})"] = Thing()
+            self._things[f"archive ({error})"] = DumpObject()
             self._read = _ignore
 
-    def things(self) -> Mapping[str, Thing]:
+    def things(self) -> Mapping[str, DumpObject]:
         """Each entry by its key."""
         return self._things
 
@@ -47,7 +47,7 @@ class RaftInventory:
         while message := _message(self._rest, at):
             begin, at = message
             key, value = _fields(self._rest[begin:at])
-            self._things[f"entry {key.decode('utf-8', 'replace')}"] = Thing(hash(value))
+            self._things[f"entry {key.decode('utf-8', 'replace')}"] = DumpObject(hash(value))
         self._rest = self._rest[at:]
 
 

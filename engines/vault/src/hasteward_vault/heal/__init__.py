@@ -16,8 +16,8 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    HealRequest,
     Memo,
-    Order,
     Record,
     Refused,
     RunFailed,
@@ -40,7 +40,7 @@ from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT, pod_of
 _END_MARKER = bytes(512)
 
 
-def heal(context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
     """Perform the steps in the order's journal."""
     handlers: dict[Kind, StepHandler] = {
         Kind.CAPTURE: _Capture(cluster, order.captures),

@@ -9,8 +9,8 @@ from hasteward import (
     Algorithm,
     ClusterRef,
     EngineContext,
+    HealRequest,
     Memo,
-    Order,
     PodRef,
     Record,
     Refused,
@@ -52,7 +52,7 @@ def plan(report: TriageReport, targets: tuple[Target, ...]) -> RepairPlan:
     )
 
 
-def heal(context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
     walk(context, order, {"copy": Copy(cluster)})
 
 

@@ -12,7 +12,7 @@ from hasteward import (
     EngineContext,
     EngineInfo,
     EngineSpec,
-    Order,
+    HealRequest,
     RepairPlan,
     RestoreOptions,
     RestoreOutcome,
@@ -56,7 +56,7 @@ class KeyvalEngine(EngineSpec):
         return plan(report, targets)
 
     @hookimpl
-    def heal(self, context: EngineContext, cluster: ClusterRef, order: Order) -> None:
+    def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         from hasteward_keyval.heal import heal
 
         heal(context, cluster, order)

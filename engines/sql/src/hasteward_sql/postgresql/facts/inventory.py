@@ -21,7 +21,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from hasteward import Thing
+from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, heading, ignored, whole
 
 _TITLE = re.compile(rb"(?:Data for )?Name: (.*); Type: (.*); Schema: (.*); Owner: .*?(; Tablespace: .*)?$")
@@ -89,7 +89,7 @@ class DumpInventory(LineInventory):
         self._in_table = self._in_rows = self._via_root = False
         self._reordered: Callable[[list[bytes]], Sequence[bytes]] | None = None
         self._sequence = (b"", b"")
-        self._sequences: dict[tuple[bytes, bytes], tuple[Thing, bytes]] = {}
+        self._sequences: dict[tuple[bytes, bytes], tuple[DumpObject, bytes]] = {}
         self._large_object = 0
 
     def _entered(self, kind: str, name: str) -> Take:
