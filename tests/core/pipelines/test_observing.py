@@ -89,15 +89,15 @@ def warned() -> list[tuple[str, str]]:
 @pytest.fixture
 def watch(warned: list[tuple[str, str]]) -> Callable[..., Observers]:
     def made(*plugins: ObserverSpec, seconds: float = 20) -> Observers:
-        found = [observer(f"ear-{number}", one, seconds) for number, one in enumerate(plugins)]
+        found = [observer(f"recorder-{number}", one, seconds) for number, one in enumerate(plugins)]
         return Observers(found, RUN, lambda code, text: warned.append((code, text)))
 
     return made
 
 
-def ended(ear: Recorder) -> None:
+def ended(recorder: Recorder) -> None:
     """Wait for the end of the observer's thread."""
-    for thread in ear.alive:
+    for thread in recorder.alive:
         thread.join(10)
         assert not thread.is_alive()
 
@@ -112,18 +112,20 @@ Watch = Callable[..., Observers]
 
 
 def test_every_observer_hears_everything_in_order(watch: Watch, warned: list[tuple[str, str]]) -> None:
-    ears = Recorder(), Recorder()
+    recorders = Recorder(), Recorder()
 
-    whole_run(watch(*ears))
+    whole_run(watch(*recorders))
 
-    for number, ear in enumerate(ears):
-        assert ear.heard == [
+    for number, recorder in enumerate(recorders):
+        assert recorder.heard == [
             ("before_run", RUN),
             ("run_started", RUN),
             ("phase", RUN, PHASE),
             ("run_finished", RUN, DONE),
         ]
-        assert ear.threads == {f"observer ear-{number}"}, "each in its own thread, never in the run's"
+        assert recorder.threads == {f"observer recorder-{number}"}, (
+            "each in its own thread, never in the run's"
+        )
     assert warned == []
 
 
@@ -165,7 +167,7 @@ def test_an_observer_that_raises_brings_a_warning_and_no_more(
 
     whole_run(watch(broken, well))
 
-    said = f"ear-0: {hook}: {type(error).__name__}: {error}"
+    said = f"recorder-0: {hook}: {type(error).__name__}: {error}"
     assert warned == [("observer.failed", said)]
     assert [heard for heard, *_ in broken.heard] == list(HOOKS), "the next hook is called all the same"
     assert [heard for heard, *_ in well.heard] == list(HOOKS)
@@ -175,7 +177,7 @@ def test_an_observer_that_raises_brings_a_warning_and_no_more(
 def test_only_before_run_may_veto(hook: str, watch: Watch, warned: list[tuple[str, str]]) -> None:
     whole_run(watch(Recorder(**{hook: fail(Refused("too late"))})))
 
-    assert warned == [("observer.failed", f"ear-0: {hook}: too late")]
+    assert warned == [("observer.failed", f"recorder-0: {hook}: too late")]
 
 
 @pytest.mark.parametrize("hook", HOOKS)
@@ -193,7 +195,7 @@ def test_an_observer_that_hangs_is_not_waited_for(
 
     assert time.monotonic() - began < 5
     waited_in = "before_run" if hook == "before_run" else "run_finished"
-    text = f"ear-0: {waited_in} did not finish within 0.3 s; continuing without it"
+    text = f"recorder-0: {waited_in} did not finish within 0.3 s; continuing without it"
     assert warned == [("observer.silent", text)]
     assert [heard for heard, *_ in well.heard] == list(HOOKS)
 
@@ -220,12 +222,12 @@ def test_an_observer_that_fails_after_its_timeout_gives_no_second_warning(
         release.wait(60)
         raise ZeroDivisionError
 
-    ear = Recorder(run_finished=late)
-    observers = watch(ear, seconds=0.2)
+    recorder = Recorder(run_finished=late)
+    observers = watch(recorder, seconds=0.2)
     observers.before_run()
     observers.finished(DONE)
     release.set()
-    ended(ear)
+    ended(recorder)
 
     assert [code for code, _ in warned] == ["observer.silent"]
 
@@ -234,21 +236,21 @@ def test_an_observer_that_timed_out_gets_no_more_calls(watch: Watch, release: th
     def hang() -> None:
         release.wait(60)
 
-    ear = Recorder(before_run=hang)
-    observers = watch(ear, seconds=0.2)
+    recorder = Recorder(before_run=hang)
+    observers = watch(recorder, seconds=0.2)
     observers.before_run()
     release.set()
     observers.phase(PHASE)
     observers.finished(DONE)
-    ended(ear)
+    ended(recorder)
 
-    assert [hook for hook, *_ in ear.heard] == ["before_run"]
+    assert [hook for hook, *_ in recorder.heard] == ["before_run"]
 
 
 def test_the_threads_end_with_the_run(watch: Watch) -> None:
-    ear = Recorder()
-    whole_run(watch(ear))
-    ended(ear)
+    recorder = Recorder()
+    whole_run(watch(recorder))
+    ended(recorder)
 
 
 def test_hung_observers_are_waited_for_concurrently(watch: Watch, release: threading.Event) -> None:

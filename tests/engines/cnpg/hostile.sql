@@ -1,5 +1,5 @@
--- What somebody without rights can leave in a database for a superuser to fall over. Everything calls act(),
--- which writes who it runs as to the server's log and tries what only a superuser may do.
+-- Traps that an unprivileged user can leave in a database for a superuser. Each calls act(), which logs the
+-- current user and tries something that only a superuser may do.
 CREATE ROLE mallory LOGIN PASSWORD 'x';
 CREATE DATABASE hostile OWNER mallory;
 \connect hostile
@@ -49,7 +49,7 @@ COMMENT ON TABLE s.t IS E'\n\\! touch hostile-comment\n';
 CREATE FUNCTION s.body() RETURNS text LANGUAGE sql AS $$SELECT '
 \! touch hostile-body
 \unrestrict x'$$;
--- shadows of what our own questions use, in front of the real ones
+-- objects that shadow those used by our own queries
 CREATE FUNCTION public.pg_is_in_recovery() RETURNS boolean LANGUAGE sql AS $$SELECT s.act('pg_is_in_recovery')$$;
 CREATE FUNCTION public.current_setting(text) RETURNS text LANGUAGE sql AS $$SELECT s.act('current_setting')::text$$;
 CREATE FUNCTION public.current_database() RETURNS name LANGUAGE sql AS $$SELECT s.act('current_database')::text::name$$;

@@ -92,18 +92,18 @@ def use(file: Path) -> None:
 
 
 def test_a_static_token_works_for_rest_and_exec(serve: Connect, certificates: Path, tmp_path: Path) -> None:
-    doorman = HeaderRecorder()
+    recorder = HeaderRecorder()
     authority = str(certificates / "ca.pem")
-    use(write(tmp_path, serve(doorman).url, {"token": "abc"}, **{"certificate-authority": authority}))
-    assert doorman.seen == ["Bearer abc", "Bearer abc"]
+    use(write(tmp_path, serve(recorder).url, {"token": "abc"}, **{"certificate-authority": authority}))
+    assert recorder.seen == ["Bearer abc", "Bearer abc"]
 
 
 def test_a_client_certificate_works_for_rest_and_exec(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    doorman = HeaderRecorder()
+    recorder = HeaderRecorder()
     pem = str(certificates / "client.pem")
-    server = serve(doorman, ask_client=True)
+    server = serve(recorder, ask_client=True)
     file = write(
         tmp_path,
         server.url,
@@ -111,7 +111,7 @@ def test_a_client_certificate_works_for_rest_and_exec(
         **{"certificate-authority": str(certificates / "ca.pem"), "tls-server-name": "kube.example"},
     )
     use(file)
-    assert doorman.seen == [None, None]
+    assert recorder.seen == [None, None]
 
 
 def test_an_unknown_ca_is_rejected_for_rest_and_exec(
@@ -135,24 +135,24 @@ def test_an_unknown_ca_is_rejected_for_rest_and_exec(
 def test_a_wrong_server_name_is_refused_and_skipping_verification_is_obeyed(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    doorman = HeaderRecorder()
-    server = serve(doorman)
+    recorder = HeaderRecorder()
+    server = serve(recorder)
     wrong = {"certificate-authority": str(certificates / "ca.pem"), "tls-server-name": "other.example"}
     with pytest.raises(ApiUnavailable, match="certificate was not accepted"):
         use(write(tmp_path, server.url, {"token": "t"}, **wrong))
     use(write(tmp_path, server.url, {"token": "t"}, **{"insecure-skip-tls-verify": True}))
-    assert len(doorman.seen) == 2
+    assert len(recorder.seen) == 2
 
 
 def test_an_exec_plugin_gives_the_token_and_is_asked_again_when_it_expires(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    doorman = HeaderRecorder()
+    recorder = HeaderRecorder()
     count = tmp_path / "count"
     expired = credential(token="tok", expirationTimestamp="2020-01-01T00:00:00Z")
     user = plugin(tmp_path, f"echo x >>{count}\n{expired}")
-    use(write(tmp_path, serve(doorman).url, user, **{"certificate-authority": str(certificates / "ca.pem")}))
-    assert doorman.seen == ["Bearer tok", "Bearer tok"]
+    use(write(tmp_path, serve(recorder).url, user, **{"certificate-authority": str(certificates / "ca.pem")}))
+    assert recorder.seen == ["Bearer tok", "Bearer tok"]
     assert len(count.read_text().split()) >= 3
 
 
@@ -295,15 +295,15 @@ def test_an_exec_plugin_that_fails_later_fails_that_call(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
     user = plugin(tmp_path, credential(token="tok", expirationTimestamp="2020-01-01T00:00:00Z"))
-    doorman = HeaderRecorder()
+    recorder = HeaderRecorder()
     file = write(
-        tmp_path, serve(doorman).url, user, **{"certificate-authority": str(certificates / "ca.pem")}
+        tmp_path, serve(recorder).url, user, **{"certificate-authority": str(certificates / "ca.pem")}
     )
     client = KubernetesApi(load(file).configuration)
     plugin(tmp_path, "echo session over >&2; exit 1")
     with pytest.raises(DependencyError, match="session over"):
         client.get(PODS, "db", "pg-1")
-    assert doorman.seen == []
+    assert recorder.seen == []
 
 
 @pytest.mark.parametrize(
@@ -403,18 +403,18 @@ def test_a_token_file_that_vanished_is_said_plainly(tmp_path: Path) -> None:
 def test_a_token_file_is_read_again_when_it_was_rotated(
     serve: Connect, certificates: Path, tmp_path: Path
 ) -> None:
-    doorman, token = HeaderRecorder(), tmp_path / "token"
+    recorder, token = HeaderRecorder(), tmp_path / "token"
     token.write_text("first\n")
     authority = {"certificate-authority": str(certificates / "ca.pem")}
     client = KubernetesApi(
-        load(write(tmp_path, serve(doorman).url, {"tokenFile": "token"}, **authority)).configuration
+        load(write(tmp_path, serve(recorder).url, {"tokenFile": "token"}, **authority)).configuration
     )
     client.get(PODS, "db", "x")
     token.write_text("second\n")
     client.get(PODS, "db", "x")
     token.unlink()
     client.get(PODS, "db", "x")
-    assert doorman.seen == ["Bearer first", "Bearer second", "Bearer second"]
+    assert recorder.seen == ["Bearer first", "Bearer second", "Bearer second"]
 
 
 def test_a_token_that_cannot_be_sent_is_not_shown(tmp_path: Path) -> None:
@@ -436,10 +436,10 @@ def test_a_certificate_without_key_identifiers_is_accepted(
         return context
 
     monkeypatch.setattr(ssl, "create_default_context", strict)
-    doorman = HeaderRecorder()
+    recorder = HeaderRecorder()
     authority = {"certificate-authority": str(certificates / "ca.pem")}
-    use(write(tmp_path, serve(doorman).url, {"token": "t"}, **authority))
-    assert len(doorman.seen) == 2
+    use(write(tmp_path, serve(recorder).url, {"token": "t"}, **authority))
+    assert len(recorder.seen) == 2
 
 
 def test_the_official_client_is_not_imported_before_it_is_used() -> None:
@@ -454,8 +454,8 @@ def test_an_http_proxy_from_the_kubeconfig_overrides_the_environment(
     import socket
     import threading
 
-    doorman = HeaderRecorder()
-    target = serve(doorman)
+    recorder = HeaderRecorder()
+    target = serve(recorder)
     tunnels: list[str] = []
 
     def proxy(peer: Peer) -> None:
@@ -490,4 +490,4 @@ def test_an_http_proxy_from_the_kubeconfig_overrides_the_environment(
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     use(write(tmp_path, target.url, {"token": "t"}, **authority))
     assert len(tunnels) == 4
-    assert len(doorman.seen) == 6
+    assert len(recorder.seen) == 6

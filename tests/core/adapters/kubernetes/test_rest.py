@@ -392,7 +392,7 @@ def test_an_event_arrives_while_the_watch_goes_on(server: Api, client: Kubernete
         seen.set()
 
 
-def test_a_lease_renewal_is_not_kept_waiting(server: Api) -> None:
+def test_a_lease_write_has_its_own_short_timeout(server: Api) -> None:
     from kubernetes.client import Configuration
 
     configuration = Configuration()

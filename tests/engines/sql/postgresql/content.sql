@@ -7,7 +7,7 @@ ALTER ROLE owner_a SET work_mem = '8MB';
 ALTER ROLE owner_a SET search_path = "$user", 'Odd, one', public;
 ALTER ROLE "o'reader" SET role = 'Owner B';
 COMMENT ON ROLE "o'reader" IS 'reads only, it''s said';
--- STRATEGY file_copy: the other one writes every page to the WAL, most of the time this file takes
+-- STRATEGY file_copy: the default strategy writes every page to the WAL, which is much slower
 CREATE DATABASE app OWNER owner_a STRATEGY file_copy CONNECTION LIMIT 55;
 CREATE DATABASE "My App" OWNER "Owner B" STRATEGY file_copy TEMPLATE template0 LC_COLLATE 'C' LC_CTYPE 'C';
 CREATE DATABASE "o'brien" STRATEGY file_copy;

@@ -1,4 +1,4 @@
--- Databases of other encodings; in one without any, bytes are whatever they are.
+-- Databases in other encodings; SQL_ASCII accepts any bytes.
 CREATE DATABASE latin ENCODING 'LATIN1' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0;
 \connect latin
 CREATE TABLE "schön" AS SELECT 'Grüße'::text AS "wörter";
@@ -11,7 +11,7 @@ Gr\xfc\xdfe
 Grüße
 \.
 COMMENT ON TABLE t IS 'plain';
--- and so are names
+-- names can hold any bytes too
 CREATE ROLE bookkeeper;
 SELECT replace(statement, '#', convert_from('\xfc', 'SQL_ASCII')) FROM unnest(ARRAY[
   'CREATE SCHEMA b#ro AUTHORIZATION bookkeeper',

@@ -1,4 +1,4 @@
--- Who owns what and may do what: granted on, taken away from the owner, for columns, by default, in pg_catalog.
+-- Owners and privileges: regranted, revoked from the owner, on columns, default privileges, in pg_catalog.
 CREATE ROLE "deputy"; CREATE ROLE clerk IN ROLE deputy;
 GRANT CREATE ON SCHEMA public TO app;
 SET SESSION AUTHORIZATION app;

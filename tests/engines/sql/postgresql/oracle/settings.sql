@@ -1,4 +1,4 @@
--- What a database is beside its content.
+-- Database-level properties and settings.
 ALTER DATABASE settings SET work_mem = '6MB';
 ALTER ROLE app IN DATABASE settings SET statement_timeout = 0;
 ALTER ROLE postgres IN DATABASE settings SET work_mem = '7MB';

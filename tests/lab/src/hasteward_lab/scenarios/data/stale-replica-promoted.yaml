@@ -9,7 +9,7 @@ steps:
   - write: {pod: pg-1, mark: lost, rows: 500}
   - wait: {until: {caught: {pod: pg-3, up: pg-1}}}
   - do: {action: stop, pod: pg-1}
-  # what the kernel still holds for a dead server would be delivered after all once the link is back
+  # otherwise packets that a killed server left queued would be delivered once the link is back
   - wait: {until: {not_streaming: [pg-2]}}
   - do: {action: heal}
   - promote: pg-2

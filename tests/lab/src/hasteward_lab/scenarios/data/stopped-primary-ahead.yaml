@@ -9,7 +9,7 @@ steps:
   - do: {action: isolate, pod: pg-3}
   - write: {pod: pg-1, mark: unsent, rows: 2000}
   - do: {action: stop, pod: pg-1}
-  # what the kernel still holds for a dead server would be delivered after all once the link is back
+  # otherwise packets that a killed server left queued would be delivered once the link is back
   - wait: {until: {not_streaming: [pg-2, pg-3]}}
   - do: {action: heal}
   - promote: pg-2
