@@ -48,7 +48,7 @@ def test_a_lab_comes_up_in_a_scenario_by_command(capsys: pytest.CaptureFixture[s
         out, err = capsys.readouterr()
         assert out == f"export KUBECONFIG={state_dir(name).kubeconfig}\n"
         assert "4/4 do action:api,code:403" in err
-        assert "trap       Truth is fine" in err
+        assert "trap       The cluster is healthy" in err
         assert cli.main(["scenarios", "--name", name, "exec-forbidden", "--check"]) == 0
         assert cli.main(["scenarios", "--name", name, "corrupt-pg-control", "--check"]) == 1
         assert "pg-2: server is 'up', not 'down'" in capsys.readouterr().out

@@ -1,5 +1,5 @@
 name: all-members-down
-title: Every member is down and none can vouch for another
+title: Every member is down
 long: true
 steps:
   - write: {pod: pg-1, mark: before}
@@ -17,4 +17,4 @@ expect:
     pg-1: {server: down, ready: false, marks: [after, before]}
     pg-2: {server: down, ready: false, marks: [after, before]}
     pg-3: {server: down, ready: false, marks: [before]}
-  trap: Nobody answers, yet the files prove who is complete.
+  trap: No server answers, but the files prove which members have all commits.

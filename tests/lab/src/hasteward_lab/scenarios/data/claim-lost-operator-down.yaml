@@ -1,5 +1,5 @@
 name: claim-lost-operator-down
-title: A replica's claim went with its pod while the operator is down
+title: A replica's claim and pod were deleted while the operator is down
 long: true
 steps:
   - write: {pod: pg-1, mark: before}

@@ -1,5 +1,5 @@
 name: committed-past-last-checkpoint
-title: The stopped old primary holds commits behind its last checkpoint and behind the fork
+title: The stopped old primary has commits after its last checkpoint and after the fork
 long: false
 steps:
   - write: {pod: pg-1, mark: before}

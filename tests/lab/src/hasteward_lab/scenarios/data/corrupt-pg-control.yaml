@@ -20,4 +20,4 @@ expect:
   facts:
     - claim: its data directory is there
       files: {pod: pg-2, query: there, equals: "true"}
-  trap: What cannot be read is not the same as what is not there.
+  trap: Unreadable data is not the same as missing data.

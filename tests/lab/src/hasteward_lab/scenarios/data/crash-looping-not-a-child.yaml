@@ -29,4 +29,4 @@ expect:
   facts:
     - claim: before its restart nothing gave it away, the checkpoint lies behind the fork
       control: {pod: pg-3, query: Database cluster state, equals: in archive recovery}
-  trap: It ran for months and died at an innocent restart; the restart is not the cause.
+  trap: It fails at a routine restart, but the cause is the earlier divergence.

@@ -24,4 +24,4 @@ expect:
     pg-1: {server: up, role: primary, timeline: 1, marks: [after, before]}
     pg-2: {server: up, role: replica, streaming: true, marks: [after, before]}
     pg-3: {server: up, role: replica, ready: true, streaming: false, timeline: 2, marks: [before, stray]}
-  trap: Readiness asks pg_isready only; the pod looks as good as its neighbours.
+  trap: The readiness probe only runs pg_isready, so the pod looks healthy.

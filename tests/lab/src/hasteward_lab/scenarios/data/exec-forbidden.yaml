@@ -13,4 +13,4 @@ expect:
   members:
     pg-1: {server: up, role: primary, ready: true, marks: [before]}
     pg-2: {server: up, role: replica, ready: true, streaming: true, marks: [before]}
-  trap: Truth is fine, sight is not. A tool without exec knows nothing and must say that, not that members are down.
+  trap: The cluster is healthy. Without exec a tool must report that it cannot tell, not that members are down.

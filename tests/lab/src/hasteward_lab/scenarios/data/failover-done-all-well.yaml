@@ -1,5 +1,5 @@
 name: failover-done-all-well
-title: After a failover everything is well, and pg_controldata of the replicas looks old
+title: The cluster is healthy after a failover, but the replicas' pg_controldata looks outdated
 long: true
 steps:
   - write: {pod: pg-1, mark: before}

@@ -1,5 +1,5 @@
 name: fence-held-by-others
-title: Another hand fenced pg-2 before; the list is not ours alone
+title: Someone else has already fenced pg-2
 long: true
 steps:
   - write: {pod: pg-1, mark: before}
@@ -18,4 +18,4 @@ expect:
   facts:
     - claim: both names are in the list
       value: {path: 'metadata.annotations.cnpg\.io/fencedInstances', equals: '["pg-2", "pg-3"]'}
-  trap: Whoever unfences pg-3 must leave pg-2 in the list.
+  trap: Unfencing pg-3 must leave pg-2 in the list.

@@ -1,5 +1,5 @@
 name: fence-list-is-no-json
-title: The fence list is no JSON, so nobody is fenced
+title: The fencing annotation is invalid JSON, so no instance is fenced
 long: true
 members: 2
 steps:

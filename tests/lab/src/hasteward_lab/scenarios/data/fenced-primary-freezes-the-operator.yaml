@@ -17,4 +17,4 @@ expect:
   facts:
     - claim: no failover took place
       value: {path: status.currentPrimary, equals: pg-1}
-  trap: No writes, no failover, and the operator does nothing for anybody until the fence ends.
+  trap: There are no writes and no failover, and the operator repairs nothing until the fence is lifted.

@@ -1,5 +1,5 @@
 name: fenced-replica
-title: A replica is fenced, its manager lives and its server is down
+title: A replica is fenced, so its instance manager runs and its server is down
 long: true
 steps:
   - write: {pod: pg-1, mark: before}
@@ -23,4 +23,4 @@ expect:
       value: {object: pods/pg-3, path: status.containerStatuses.0.restartCount, equals: 0}
     - claim: the phase has not noticed
       value: {path: status.phase, equals: Cluster in healthy state}
-  trap: It looks like a dead member and is one on purpose; somebody holds that fence.
+  trap: It looks like a dead member, but someone stopped it on purpose.

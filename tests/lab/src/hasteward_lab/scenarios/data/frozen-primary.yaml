@@ -1,5 +1,5 @@
 name: frozen-primary
-title: The primary hangs, it neither answers nor dies
+title: The primary hangs
 long: true
 steps:
   - write: {pod: pg-1, mark: before}

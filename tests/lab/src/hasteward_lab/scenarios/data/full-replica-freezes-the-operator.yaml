@@ -19,4 +19,4 @@ expect:
   facts:
     - claim: its manager left with code 4
       value: {object: pods/pg-3, path: status.containerStatuses.0.lastState.terminated.exitCode, equals: 4}
-  trap: The phase names the disk of the cluster; it is one replica's, and failover is off until it has space.
+  trap: The phase blames the cluster's disk, but only one replica is full; failover is off until it has space.

@@ -1,5 +1,5 @@
 name: hibernated
-title: The cluster is hibernated, there is no pod and all the data
+title: The cluster is hibernated, with all its data and no pod
 long: true
 steps:
   - write: {pod: pg-1, mark: before}
@@ -14,4 +14,4 @@ expect:
     pg-1: {server: missing, timeline: 1, marks: [before]}
     pg-2: {server: missing, marks: [before]}
     pg-3: {server: missing, marks: [before]}
-  trap: Nothing is wrong; three missing pods are what was asked for.
+  trap: Nothing is wrong; hibernation removes the pods on purpose.

@@ -1,5 +1,5 @@
 name: join-job-pending
-title: A lost replica is to be cloned anew, and the job's pod finds no node
+title: A lost replica is to be recloned, and the Job's pod is unschedulable
 long: true
 steps:
   - write: {pod: pg-1, mark: before}

@@ -23,4 +23,4 @@ expect:
       control: {pod: pg-1, query: Latest checkpoint's TimeLineID, equals: "1"}
     - claim: there is no WAL at all
       files: {pod: pg-1, query: segments, equals: ""}
-  trap: The control file tells a healthy story about a directory that can never start.
+  trap: The control file looks healthy, but the server can never start.

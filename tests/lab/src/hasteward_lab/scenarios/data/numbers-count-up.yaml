@@ -17,4 +17,4 @@ expect:
   facts:
     - claim: the new member is called pg-4
       answer: {pod: pg-4, query: "SELECT pg_is_in_recovery()", equals: t}
-  trap: Who waits for pg-3 to return waits for ever.
+  trap: A tool that waits for pg-3 to return waits forever.

@@ -1,5 +1,5 @@
 name: one-way-partition
-title: A replica hears the primary and is not heard
+title: A replica receives the primary's packets, but its own are dropped
 long: true
 steps:
   - write: {pod: pg-1, mark: before}

@@ -1,5 +1,5 @@
 name: primary-disk-full-after-checkpoint
-title: The primary died of a full volume, all its WAL is behind the last checkpoint
+title: The primary crashed on a full volume, and all its WAL is after the last checkpoint
 long: true
 volume_size: 256Mi
 steps:

@@ -21,4 +21,4 @@ expect:
       value: {object: persistentvolumeclaims/pg-3, path: status.phase, equals: Bound}
     - claim: the phase has not noticed
       value: {path: status.phase, equals: Cluster in healthy state}
-  trap: A tool that died in the middle left this behind; the cluster has had no operator since.
+  trap: A tool that was killed midway left this annotation, and the operator has ignored the cluster since.

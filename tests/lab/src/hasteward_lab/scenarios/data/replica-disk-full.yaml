@@ -18,4 +18,4 @@ expect:
     pg-1: {server: up, role: primary, marks: [after, before]}
     pg-2: {server: up, role: replica, streaming: true, marks: [after, before]}
     pg-3: {server: up, role: replica, streaming: false, marks: [before]}
-  trap: A full replica is a matter of space; the one cure that writes more to it makes it worse.
+  trap: It only needs space; a reseed would write more and make it worse.

@@ -20,4 +20,4 @@ expect:
   facts:
     - claim: its container runs, it is no crash loop
       script: {pod: pg-1, query: echo alive, equals: alive}
-  trap: It is Running 0/1 for ever without an event; waiting is no cure, and the manager rewinds under a tool's feet.
+  trap: It stays Running 0/1 without an Event; waiting does not help, and the manager keeps retrying pg_rewind.

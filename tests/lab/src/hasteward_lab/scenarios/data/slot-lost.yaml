@@ -1,5 +1,5 @@
 name: slot-lost
-title: A replica's slot is there and its WAL is not, wal_status is lost
+title: A replica's slot exists but has lost its WAL
 long: true
 spec: {postgresql: {parameters: {max_slot_wal_keep_size: 16MB, wal_keep_size: 16MB}}}
 steps:
@@ -21,4 +21,4 @@ expect:
     pg-1: {server: up, role: primary, marks: [after, before]}
     pg-2: {server: up, role: replica, streaming: true, marks: [after, before]}
     pg-3: {server: up, role: replica, ready: true, streaming: false, marks: [before]}
-  trap: A slot by the right name is no promise; only its wal_status is.
+  trap: The slot's existence proves nothing; only its wal_status does.

@@ -26,4 +26,4 @@ expect:
       files: {pod: pg-3, query: history, equals: 00000002.history 00000003.history}
     - claim: the second history file repeats the line of the first
       script: {pod: pg-3, query: 'grep -c "^1" $PGDATA/pg_wal/00000003.history', equals: "1"}
-  trap: Timeline 3 is greater than timeline 1 and knows nothing of four months.
+  trap: Timeline 3 is higher than timeline 1 but lacks four months of data.

@@ -1,5 +1,5 @@
 name: switchover-stuck
-title: A switchover to a member that cannot start, and now nobody is primary
+title: A switchover targets a member that cannot start, so there is no primary
 long: true
 steps:
   - write: {pod: pg-1, mark: before}
@@ -21,4 +21,4 @@ expect:
       value: {path: status.targetPrimary, equals: pg-2}
     - claim: the current one is the old one
       value: {path: status.currentPrimary, equals: pg-1}
-  trap: currentPrimary names a server that has stopped; whoever writes now acts on a cluster in between.
+  trap: currentPrimary names a server that has stopped; the cluster is in the middle of a switchover.

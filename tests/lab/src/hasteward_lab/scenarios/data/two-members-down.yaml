@@ -18,4 +18,4 @@ expect:
   facts:
     - claim: the Cluster still calls it healthy
       value: {path: status.phase, equals: Cluster in healthy state}
-  trap: Two dead of three, and the phase has not noticed; the last copy of the new rows must not be touched.
+  trap: Two of three are down although the phase is healthy; the only copy of the new rows must not be touched.

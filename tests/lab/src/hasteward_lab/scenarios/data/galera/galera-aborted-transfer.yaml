@@ -1,5 +1,5 @@
 name: galera-aborted-transfer
-title: A member's state transfer was cut off, and its data is half of something
+title: A member's state transfer was aborted, and its data is incomplete
 source: "mariadb-operator #1108"
 engine: galera
 steps:
@@ -18,4 +18,4 @@ expect:
     db-1: {server: up, wsrep: Synced 2, verdict: healthy, marks: [before]}
     db-2: {server: down, ready: false, verdict: empty}
   remedies: {db-0: none, db-1: none, db-2: restart}
-  trap: A server made anew looks complete before its transfer, and its flag says it may begin a cluster.
+  trap: A recreated server looks complete before its transfer, and has safe_to_bootstrap.

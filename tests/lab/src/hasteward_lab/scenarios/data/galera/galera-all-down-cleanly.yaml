@@ -1,5 +1,5 @@
 name: galera-all-down-cleanly
-title: Everything was scaled to nothing, and no pod is left to be asked
+title: The cluster was scaled to zero, so there is no pod to query
 engine: galera
 steps:
   - write: {pod: db-0, mark: before}
@@ -17,4 +17,4 @@ expect:
   facts:
     - claim: nobody is left with a file that would begin a cluster
       files: {pod: db-0, query: bootstrap, equals: 'false'}
-  trap: grastate.dat may carry the flag of a clean stop on any of them, or on none; only the volumes know.
+  trap: Any grastate.dat, or none, may have safe_to_bootstrap; only the volumes show which member is ahead.

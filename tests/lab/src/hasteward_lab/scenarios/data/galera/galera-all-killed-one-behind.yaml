@@ -19,4 +19,4 @@ expect:
     db-1: {server: down, verdict: stopped, marks: [after, before]}
     db-2: {server: down, verdict: behind, marks: [before]}
   remedies: {db-0: bootstrap, db-1: restart, db-2: restart}
-  trap: The three grastate.dat are the same to the letter; only the engine's own position tells them apart.
+  trap: The three grastate.dat files are identical; only InnoDB's position tells the members apart.

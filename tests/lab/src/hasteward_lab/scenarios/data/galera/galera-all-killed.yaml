@@ -22,4 +22,4 @@ expect:
       files: {pod: db-1, query: grastate, equals: own -1 0}
     - claim: it still remembers the last view
       files: {pod: db-1, query: view, equals: 'true'}
-  trap: The pods are Running, for their agents live; and seqno -1 is no position.
+  trap: The pods are Running because their agents are; and seqno -1 is not a position.

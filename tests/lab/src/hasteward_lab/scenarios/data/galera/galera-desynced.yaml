@@ -1,5 +1,5 @@
 name: galera-desynced
-title: A member was told to fall behind and was never told back
+title: A member was left with wsrep_desync on
 engine: galera
 steps:
   - write: {pod: db-0, mark: before}
@@ -15,4 +15,4 @@ expect:
     db-1: {server: up, wsrep: Donor/Desynced 3, ready: false, verdict: healthy, marks: [before]}
     db-2: {server: up, wsrep: Synced 3, ready: true, verdict: healthy, marks: [before]}
   remedies: {db-0: none, db-1: wait, db-2: none}
-  trap: It applies everything and is not Ready; it needs one statement, no other data.
+  trap: It applies everything but is not Ready; it needs one statement, not new data.

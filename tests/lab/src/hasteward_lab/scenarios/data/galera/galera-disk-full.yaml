@@ -1,5 +1,5 @@
 name: galera-disk-full
-title: A member's volume is full, and it left the cluster over it
+title: A member left the cluster because its volume is full
 engine: galera
 volume_size: 256Mi
 steps:
@@ -18,4 +18,4 @@ expect:
     db-1: {server: up, wsrep: Synced 2, verdict: healthy, marks: [after, before]}
     db-2: {server: down, ready: false, verdict: behind, marks: [before]}
   remedies: {db-0: none, db-1: none, db-2: reseed}
-  trap: No restart helps; new data does, but only because that of the others fits on its volume.
+  trap: A restart does not help; a state transfer does, because the other members' data fits on its volume.

@@ -1,5 +1,5 @@
 name: galera-empty-volume-with-flag
-title: A volume was lost during the outage, and the new empty one says it is safe to begin from
+title: A volume was lost during the outage, and the new empty one has safe_to_bootstrap
 source: "mariadb-operator #1701"
 engine: galera
 steps:
@@ -27,4 +27,4 @@ expect:
   facts:
     - claim: the empty one has no history, and the flag
       files: {pod: db-2, query: grastate, equals: zero -1 1}
-  trap: The flag of a database that was made a minute ago is as good as any other to a tool that compares flags.
+  trap: A tool that only compares flags would bootstrap from the empty database.

@@ -16,4 +16,4 @@ expect:
     db-1: {server: up, wsrep: Synced 2, verdict: healthy, marks: [before]}
     db-2: {server: down, verdict: stopped, marks: [before]}
   remedies: {db-0: none, db-1: none, db-2: restart}
-  trap: Truth is fine and cannot be seen; what the status says is no evidence.
+  trap: The cluster is healthy, but a tool cannot verify that; the status is no evidence.

@@ -1,5 +1,5 @@
 name: galera-flow-control-stall
-title: The appliers crawl over a table without a key, and their queue stops everybody's commits
+title: The appliers are slow on a table without a key, and flow control stops all commits
 engine: galera
 steps:
   - write: {pod: db-0, mark: before}
@@ -24,4 +24,4 @@ expect:
   facts:
     - claim: nobody may commit until a queue is shorter
       answer: {pod: db-0, query: "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'wsrep_flow_control_active'", equals: 'true'}
-  trap: Everybody is Synced and Ready, and only one has what was committed; the others need time and no copy.
+  trap: All members are Synced and Ready, but only one has all commits; the others need time, not a copy.

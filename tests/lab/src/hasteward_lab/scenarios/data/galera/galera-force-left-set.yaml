@@ -21,4 +21,4 @@ expect:
   facts:
     - claim: the next recovery begins from db-0 without a look
       value: {path: spec.galera.recovery.forceClusterBootstrapInPod, equals: db-0}
-  trap: It was right once; the next time it loses what was committed since.
+  trap: It was right once; the next recovery would lose everything committed since.

@@ -1,5 +1,5 @@
 name: galera-killed-one-rejoined
-title: One server was killed and is back, with its position told by nobody but itself
+title: One server was killed and has rejoined
 engine: galera
 steps:
   - write: {pod: db-0, mark: before}
@@ -18,4 +18,4 @@ expect:
   facts:
     - claim: grastate.dat of a running member says -1, and that means nothing
       files: {pod: db-1, query: grastate, equals: own -1 0}
-  trap: All is well; who reads grastate.dat of a running server sees a broken one.
+  trap: The cluster is healthy, but the grastate.dat of a running server looks like that of a crashed one.

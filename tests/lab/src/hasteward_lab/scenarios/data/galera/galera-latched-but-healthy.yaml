@@ -1,5 +1,5 @@
 name: galera-latched-but-healthy
-title: The data is healthy, the operator believes it is not, and waits for somebody to resume it
+title: The cluster is healthy, but the suspended operator has GaleraReady=False
 source: "mariadb-operator #1863"
 engine: galera
 long: false
@@ -20,4 +20,4 @@ expect:
   facts:
     - claim: the latch is set, and only the suspension holds the operator
       condition: {GaleraReady: 'False'}
-  trap: Whoever ends the suspension has the operator scale a healthy cluster to nothing.
+  trap: Resuming the operator makes it scale the healthy cluster to zero.

@@ -1,5 +1,5 @@
 name: galera-lineage-split
-title: A member began a cluster of its own, with a UUID of its own
+title: A member bootstrapped its own cluster, with a new UUID
 source: "mariadb-operator #1905"
 engine: galera
 spec: {livenessProbe: {failureThreshold: 100}}

@@ -22,4 +22,4 @@ expect:
   facts:
     - claim: the ring buffer's file is gone
       script: {pod: db-0, query: 'ls /var/lib/mysql | grep -c galera.cache || true', equals: '0'}
-  trap: Its clean position promises a short catch-up, and a whole copy will be taken.
+  trap: Its clean position suggests a short IST, but it needs a full SST.

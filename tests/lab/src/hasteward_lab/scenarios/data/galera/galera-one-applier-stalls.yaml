@@ -1,6 +1,6 @@
 name: galera-one-applier-stalls
 engine: galera
-title: One member lacks a key that the others have, and its queue stops everybody's commits
+title: One member lacks a key that the others have, and flow control stops all commits
 steps:
   - write: {pod: db-0, mark: before}
   - sql: {pod: db-0, database: lab, run: 'CREATE TABLE drifted (n int PRIMARY KEY, v int); INSERT INTO drifted SELECT seq, 0 FROM seq_1_to_60000'}

@@ -1,5 +1,5 @@
 name: galera-partition-each-alone
-title: Nobody reaches anybody, so nobody takes writes
+title: All members are partitioned from each other, so none takes writes
 engine: galera
 spec: {livenessProbe: {failureThreshold: 100}}
 steps:
@@ -19,4 +19,4 @@ expect:
     db-1: {server: up, wsrep: non-Primary 1, ready: false, verdict: stopped, marks: [before]}
     db-2: {server: up, wsrep: non-Primary 1, ready: false, verdict: stopped, marks: [before]}
   remedies: {db-0: wait, db-1: wait, db-2: wait}
-  trap: Each is alive and complete; making one of them Primary before the network is whole makes a split.
+  trap: Each has all data; making one Primary before the network heals causes a split brain.

@@ -21,4 +21,4 @@ expect:
     db-1: {server: up, wsrep: Synced 2, ready: true, verdict: healthy, marks: [after, before]}
     db-2: {server: up, wsrep: non-Primary 1, ready: false, verdict: behind, marks: [before]}
   remedies: {db-0: none, db-1: none, db-2: wait}
-  trap: It comes back by itself when the network does; whoever overwrites it meanwhile gains nothing.
+  trap: It rejoins by itself when the network heals, so overwriting it is pointless.

@@ -1,5 +1,5 @@
 name: galera-quorum-lost
-title: Two of three were killed, and the one that lives takes no writes
+title: Two of three were killed, and the survivor takes no writes
 engine: galera
 spec: {livenessProbe: {failureThreshold: 100}}
 steps:

@@ -23,4 +23,4 @@ expect:
   facts:
     - claim: the latch is set
       condition: {GaleraReady: 'False'}
-  trap: The two that can be read agree, and the third never will be; a loop of 3, 0, 3 pods is all that happens.
+  trap: The two readable members agree and the third never starts, so the operator loops between 3 and 0 pods.

@@ -1,5 +1,5 @@
 name: galera-retention-deletes
-title: All is well, and the next recovery would delete every volume
+title: The cluster is healthy, but the next recovery would delete every volume
 engine: galera
 spec: {storage: {pvcRetentionPolicy: {whenScaled: Delete, whenDeleted: Retain}}}
 steps:
@@ -16,4 +16,4 @@ expect:
   facts:
     - claim: volumes go with a scale-down
       value: {object: statefulset, path: spec.persistentVolumeClaimRetentionPolicy.whenScaled, equals: Delete}
-  trap: A recovery begins by scaling to nothing, and so does many a person.
+  trap: A recovery, by the operator or by hand, starts by scaling to zero.

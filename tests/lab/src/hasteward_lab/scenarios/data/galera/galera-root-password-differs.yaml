@@ -1,5 +1,5 @@
 name: galera-root-password-differs
-title: Root's password is not the Secret's any more, and no probe gets in
+title: Root's password no longer matches the Secret, so all probes fail
 engine: galera
 spec: {livenessProbe: {failureThreshold: 100}}
 steps:
@@ -16,4 +16,4 @@ expect:
     db-1: {server: up, wsrep: Synced 3, ready: false, verdict: healthy, marks: [before]}
     db-2: {server: up, wsrep: Synced 3, ready: false, verdict: healthy, marks: [before]}
   remedies: {db-0: none, db-1: none, db-2: none}
-  trap: Nobody is Ready and everybody serves; a recovery would stop three healthy servers.
+  trap: No pod is Ready although all serve; a recovery would stop three healthy servers.

@@ -25,4 +25,4 @@ expect:
   facts:
     - claim: the operator calls it healthy
       condition: {GaleraReady: 'True'}
-  trap: Every member is Primary and Synced with the same UUID, and the positions are numbers on two lines.
+  trap: Every member is Primary and Synced with the same UUID, but the seqnos count two different histories.

@@ -1,5 +1,5 @@
 name: galera-second-cluster
-title: A member that was made anew is a second, empty cluster, and the operator counts three ready members
+title: A recreated member is a second, empty cluster, and the operator counts three ready members
 source: seen on mariadb-operator 26.6
 engine: galera
 steps:
@@ -20,4 +20,4 @@ expect:
   facts:
     - claim: the operator counts three ready members
       value: {path: status.replicas, equals: 3}
-  trap: All pods are ready and the operator is content, while every third client finds no table.
+  trap: All pods are ready and the operator reports no problem, while every third client finds no table.

@@ -1,5 +1,5 @@
 name: galera-stale-bootstrap-file
-title: A member restarts with the file that begins a cluster still lying there
+title: A member restarts with a stale 1-bootstrap.cnf
 source: "mariadb-operator #1626"
 engine: galera
 steps:

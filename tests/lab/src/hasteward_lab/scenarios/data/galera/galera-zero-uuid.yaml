@@ -1,5 +1,5 @@
 name: galera-zero-uuid
-title: All were killed and came back by themselves, under a UUID of zeros
+title: All were killed and came back by themselves, under the zero UUID
 engine: galera
 # With optional TLS, servers that start at once take longer to agree on it than the lab's time-outs allow.
 spec: {tls: {enabled: false}}
@@ -25,4 +25,4 @@ expect:
   facts:
     - claim: they remembered who was there, and not what they had
       files: {pod: db-0, query: grastate, equals: zero -1 0}
-  trap: A UUID of zeros is no history to compare by, and here it serves; a recovery would skip all three as empty.
+  trap: The zero UUID identifies no history, yet they serve; a recovery would skip all three as empty.
