@@ -9,7 +9,11 @@ import sys
 import sysconfig
 from pathlib import Path
 
+import pytest
+
 import hasteward
+
+pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
 
 Sources = list[tuple[str, str, ast.Module]]
 

@@ -11,6 +11,8 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
+
 Sources = list[tuple[str, str, ast.Module]]
 
 #: Split up, so that this file does not match its own search.

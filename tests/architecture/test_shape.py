@@ -4,6 +4,10 @@ from __future__ import annotations
 
 import ast
 
+import pytest
+
+pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
+
 Sources = list[tuple[str, str, ast.Module]]
 
 PRINTERS = (

@@ -19,6 +19,8 @@ import pytest
 
 from hasteward_lab.lab import Lab
 
+pytestmark = pytest.mark.wide
+
 STORED = Path(__file__).with_name("repositories")
 WHERE = {
     "cnpg": ("-e", "cnpg", "-n", "db", "-c", "pg"),
@@ -84,7 +86,6 @@ def test_it_is_listed_as_proven_and_exported_byte_by_byte(name: str, tmp_path: P
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_postgresql_gets_its_rows_back(tmp_path: Path) -> None:
     store = Store("cnpg", tmp_path)
     with Lab.up() as lab:
@@ -94,7 +95,6 @@ def test_postgresql_gets_its_rows_back(tmp_path: Path) -> None:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
 def test_mariadb_gets_its_rows_back(tmp_path: Path) -> None:
     store = Store("galera", tmp_path)
     with Lab.up(part="mariadb") as lab:

@@ -17,6 +17,10 @@ from hasteward.domain.prefix import place_name
         ("sudo -u dba", "sudo -u dba"),
         ("env SOCKET=/run/a PORT=5432 PATH=/opt/bin:/bin", "env SOCKET=/run/a …"),
         ("", ""),
+        ("ssh db1 -p", "db1"),
+        ("ssh -p", "ssh -p"),
+        ("ssh joe@corp@db1", "db1"),
+        ("sudo -u dba -i", "sudo -u …"),
     ],
 )
 def test_a_place_is_named_by_its_container_or_host(prefix: str, name: str) -> None:

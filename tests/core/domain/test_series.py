@@ -10,7 +10,6 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from hasteward.builtin.check.rotation import EVERYTHING, NOTHING, Share, share_again
 from hasteward.builtin.prune.rules import decide, leftovers
 from hasteward.domain import records, zone
 from hasteward.domain.retention_policy import Policy
@@ -56,6 +55,7 @@ def test_a_selection_has_one_tag_whatever_its_order_and_its_characters() -> None
 
     assert selection_of(selection_tag(reversed(odd))) == odd
     assert "," not in selection_tag(odd)
+    assert selection_tag(["/b c", "db:a"]) == "/b%20c&db:a"
 
 
 def test_each_selection_is_counted_alone_also_in_the_same_second() -> None:
@@ -120,6 +120,39 @@ def test_a_namesake_that_is_still_backed_up_is_no_predecessor() -> None:
     assert successors(*production, backup("x", 1, 9, identity="system=2")) == {}
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "succeeds"),
+    [
+        ({}, {"day": 1, "size": 9}, True),
+        ({}, {"day": 0, "size": 9}, False),
+        ({}, {"day": 1, "size": None}, False),
+        ({"size": None}, {"day": 1, "size": 0}, False),
+        ({}, {"day": 1, "size": 9, "identity": "system=1&uid=b"}, False),
+        ({}, {"day": 1, "size": 9, "selection": "/a"}, False),
+    ],
+)
+def test_a_successor_is_later_known_to_be_smaller_and_another_cluster_of_the_series(
+    old: dict[str, Any], new: dict[str, Any], succeeds: bool
+) -> None:
+    made = backup("a", 0, identity="system=1", **old), backup("x", **{"identity": "system=2"} | new)
+
+    assert successors(*made) == ({"x": "a"} if succeeds else {})
+
+
+def test_of_several_predecessors_with_data_the_last_one_counts() -> None:
+    sizes = {"a": 1000, "b": 1000, "x": 9}
+    made = [backup(name, day, sizes[name], identity=f"system={name}") for day, name in enumerate(sizes)]
+
+    assert successors(*made) == successors(*reversed(made)) == {"x": "b"}
+    assert successors(*made, record("r", records.DAMAGED, "b")) == {"x": "a"}
+
+
+def test_a_backup_is_damaged_if_its_manifest_is() -> None:
+    made = flat(backup("a", 0), backup("b", 1), record("r", records.DAMAGED, ["of a"]))
+
+    assert [(one.snapshot.id, one.damaged) for one in entries(made)] == [("b", False), ("a", True)]
+
+
 def test_a_damaged_backup_displaces_nothing() -> None:
     made = [backup(name, day) for day, name in enumerate("abcde")]
 
@@ -145,6 +178,19 @@ def test_damage_is_known_until_a_check_that_knew_it_settles_it() -> None:
     assert leftovers(flat(first, beside, sound)) == {"r0", "t0"}
 
 
+@pytest.mark.parametrize(("count", "settles"), [(0, ["r+s"]), (4000, ["r+s"]), (4001, ["", "r+s"])])
+def test_only_the_last_record_of_a_check_settles(count: int, settles: list[str]) -> None:
+    tags = records.record_tags(records.DAMAGED, map(str, range(count)), ["3f", "0a"], "sr")
+
+    assert [(one["packs"], one["settles"]) for one in tags] == [("0a+3f", runs) for runs in settles]
+
+
+def test_a_record_without_backups_names_none() -> None:
+    assert records.known_damage(record("r", records.DAMAGED)) == records.KnownDamage(
+        CHECKED, frozenset("r"), frozenset(), frozenset({"3f"})
+    )
+
+
 def test_damage_to_more_backups_than_one_argument_holds_is_recorded_whole() -> None:
     hurt = {f"{number:012x}" for number in range(12_001)}
     made = record("s", records.DAMAGED, hurt, settles="r")
@@ -154,10 +200,3 @@ def test_damage_to_more_backups_than_one_argument_holds_is_recorded_whole() -> N
     assert known.hurt == hurt
     assert max(len(pair) for one in made for pair in one.tags.pairs()) < 128 * 1024
     assert [one.tags.settles for one in made] == ["", "", "", "r"]
-
-
-def test_damaged_files_are_read_again_unless_they_are_due() -> None:
-    assert share_again(["00", "ff"], NOTHING) == Share((1, 256), 256)
-    assert share_again(["00", "1e", "1f"], Share((1,), 30)) == Share((32,), 256)
-    assert share_again(["00", "ff"], EVERYTHING).parts == ()
-    assert share_again([f"{first:02x}" for first in range(17)], NOTHING) == EVERYTHING

@@ -136,3 +136,22 @@ def test_on_this_machine_nothing_is_fed_unless_that_is_asked_for() -> None:
     plain = wrapper.local_argv(["x"], "download", run="r", nonce="n")
 
     assert plain == wrapper.local_argv(["x"], "download", run="r", nonce="n", fed=False)
+
+
+def test_a_consumer_of_a_known_length_ends_although_its_input_stays_open() -> None:
+    argv = wrapper.upload_argv(["grep", "-qx", "data"], run="r", nonce="n", algorithm="sha256", length=5)
+    expected = trailer(b"data\n", 0)
+
+    with subprocess.Popen(
+        argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True
+    ) as child:
+        assert child.stdin is not None
+        assert child.stdout is not None
+        child.stdin.write(b"data\nmore")
+        child.stdin.flush()
+        assert child.stdout.read(len(expected)) == expected
+
+    assert ("timeout" in argv[2], "timeout" in wrapper.upload_argv([], run="r", nonce="n")[2]) == (
+        True,
+        False,
+    )

@@ -52,6 +52,7 @@ SICK = {
 }
 
 
+@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestVault(EngineConformance):
     engine = plugin

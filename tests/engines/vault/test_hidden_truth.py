@@ -300,6 +300,7 @@ def check_survivor(truth: Truth, request: RepairRequest, treatment: Treatment) -
         assert votes < len(truth.voters) // 2 + 1, "a majority that is left elects a leader itself"
 
 
+@pytest.mark.wide
 @settings(max_examples=2000, deadline=None)
 @given(truths, requests)
 def test_no_plan_loses_an_acknowledged_entry(truth: Truth, request: RepairRequest) -> None:

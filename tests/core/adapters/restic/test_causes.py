@@ -71,6 +71,7 @@ def test_an_endless_password_file_is_refused() -> None:
         from_file("/dev/zero", "--here")
 
 
+@pytest.mark.wide
 def test_a_key_that_restic_has_written_is_well_formed(location: Path) -> None:
     (key,) = (location / "keys").iterdir()
     costly = json.dumps(json.loads(key.read_bytes()) | {"p": 10**6}).encode()
@@ -79,6 +80,7 @@ def test_a_key_that_restic_has_written_is_well_formed(location: Path) -> None:
     assert strays.is_malformed(f"keys/{hashlib.sha256(costly).hexdigest()}", [costly])
 
 
+@pytest.mark.wide
 def test_a_prune_that_only_deletes_has_not_stalled(
     open_at: Callable[..., ResticRepository], location: Path
 ) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone
 
@@ -133,3 +134,15 @@ def test_gaps_are_those_of_the_policy_and_the_repositories_that_are_known_to_be_
     ]
     assert list(gaps(policy, None, DUE)) == [own]
     assert list(gaps(replace(policy, suspended=True), [], DUE)) == []
+
+
+def test_times_are_in_utc_whatever_the_zone_of_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("TZ", "Asia/Tokyo")
+    time.tzset()
+
+    breach = judge(Promise(Kind.CHECK, "a"), Record(DUE), at(12))
+
+    monkeypatch.undo()
+    time.tzset()
+    assert breach is not None
+    assert SINCE in breach.text

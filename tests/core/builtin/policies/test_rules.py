@@ -18,6 +18,7 @@ from hasteward.builtin.policies.rules import (
     Mode,
     PolicySpec,
     cluster_policy,
+    lost_policy,
 )
 from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain.retention_policy import Policy as Retention
@@ -242,7 +243,7 @@ def test_nothing_is_removed_under_a_policy_whose_retention_is_not_understood() -
 
     assert told(found) == ("retention: 'a while' is not a duration",)
     assert found is not None
-    assert found.retention is None
+    assert (found.retention, found.gaps) == (None, (Gap("policy.retention", found.problems[0]),))
 
 
 def test_schedules_of_a_policy_that_are_not_understood_are_replaced_by_usual_ones() -> None:
@@ -296,7 +297,9 @@ def test_a_policy_without_a_repository_is_told() -> None:
     alone = replace(SPEC, repositories=())
     nothing = "BackupPolicy default: no repository is set, so no backups are made"
 
-    assert told(read(alone)) == (nothing,)
+    assert told(found := read(alone)) == (nothing,)
+    assert found is not None
+    assert found.gaps == (Gap("policy.no_repository", nothing),)
     assert told(read(replace(alone, method=Method.NATIVE))) == ()
     assert told(read(replace(alone, backup_schedule=""))) == ()
 
@@ -361,3 +364,16 @@ def test_arbitrary_input_never_raises_and_never_gives_an_unsafe_policy(
         kept = found.retention
         assert kept is not None
         assert min(kept.last - 3, kept.daily - 30, kept.weekly - 12, kept.monthly - 24) >= 0
+
+
+def test_a_cluster_whose_policy_annotation_is_gone_keeps_all_backups_and_has_a_gap() -> None:
+    text = (
+        f"the annotation {PREFIX}policy is gone, so nothing is backed up. Set it again where the object is"
+        f" declared, for example in Git; if this was intended, set {PREFIX}exclude=true"
+    )
+    lost = ClusterPolicy("", retention=None, gaps=(Gap("policy.annotation_gone", text),))
+
+    assert lost_policy({}) == lost
+    assert lost_policy({f"{PREFIX}suspend": "true"}) == replace(lost, suspended=True)
+    assert lost_policy({f"{PREFIX}mode": "disabled"}) == replace(lost, mode=Mode.DISABLED)
+    assert lost_policy({f"{PREFIX}exclude": "true"}) is None

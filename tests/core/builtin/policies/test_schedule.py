@@ -335,6 +335,8 @@ def test_the_second_of_a_spread_schedule_is_any_of_its_minute() -> None:
         ("0 2 */1 * MON", [2, 9]),
         ("0 2 5,* * MON", [2, 9]),
         ("0 2 */4 * *", [1, 5, 9]),
+        ("0 2 5 * */1", [5]),
+        ("0 2 * * */3", [1, 4, 7, 8]),
     ],
 )
 def test_days_are_selected_as_by_a_cronjob(text: str, days: list[int]) -> None:

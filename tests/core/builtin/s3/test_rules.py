@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hasteward.builtin.s3.rules import FileVersion, before_loss, to_bring_back
+from hasteward.builtin.s3.rules import FileVersion, added_since, before_loss, to_bring_back
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
@@ -103,6 +103,11 @@ def _played(acts: str) -> list[FileVersion]:
         ("config=a@0 x=1@5 x=@6 config=@6 config=b@8 y=1@9", 5, "config x"),
         ("config=a@0 config=@1 config=b@2 y=1@3 y=@4 config=@4", 3, "config y"),
         ("config=a@0 config=@1 config=a@2", None, ""),
+        ("x=1@5", None, ""),
+        ("config=a@0 x=1@2 x=1@3 y=1@5 config=@9", 5, "config"),
+        ("config=a@0 x=1@1 x=@2 x=2@3 y=1@5 config=@9", 5, "config"),
+        ("x=0@0 x=1@0 config=a@0 y=1@5 config=@9", 5, "config"),
+        ("config=a@0 config=bad@0", 0, ""),
     ],
 )
 def test_the_time_before_a_loss_brings_everything_back(acts: str, second: int | None, files: str) -> None:
@@ -110,3 +115,11 @@ def test_the_time_before_a_loss_brings_everything_back(acts: str, second: int | 
 
     assert when == (None if second is None else NOON + timedelta(seconds=second))
     assert [one.path for one in to_bring_back(_played(acts), when or NOON)] == files.split()
+
+
+def test_a_file_that_was_added_later_is_named_with_its_first_and_its_current_version() -> None:
+    acts = "new=1@6 new=2@7 new=3@8 new=@9 back=1@1 back=@2 back=2@6 old=1@5 old=2@6 gone=1@1 gone=@2 mark=@7"
+
+    added = added_since(_played(acts), NOON + timedelta(seconds=5))
+
+    assert [(first.id, current.id) for first, current in added] == [("6", "6"), ("0", "3")]
