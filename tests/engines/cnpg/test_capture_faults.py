@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import pytest
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+
+import pytest
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshot import SnapshotFilter

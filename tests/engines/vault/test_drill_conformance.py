@@ -61,6 +61,7 @@ class ScratchServers:
         return Result()
 
 
+@pytest.mark.wide
 @pytest.mark.timeout(600)
 class TestVault(DrillConformance):
     engine = plugin

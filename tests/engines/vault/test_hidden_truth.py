@@ -325,6 +325,7 @@ def test_no_plan_of_very_many_loses_an_acknowledged_entry() -> None:
     assert done > count // 100, "what plans nothing loses nothing"
 
 
+@pytest.mark.wide
 @settings(max_examples=500, deadline=None)
 @given(truths, requests, st.integers(0, 4))
 def test_hiding_a_member_never_widens_a_plan(truth: Truth, request: RepairRequest, hidden: int) -> None:

@@ -208,6 +208,7 @@ class Race(FakeKubernetes):
         return body
 
 
+@pytest.mark.wide
 def test_a_thousand_races_have_one_leader_each() -> None:
     for seed in range(1000):
         race = Race(seed)

@@ -23,6 +23,8 @@ from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
 from hasteward.testing.toy.engine import BOXES
 from hasteward.testing.toy.world import CLUSTER
 
+pytestmark = pytest.mark.wide
+
 OFTEN = "*/30 * * * *"
 #: for each kind, a policy that promises it and as little else as possible
 POLICY: dict[Kind, dict[str, Any]] = {
