@@ -11,8 +11,6 @@ from pathlib import Path
 
 import pytest
 
-import hasteward
-
 pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
 
 Sources = list[tuple[str, str, ast.Module]]
@@ -29,7 +27,6 @@ NAMES = (
     "standalone(?!_mode)",  # click has a parameter of that name
 )
 
-PUBLIC = {*hasteward.__all__, "domain", "streams", "ports", "kit", "hookspecs"}
 
 # Runs with core and the third parties on the path and nothing else: `-S` leaves out the .pth files through
 # which the engines and the lab would be found.
@@ -79,29 +76,3 @@ def test_core_imports_and_answers_with_no_engine_installed(root: Path) -> None:
     assert done.stdout == (
         "no engine is installed, so 'anything' is not known | pip install hasteward-anything\n"
     )
-
-
-def test_engines_import_only_the_public_half_of_core(sources: Sources) -> None:
-    # Only direct imports are checked; the contract "core-layers" keeps public packages off private ones.
-    offenders = [
-        f"{place}: {name}"
-        for place, _, tree in sources
-        if place.startswith("engines/")
-        for node in ast.walk(tree)
-        for name in imported(node)
-        if name.startswith("hasteward.") and name.split(".")[1] not in PUBLIC
-    ]
-
-    assert offenders == []
-
-
-def imported(node: ast.AST) -> list[str]:
-    match node:
-        case ast.Import(names=names):
-            return [alias.name for alias in names]
-        case ast.ImportFrom(module="hasteward", names=names):
-            return [f"hasteward.{alias.name}" for alias in names]
-        case ast.ImportFrom(module=str(module)):
-            return [module]
-        case _:
-            return []

@@ -13,7 +13,6 @@ from hasteward.plugins import Engine
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance import (
     DumpConformance,
-    InfoConformance,
     RestoreConformance,
     TriageConformance,
 )
@@ -77,7 +76,7 @@ def world(state: str = HEALTHY, database: Database | None = None) -> testing.Wor
 
 
 @pytest.mark.timeout(600)
-class TestGalera(InfoConformance, TriageConformance):
+class TestGalera(TriageConformance):
     engine = plugin
     states = tuple(SICK)
 

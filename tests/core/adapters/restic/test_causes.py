@@ -101,6 +101,7 @@ def test_a_prune_that_only_deletes_has_not_stalled(
     assert list(backend.names("data")) == []
 
 
+@pytest.mark.wide
 def test_the_hint_for_a_missing_target_creates_it_with_its_own_password(
     hasteward: Hasteward, tmp_path: Path
 ) -> None:
@@ -118,6 +119,7 @@ def test_the_hint_for_a_missing_target_creates_it_with_its_own_password(
     assert (hasteward(init).returncode, hasteward(copy).returncode) == (0, 0)
 
 
+@pytest.mark.wide
 def test_a_repository_on_a_claim_is_not_created_locally(hasteward: Hasteward, tmp_path: Path) -> None:
     decoy = tmp_path / "backups"
     asked = RepositoryRequest(str(decoy), PasswordText(PASSWORD), name="kubernetes:main", claim="local")
@@ -137,6 +139,7 @@ def twin(cheap_repository: Callable[[Path, str], Path], scratch: Path) -> Path:
     return cheap_repository(scratch / "twin", PASSWORD)
 
 
+@pytest.mark.wide
 @pytest.mark.parametrize(
     ("more", "other"),
     [

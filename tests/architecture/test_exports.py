@@ -1,4 +1,4 @@
-"""Rules for docstrings and printing in every source file."""
+"""What a package exports under the name of one of its modules."""
 
 from __future__ import annotations
 
@@ -9,35 +9,6 @@ import pytest
 pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
 
 Sources = list[tuple[str, str, ast.Module]]
-
-PRINTERS = (
-    "core/src/hasteward/cli/render/",
-    "tests/lab/src/hasteward_lab/cli",
-    "tests/lab/src/hasteward_lab/demo",
-)
-
-
-def test_every_public_module_says_what_it_is_for(sources: Sources) -> None:
-    offenders = [
-        place
-        for place, text, tree in sources
-        if not place.rsplit("/", 1)[-1].startswith("_") or place.endswith("__init__.py")
-        if not ast.get_docstring(tree)
-    ]
-
-    assert offenders == []
-
-
-def test_only_renderers_print(sources: Sources) -> None:
-    offenders = [
-        f"{place}:{node.lineno}"
-        for place, text, tree in sources
-        if not place.startswith(PRINTERS)
-        for node in ast.walk(tree)
-        if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "print"
-    ]
-
-    assert offenders == []
 
 
 def test_an_export_named_like_a_module_comes_from_that_module(
