@@ -10,9 +10,10 @@ from collections.abc import Iterator
 from dataclasses import fields
 from pathlib import Path
 
+from command_lines import SETTINGS
+
 from hasteward import plugins
 from hasteward.cli import parser
-from hasteward.cli.settings import SETTINGS
 from hasteward.ports.context import Tuning
 
 ROOT = Path(__file__).parents[2]

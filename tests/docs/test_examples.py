@@ -7,11 +7,10 @@ import re
 from pathlib import Path
 
 import pytest
+from command_lines import BY_NAME, CATALOG
 
 from hasteward.builtin.jobs.tables import Jobs
 from hasteward.cli.session import Session
-from hasteward.cli.settings import BY_NAME
-from hasteward.cli.verb import load_verb, settings_of
 from hasteward.config.file import read
 from hasteward.config.resolve import resolve
 from hasteward.domain.errors import HastewardError
@@ -42,7 +41,7 @@ def test_jobs_of_a_page_are_understood(tmp_path: Path, monkeypatch: pytest.Monke
 
     for block in shown:
         (tmp_path / "config.toml").write_text(block)
-        settings = resolve(settings_of(load_verb("run")), {}, os.environ, BY_NAME)
+        settings = resolve(CATALOG.settings_of("run"), {}, os.environ, BY_NAME)
         entries = Jobs(Session("run", settings, arguments={})).entries([])
         assert [one.job.request for one in entries if isinstance(one.job.request, HastewardError)] == []
 

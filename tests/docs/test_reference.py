@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.main import main
-from hasteward.cli.render.schema import DATA
+from hasteward.cli.render.schema import with_schema
 
 ROOT = Path(__file__).parents[2]
 
@@ -31,7 +32,7 @@ def test_an_answer_has_the_fields_of_its_schema(command: str, capsys: pytest.Cap
     path = ROOT / "docs" / "reference" / "schema" / f"{command.replace(' ', '-')}.json"
     schema = json.loads(path.read_text(encoding="utf-8"))
 
-    assert command in DATA
+    assert command in with_schema(Catalog())
     assert main([*command.split(), "--output", "json"]) == 0
 
     answer = json.loads(capsys.readouterr().out)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from types import MappingProxyType
 
-from hasteward.cli.settings import BY_NAME
+from command_lines import BY_NAME
+
 from hasteward.testing.conformance import InfoConformance
 from hasteward_cnpg.plugin import plugin as cnpg
 from hasteward_galera.plugin import plugin as galera

@@ -5,11 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from hasteward.cli.settings import BY_NAME
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.shared import REPOSITORY
-from hasteward.cli.verb import load_verb
 from hasteward.config.resolve import Given, Settings, resolve
 from hasteward.config.setting import Setting
+
+#: the built-in commands and their settings
+CATALOG = Catalog()
+COMMANDS = tuple(CATALOG.specs())
+SETTINGS = tuple(CATALOG.every_setting())
+BY_NAME = {setting.name: setting for setting in SETTINGS}
 
 #: A jobs file for the cluster and repository given as flags.
 _JOBS = """\
@@ -50,15 +55,16 @@ def settings(
 
 def typed(command: str, there: tuple[str, ...], folder: Path) -> list[str]:
     """Valid arguments for a command. `there` selects cluster and repository; files go into `folder`."""
-    verb = load_verb(command)
+    verb = CATALOG[command]
     jobs = folder / "jobs.toml"
     jobs.write_text(_JOBS.format(**dict(zip(there[::2], there[1::2], strict=True))), encoding="utf-8")
     more = {
         "completion": ["bash"],
+        "schema": ["backup"],
         "run": ["--config", str(jobs)],
         "restore": ["--yes"],
         "export": ["--force", "-o", str(folder / "dump")],
     }
-    cluster = there[:6] if verb.about_cluster and not verb.every_setting else ()
+    cluster = there[:6] if verb.about_cluster and verb.needs_cluster else ()
     store = there[6:] if set(REPOSITORY) <= set(verb.settings) else ()
     return [*command.split(), *cluster, *store, *more.get(command, [])]

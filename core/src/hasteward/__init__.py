@@ -1,6 +1,6 @@
 """hasteward: triage, repair, backup and restore of database clusters.
 
-Everything that an engine is written with comes from here; `hasteward.testing` has what it is tested with::
+Engines and plugins are written with what is here, and tested with `hasteward.testing`::
 
     from hasteward import Capability, EngineInfo, EngineSpec, hookimpl
 
@@ -16,6 +16,19 @@ from typing import TYPE_CHECKING, Any
 from hasteward.deprecated import RENAMED, Finder
 
 if TYPE_CHECKING:
+    from hasteward.app.document import Result as Result
+    from hasteward.app.execution import Execution as Execution
+    from hasteward.cli.command import Argument as Argument
+    from hasteward.cli.command import Command as Command
+    from hasteward.cli.command import Work as Work
+    from hasteward.cli.inputs import Inputs as Inputs
+    from hasteward.cli.render.console import Paint as Paint
+    from hasteward.cli.render.prometheus import gauge as gauge
+    from hasteward.cli.shared import CLUSTER as CLUSTER
+    from hasteward.cli.shared import DRY_RUN as DRY_RUN
+    from hasteward.cli.shared import REPOSITORY as REPOSITORY
+    from hasteward.cli.shared import YES as YES
+    from hasteward.config.setting import Setting as Setting
     from hasteward.domain.capability import Capability as Capability
     from hasteward.domain.capability import DumpLayout as DumpLayout
     from hasteward.domain.capability import EngineInfo as EngineInfo
@@ -75,6 +88,8 @@ if TYPE_CHECKING:
     from hasteward.domain.report import Remediation as Remediation
     from hasteward.domain.report import Severity as Severity
     from hasteward.domain.report import TriageReport as TriageReport
+    from hasteward.domain.run import RunInfo as RunInfo
+    from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.saved import NotText as NotText
     from hasteward.domain.saved import text_of as text_of
     from hasteward.domain.units import size as size
@@ -152,6 +167,9 @@ if TYPE_CHECKING:
     from hasteward.ports.kubernetes import Json as Json
     from hasteward.ports.kubernetes import PodRef as PodRef
     from hasteward.ports.kubernetes import Resource as Resource
+    from hasteward.ports.request import Access as Access
+    from hasteward.ports.request import ClusterRequest as ClusterRequest
+    from hasteward.ports.request import RepositoryRequest as RepositoryRequest
     from hasteward.streams.proof import TAIL_BYTES as TAIL_BYTES
     from hasteward.streams.proof import Algorithm as Algorithm
     from hasteward.streams.proof import StreamProof as StreamProof
@@ -166,6 +184,17 @@ _HOMES = {
     # the contract
     "hookspecs": "CommandSpec EngineSpec ObserverSpec PluginSpec hookimpl",
     "ports.command": "CommandContext CommandOutcome",
+    # commands and observers of a plugin
+    "cli.command": "Argument Command Work",
+    "cli.inputs": "Inputs",
+    "cli.shared": "CLUSTER DRY_RUN REPOSITORY YES",
+    "config.setting": "Setting",
+    "app.document": "Result",
+    "app.execution": "Execution",
+    "cli.render.console": "Paint",
+    "cli.render.prometheus": "gauge",
+    "ports.request": "Access ClusterRequest RepositoryRequest",
+    "domain.run": "RunInfo RunOutcome",
     # how an engine describes itself
     "domain.capability": "Capability DumpLayout EngineInfo Right Supported Unsupported",
     "domain.option": "Kind OptionSpec Value",

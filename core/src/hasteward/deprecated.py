@@ -50,7 +50,7 @@ MOVED = {
     "app.keys": "builtin.keys.request",
     "app.lost": "builtin.s3.lost",
     "app.mount": "builtin.mount.request",
-    "app.observers": "builtin.notices.observers",
+    "app.observers": "builtin.notices.configured",
     "app.old_names": "builtin.engines.old_names",
     "app.policies": "builtin.policies.request",
     "app.promises": "builtin.policies.promises",
@@ -73,6 +73,7 @@ MOVED = {
     "app.undo": "builtin.undo.request",
     "app.verdict": "builtin.triage.verdict",
     "app.verify": "builtin.verify.request",
+    "cli.answer": "cli.command",
     "cli.commands.backup": "builtin.backup.command",
     "cli.commands.check": "builtin.check.command",
     "cli.commands.completion": "builtin.about.completion",
@@ -123,6 +124,12 @@ MOVED = {
     "cli.render.status": "builtin.status.text",
     "cli.render.triage": "builtin.triage.text",
     "cli.render.undo": "builtin.undo.text",
+    "cli.requests": "cli.inputs",
+    "cli.settings": "cli.legacy",
+    "cli.shared.machine": "cli.legacy",
+    "cli.verb": "cli.legacy cli.command cli.shared config.setting",
+    "cli.verbs": "cli.legacy",
+    "config.settings": "cli.legacy config.setting",
     "domain.copying": "builtin.copy.rules",
     "domain.damage": "builtin.check.damage",
     "domain.difference": "builtin.diff.rules",
@@ -138,6 +145,16 @@ MOVED = {
     "operator.*": "builtin.operator.*",
     "repair.*": "pipelines.repair.*",
 }
+#: names that have left a module which is still there -> the module that has them now
+MOVED_NAMES = {"cli.shared.OBSERVING": "cli.legacy"}
+
+
+def moved_name(module: str, name: str) -> object:
+    """The ``__getattr__`` of a module that has lost names."""
+    home = MOVED_NAMES.get(f"{module.removeprefix('hasteward.')}.{name}")
+    if home is None:
+        raise AttributeError(f"module {module!r} has no attribute {name!r}")
+    return getattr(importlib.import_module(f"hasteward.{home}"), name)
 
 
 def homes_of(old: str) -> list[str]:

@@ -7,9 +7,10 @@ engines, and nothing may wrap it. Arguments are passed by name; they may be adde
 removed. An implementation names only those that it needs (a type checker objects to that in a subclass, and
 subclassing is optional).
 
-Any other plugin (group ``hasteward.plugins``) subclasses `ObserverSpec`: it can add commands and observe
-runs. Core calls the hooks of each observer in a thread of its own, one at a time. If a hook raises or times
-out, core emits a warning; the run and its result are not affected. Only `before_run` can stop a run.
+Any other plugin (group ``hasteward.plugins``) is a module with hook functions, or subclasses `ObserverSpec`.
+It can add commands and options, and observe runs; hasteward's own features do the same. Core calls the hooks
+of each observer in a thread of its own, one at a time. If a hook raises or times out, core emits a warning;
+the run and its result are not affected. Only `before_run` can stop a run.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from typing import TYPE_CHECKING
 import pluggy
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
     from contextlib import AbstractContextManager
 
     from hasteward.domain.capability import DumpLayout, EngineInfo
@@ -49,6 +50,8 @@ if TYPE_CHECKING:
     )
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
+    from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.request import Access, RepositoryRequest
 
 PROJECT = "hasteward"
 ENGINE_GROUP = "hasteward.engines"
@@ -60,15 +63,16 @@ hookimpl = pluggy.HookimplMarker(PROJECT)
 
 @dataclass(frozen=True, slots=True)
 class CommandSpec:
-    """A command that a plugin adds to the CLI. `target` (``module:function``) is imported when the command
-    runs.
+    """A command that a plugin adds. `name` is one word, or a group and a word: ``get runs``.
 
-    The function is called with the arguments after the command's name and returns the exit status.
+    `target` (``module:name``) names its `Command`, which is imported only when it is used. `help` is its line
+    in ``hasteward --help``, below the heading `section`. With ``observed=True``, observers are informed of
+    its runs. It can also be called by its `aliases`, which have as many words, and is suggested to whoever
+    types one of `suggest_for`.
 
-    With ``context=True`` it is a command about one cluster, like the built-in ones: it accepts the same
-    options and those of the engine (see `OptionSpec.verbs`), is called with a `CommandContext` and returns a
-    `CommandOutcome`. `details` is the longer text of its ``--help``. With ``observed=True``, observers are
-    informed of its runs.
+    `target` can also name a function. It is called with the arguments after the command's name and returns
+    the exit status. With ``context=True`` it is about one cluster instead: it is called with a
+    `CommandContext` and returns a `CommandOutcome`, and `details` is the longer text of its ``--help``.
     """
 
     name: str
@@ -77,21 +81,67 @@ class CommandSpec:
     context: bool = False
     details: str = ""
     observed: bool = False
+    section: str = "Other commands"
+    aliases: tuple[str, ...] = ()
+    suggest_for: tuple[str, ...] = ()
 
 
 class PluginSpec:
-    """Hooks that any plugin may implement."""
+    """Hooks that any plugin may implement. It may leave out arguments that it does not need."""
 
     @hookspec
     def commands(self) -> tuple[CommandSpec, ...]:
-        """Commands to add to the CLI. MUST be cheap: core calls it whenever it prints ``--help``."""
+        """Commands to add. MUST be cheap: core calls it whenever it prints ``--help``.
+
+        A command whose name is taken is left out, and ``hasteward plugins`` and ``doctor`` report it.
+        """
         return ()
+
+    @hookspec
+    def options(self) -> tuple[OptionSpec, ...]:
+        """Options to add to commands: those of an engine to every command on one of its clusters, those of
+        another plugin to every observed command. MUST be cheap.
+
+        Core resolves each option (flag, environment variable, configuration file, default) and converts it to
+        the declared kind. The hooks of an engine find them in ``context.options``. The engine checks how the
+        values combine, and raises InvalidInput before it changes anything.
+        """
+        return ()
+
+    @hookspec
+    def observers(
+        self, options: Mapping[str, Value], log: Callable[[str], None]
+    ) -> Mapping[str, ObserverSpec]:
+        """Observers for one run of the command line, by name. `options` are the values of the plugin's own
+        options; `log` prints a line with ``--verbose``. Raise InvalidInput for a wrong value: the run then
+        does not begin.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def repository(self, location: str) -> Callable[[Kubernetes, Access], RepositoryRequest] | None:
+        """Give repositories a name. If `location`, such as ``kubernetes:near``, is a name of this plugin,
+        return the function that looks up its address, password and credentials. MUST be cheap.
+
+        Core asks only about locations with a scheme that restic does not know.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def repository_missing(self, request: RepositoryRequest) -> str | None:
+        """Called when no repository, or another one, is at a location. Return a hint on how to get the old
+        one back, if there is a way. ``init`` then refuses to create a new one in its place.
+        """
+        raise NotImplementedError
 
 
 class ObserverSpec(PluginSpec):
-    """Hooks of a plugin that observes runs, for audit, metrics or notifications. An implementation may leave
-    out arguments that it does not need.
-    """
+    """Hooks of a plugin that observes runs, for audit, metrics or notifications."""
+
+    @property
+    def patience(self) -> float:
+        """The seconds that core waits for a hook of an observer that `observers` has returned."""
+        return 10.0
 
     @hookspec
     def before_run(self, run: RunInfo) -> None:
@@ -128,18 +178,6 @@ class EngineSpec(PluginSpec):
         NOT connect to anything.
         """
         raise NotImplementedError
-
-    @hookspec
-    def options(self) -> tuple[OptionSpec, ...]:
-        """Options that the engine adds to the commands. MUST be cheap: core calls it whenever it prints
-        ``--help``.
-
-        Core resolves each option (flag, environment variable, configuration file, default), converts it to
-        the declared kind and passes all of them to every hook as ``context.options``. The engine checks how
-        the values combine, for example with a pydantic model, and raises InvalidInput before it changes
-        anything.
-        """
-        return ()
 
     @hookspec
     def layout(self, options: Mapping[str, Value]) -> DumpLayout:

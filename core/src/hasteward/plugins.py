@@ -7,11 +7,12 @@ Each entry point is imported, registered and checked separately: a plugin that f
 from __future__ import annotations
 
 import contextlib
+import functools
 import importlib
 import inspect
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Literal, Protocol, cast
+from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
 
 import pluggy
 
@@ -27,6 +28,13 @@ from hasteward.hookspecs import (
     ObserverSpec,
     PluginSpec,
 )
+
+if TYPE_CHECKING:
+    from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.request import Access, RepositoryRequest
+
+#: finds the address, the password and the credentials of a repository that has a name
+Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
 
 #: seconds that core waits for a hook of an observer
 OBSERVER_SECONDS = 10.0
@@ -182,14 +190,46 @@ def observer(name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS)
     return Observer(name, _managed(name, plugin, ObserverSpec), seconds)
 
 
+class Plugin:
+    """A loaded plugin or engine, with the hooks that any plugin may implement."""
+
+    def __init__(self, entry: EntryPoint, manager: pluggy.PluginManager) -> None:
+        self.name, self.origin = entry.name, entry.value
+        self.is_engine = entry.group == ENGINE_GROUP
+        self.is_built_in = isinstance(entry, _BuiltIn)
+        self._manager = manager
+        #: the names of the hooks that it implements
+        self.hooks = tuple(sorted(name for name in vars(manager.hook) if _implements(manager, name)))
+        self.commands: tuple[CommandSpec, ...] = tuple(self._call("commands") or ())
+        self.options: tuple[OptionSpec, ...] = tuple(self._call("options") or ())
+
+    def _call(self, hook: str, **kwargs: Any) -> Any:
+        return next(iter(getattr(self._manager.hook, hook)(**kwargs)), None) if hook in self.hooks else None
+
+    def observers(self, options: Mapping[str, Value], log: Callable[[str], None]) -> list[Observer]:
+        """Its observers for one run."""
+        made = self._call("observers", options=options, log=log) or {}
+        return [observer(name, one, getattr(one, "patience", OBSERVER_SECONDS)) for name, one in made.items()]
+
+    def repository(self, location: str) -> Lookup | None:
+        """The function that looks the repository up, if `location` is a name of this plugin."""
+        return cast("Lookup | None", self._call("repository", location=location))
+
+    def repository_missing(self, request: RepositoryRequest) -> str:
+        """How to get a deleted or replaced repository back; "" if it knows no way."""
+        return str(self._call("repository_missing", request=request) or "")
+
+
 @dataclass(frozen=True, slots=True)
 class Plugins:
-    """All installed plugins."""
+    """All installed plugins. `clashes` are the commands that were left out, because their names are taken."""
 
     engines: Mapping[str, Engine]
     broken: tuple[Broken, ...]
     commands: tuple[CommandSpec, ...]
     observers: tuple[Observer, ...] = ()
+    loaded: tuple[Plugin, ...] = ()
+    clashes: tuple[Broken, ...] = ()
 
     @property
     def options(self) -> dict[str, tuple[OptionSpec, ...]]:
@@ -220,6 +260,9 @@ class Plugins:
         )
 
 
+NO_PLUGINS = Plugins({}, (), ())
+
+
 def installed_entry_points() -> Iterable[EntryPoint]:
     """The installed entry points of both groups."""
     import importlib_metadata
@@ -228,35 +271,85 @@ def installed_entry_points() -> Iterable[EntryPoint]:
     return [*found.select(group=ENGINE_GROUP), *found.select(group=PLUGIN_GROUP)]
 
 
-def load(entry_points: Iterable[EntryPoint], reserved: Collection[str] = ()) -> Plugins:
-    """Load every entry point. If two engines have the same name, neither is used.
+@dataclass(frozen=True, slots=True)
+class _BuiltIn:
+    """One of our own plugins, as an entry point."""
 
-    `reserved` are the names of core's own settings: an engine cannot declare an option with one of them.
+    value: str
+    group = PLUGIN_GROUP
+
+    @property
+    def name(self) -> str:
+        return self.value.rpartition(".")[2]
+
+    def load(self) -> Any:
+        return importlib.import_module(self.value)
+
+
+def built_in() -> Plugins:
+    """Our own plugins. They need no search for entry points, which takes longer than a quick command."""
+    return _built_in(importlib.import_module("hasteward.builtin").DEFAULT_PLUGINS)
+
+
+@functools.cache
+def _built_in(modules: tuple[str, ...]) -> Plugins:
+    return _load([_BuiltIn(module) for module in modules], (), NO_PLUGINS)
+
+
+def load(
+    entry_points: Iterable[EntryPoint], reserved: Collection[str] = (), *, after: Plugins = NO_PLUGINS
+) -> Plugins:
+    """Load every entry point, in addition to the plugins `after`. If two engines have the same name, neither
+    is used.
+
+    `reserved` are the names of core's own settings: a plugin cannot declare an option with one of them.
     """
-    found = sorted(entry_points, key=lambda entry: entry.name)
-    shapes: dict[str, tuple[Kind, str]] = dict.fromkeys(reserved, (Kind.TEXT, ""))
-    engines: dict[str, Engine] = {}
-    broken: list[Broken] = []
-    commands: list[CommandSpec] = []
-    observers: list[Observer] = []
+    return _load(sorted(entry_points, key=lambda entry: entry.name), reserved, after)
+
+
+def _load(found: Sequence[EntryPoint], reserved: Collection[str], after: Plugins) -> Plugins:
+    taken = (*reserved, *(option.name for plugin in after.loaded for option in plugin.options))
+    shapes: dict[str, tuple[Kind, str]] = dict.fromkeys(taken, (Kind.TEXT, ""))
+    engines, broken = dict(after.engines), list(after.broken)
+    observers, loaded = list(after.observers), list(after.loaded)
     names = [entry.name for entry in found if entry.group == ENGINE_GROUP]
     for entry in found:
         try:
             if entry.group == ENGINE_GROUP and names.count(entry.name) > 1:
                 raise InvalidInput(f"{names.count(entry.name)} installed engines are called {entry.name!r}")
-            plugin, manager = _register(entry)
-            added = _commands(manager, plugin)
-            if entry.group == ENGINE_GROUP:
-                engine = _engine(entry, plugin, manager)
-                _reserve_options(engine, shapes)
-                engine.commands = added
-                engines[entry.name] = engine
-            else:
-                observers.append(Observer(entry.name, manager))
-            commands.extend(added)
+            implementation, manager = _register(entry)
+            plugin = Plugin(entry, manager)
+            engine = _engine(entry, implementation, manager, plugin.options) if plugin.is_engine else None
+            _reserve_options(plugin, shapes)
         except (Exception, SystemExit) as error:  # noqa: BLE001  code of others can raise anything
             broken.append(Broken(entry.name, entry.value, f"{type(error).__name__}: {error}"))
-    return Plugins(engines, tuple(broken), tuple(commands), tuple(observers))
+            continue
+        loaded.append(plugin)
+        if engine is not None:
+            engine.commands = plugin.commands
+            engines[entry.name] = engine
+        elif not plugin.is_built_in:
+            observers.append(Observer(entry.name, manager))
+    commands, clashes = _distinct_commands(loaded)
+    return Plugins(engines, tuple(broken), commands, tuple(observers), tuple(loaded), clashes)
+
+
+def _distinct_commands(plugins: Iterable[Plugin]) -> tuple[tuple[CommandSpec, ...], tuple[Broken, ...]]:
+    """The first command of each name, and the others. A word cannot be both a command and a group."""
+    commands: dict[str, CommandSpec] = {}
+    owners: dict[str, str] = {}
+    clashes = []
+    for plugin in plugins:
+        for spec in plugin.commands:
+            group = spec.name.rpartition(" ")[0]
+            if taken := spec.name if spec.name in owners else group if group in commands else "":
+                reason = f"its command {spec.name!r} is left out: {owners[taken]} already has {taken!r}"
+                clashes.append(Broken(plugin.name, plugin.origin, reason))
+                continue
+            commands[spec.name] = spec
+            owners[spec.name] = plugin.origin
+            owners.setdefault(group, plugin.origin)
+    return tuple(commands.values()), tuple(clashes)
 
 
 def _register(entry: EntryPoint) -> tuple[PluginSpec, pluggy.PluginManager]:
@@ -270,19 +363,22 @@ def _register(entry: EntryPoint) -> tuple[PluginSpec, pluggy.PluginManager]:
 
 
 class _Manager(pluggy.PluginManager):
-    """Skips dunder names when it looks for hooks: they are most of the names, and slow down every start."""
+    """Skips dunder names, and the specifications of hooks that the plugin does not implement. They would slow
+    down every start.
+    """
 
     def parse_hookimpl_opts(self, plugin: object, name: str) -> pluggy.HookimplOpts | None:
         return None if name.startswith("__") else super().parse_hookimpl_opts(plugin, name)
 
     def parse_hookspec_opts(self, module_or_class: Any, name: str) -> pluggy.HookspecOpts | None:
-        return None if name.startswith("__") else super().parse_hookspec_opts(module_or_class, name)
+        return super().parse_hookspec_opts(module_or_class, name) if name in vars(self.hook) else None
 
 
 def _managed(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.PluginManager:
     manager = _Manager(PROJECT)
-    manager.add_hookspecs(contract)
     manager.register(plugin, name=name)
+    with contextlib.suppress(ValueError):  # it implements none of them
+        manager.add_hookspecs(contract)
     manager.check_pending()
     if contract is EngineSpec:
         for hook in manager.get_hookcallers(plugin) or ():
@@ -317,11 +413,9 @@ def _implements(manager: pluggy.PluginManager, hook: str) -> bool:
     return bool(caller and cast("Callable[[], list[Any]]", caller.get_hookimpls)())
 
 
-def _commands(manager: pluggy.PluginManager, plugin: PluginSpec) -> tuple[CommandSpec, ...]:
-    return plugin.commands() if _implements(manager, "commands") else ()
-
-
-def _engine(entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager) -> Engine:
+def _engine(
+    entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager, options: tuple[OptionSpec, ...]
+) -> Engine:
     if not _implements(manager, "info"):
         raise InvalidInput("an engine must implement the hook info()")
     hooks = cast("EngineSpec", _Hooks(plugin, manager))
@@ -331,21 +425,22 @@ def _engine(entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager
     if info.name != entry.name:
         raise InvalidInput(f"the engine calls itself {info.name!r} but its entry point is {entry.name!r}")
     implemented = frozenset(hook.name for hook in manager.get_hookcallers(plugin) or ())
-    options = tuple(hooks.options()) if "options" in implemented else ()
     return Engine(info, cast("EngineSpec", plugin), implemented, options, manager=manager)
 
 
-def _reserve_options(engine: Engine, shapes: dict[str, tuple[Kind, str]]) -> None:
-    """Reserve the names of the engine's options; InvalidInput if one is already used differently."""
+def _reserve_options(plugin: Plugin, shapes: dict[str, tuple[Kind, str]]) -> None:
+    """Reserve the names of the plugin's options. Only engines can share one, and only of the same shape."""
     own: dict[str, tuple[Kind, str]] = {}
-    for option in engine.options:
+    for option in plugin.options:
         if option.problem:
             raise InvalidInput(option.problem)
         if option.name in own:
             raise InvalidInput(f"it declares option {option.name!r} twice")
-        shape, owner = shapes.get(option.name, (option.shape, engine.info.name))
-        if not owner:
+        shape, owner = shapes.get(option.name, (option.shape, plugin.name if plugin.is_engine else ""))
+        if option.name in shapes and not owner:
             raise InvalidInput(f"option {option.name!r} has the name of one of hasteward's own settings")
+        if owner and not plugin.is_engine:
+            raise InvalidInput(f"option {option.name!r} has the name of an option of engine {owner}")
         if shape is not option.shape:
             raise InvalidInput(
                 f"option {option.name!r} is {option.shape.value} here and {shape.value} for engine {owner}"

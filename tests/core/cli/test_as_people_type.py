@@ -44,7 +44,7 @@ def test_a_command_that_changes_something_suggests_the_correct_line(cli: Any) ->
 @pytest.mark.parametrize(
     ("argv", "words"),
     [
-        (("triage", "-A"), "get status, serve, not of triage"),
+        (("triage", "-A"), "stats, serve, not of triage"),
         (("status",), "Did you mean 'get status'?"),
         (("get", "snapshots"), "Did you mean 'get backups'?"),
         (("triage", "one", "two"), "'one two'"),

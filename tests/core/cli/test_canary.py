@@ -11,9 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from command_lines import typed
+from command_lines import COMMANDS, typed
 
-from hasteward.cli.verb import VERBS
 from hasteward.domain.errors import WrongPassword
 from hasteward_lab.canaries import in_files, in_text
 
@@ -63,7 +62,7 @@ def looked(
     assert in_files(canaries, tmp_path, ()) == []
 
 
-@pytest.mark.parametrize("command", VERBS)
+@pytest.mark.parametrize("command", COMMANDS)
 def test_no_command_prints_or_writes_a_secret(
     command: str, looked: Any, there: tuple[str, ...], tmp_path: Path
 ) -> None:
@@ -83,7 +82,7 @@ def tell(cli: Any, error: Exception) -> None:
     cli.kubernetes.on_call = cli.repository.on_call = fail
 
 
-@pytest.mark.parametrize("command", VERBS)
+@pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("kind", [WrongPassword, ZeroDivisionError])
 def test_an_error_that_contains_the_password_is_redacted(
     command: str,

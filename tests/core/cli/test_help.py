@@ -1,15 +1,16 @@
 from __future__ import annotations
 
 import re
+import shlex
 import subprocess
 import sys
 from typing import Any
 
 import pytest
+from command_lines import BY_NAME, CATALOG, COMMANDS
 
-from hasteward.cli.settings import BY_NAME
-from hasteward.cli.verb import load_verb, settings_of
-from hasteward.cli.verbs import OBSERVED, VERBS
+from hasteward.cli import parser
+from hasteward.plugins import built_in
 
 #: the README's table of global flags: flag, short form, variable
 README = {
@@ -70,15 +71,16 @@ import sys
 from hasteward.cli.main import main
 code = main(sys.argv[1:])
 heavy = {"pydantic", "rich", "kubernetes", "websocket", "yaml", "hasteward.pipelines", "hasteward.app.run"}
-verbs = {name for name in sys.modules if name.startswith("hasteward.cli.commands.")}
+inside = [name.split(".") for name in sys.modules if name.startswith("hasteward.builtin.")]
+verbs = {parts[2] for parts in inside if len(parts) > 3}
 print("LOADED", code, sorted(heavy & set(sys.modules)), file=sys.stderr)
 print("VERBS", *sorted(verbs), file=sys.stderr)
 """
 
 
-@pytest.mark.parametrize("command", VERBS)
+@pytest.mark.parametrize("command", COMMANDS)
 def test_help_lists_every_flag_of_the_readme_with_its_variable(command: str, cli: Any) -> None:
-    done = cli(*command.split(), "--help")
+    done = cli(*command.split(), "--help-all")
 
     assert done.code == 0
     assert done.err == ""
@@ -91,17 +93,30 @@ def test_help_lists_every_flag_of_the_readme_with_its_variable(command: str, cli
         assert flag in words
 
 
-@pytest.mark.parametrize("command", VERBS)
+@pytest.mark.parametrize("command", COMMANDS)
 def test_every_option_comes_from_the_table(command: str, cli: Any) -> None:
-    out = " ".join(cli(*command.split(), "--help").out.split())
+    out = " ".join(cli(*command.split(), "--help-all").out.split())
 
-    for setting in settings_of(load_verb(command)):
+    for setting in CATALOG.settings_of(command):
         assert (setting.flag in out) or not setting.has_flag
         assert all(name in out for name in setting.env) is setting.has_flag
 
 
-def test_hooks_can_be_chosen_for_exactly_the_observed_commands() -> None:
-    assert {name for name in VERBS if load_verb(name).observed} == set(OBSERVED)
+@pytest.mark.parametrize("command", COMMANDS)
+def test_help_names_every_flag_and_has_two_examples_that_parse(command: str, cli: Any) -> None:
+    out = cli(*command.split(), "--help").out
+    examples = out.partition("Examples:\n")[2].partition("\n\n")[0].splitlines()
+
+    assert [one.flag for one in CATALOG.settings_of(command) if one.flag not in out] == []
+    parsed = [parser.parse(shlex.split(example)[1:], built_in) for example in examples]
+    assert [one.command for one in parsed] == [command, command]
+
+
+def test_own_options_come_first_and_shared_ones_last_and_briefly(cli: Any) -> None:
+    out = cli("prune", "--help").out
+
+    assert out.index("--keep-daily") < out.index("Examples:") < out.index("--restic-password-file")
+    assert "RESTIC_PASSWORD_FILE" not in out
 
 
 @pytest.mark.parametrize(
@@ -124,13 +139,6 @@ def test_help_lists_the_exit_statuses_of_a_command(command: str, statuses: list[
     assert [int(part.split()[0]) for part in text.split("; ")] == statuses
 
 
-def test_every_command_in_the_list_has_help(cli: Any) -> None:
-    listed = re.findall(r"^  ([a-z]+) ", cli("--help").out.partition("Commands:")[2], re.MULTILINE)
-
-    assert len(listed) > 10
-    assert [name for name in listed if name != "extra" and cli(name, "--help").code] == []
-
-
 def test_defaults_are_shown() -> None:
     assert BY_NAME["heal_timeout"].default == 600
     assert BY_NAME["delete_timeout"].default == 300
@@ -142,10 +150,8 @@ def test_defaults_are_shown() -> None:
 def test_root_help_lists_every_command_and_those_of_plugins(cli: Any) -> None:
     done = cli("--help")
 
-    names = {command.split()[0] for command in VERBS} | {"extra"}
-    listed = {line.split()[0] for line in done.out.partition("Commands:")[2].splitlines() if line[:3].strip()}
     assert done.code == 0
-    assert all(f"\n  {name} " in done.out for name in names), listed
+    assert re.findall(r"^  ([a-z]+(?: [a-z]+)?)  ", done.out, re.MULTILINE) == [*COMMANDS, "extra"]
     assert "Something more." in done.out
 
 
@@ -154,7 +160,7 @@ def test_a_group_alone_shows_its_help(argv: tuple[str, ...], cli: Any) -> None:
     done = cli(*argv)
 
     assert done.code == 0
-    assert "Commands:" in done.out
+    assert re.search(r"^  (get backups|config show)  ", done.out, re.MULTILINE)
     assert done.err == ""
 
 
@@ -163,7 +169,7 @@ def test_a_group_alone_shows_its_help(argv: tuple[str, ...], cli: Any) -> None:
     [
         (["--help"], set()),
         (["backup", "--help"], {"backup"}),
-        (["get", "backups", "--help"], {"get_backups"}),
+        (["get", "backups", "--help"], {"backups"}),
         (["restore", "--help"], {"restore", "backup"}),
         (["doctor", "--help"], {"doctor"}),
     ],
@@ -175,8 +181,7 @@ def test_help_loads_nothing_heavy_and_no_other_verb(argv: list[str], own: set[st
 
     assert "LOADED 0 []" in done.stderr
     loaded = next(line for line in done.stderr.splitlines() if line.startswith("VERBS")).split()[1:]
-    verbs = {entry.module for entry in VERBS.values()}
-    assert {name.rpartition(".")[2] for name in loaded} & verbs == own
+    assert set(loaded) == own
 
 
 def test_version_does_not_import_typer() -> None:

@@ -12,11 +12,11 @@ from command_lines import settings
 from hasteward.adapters.restic import password as ways
 from hasteward.app.front import World
 from hasteward.app.world import Secret
-from hasteward.cli.requests import without_secrets
 from hasteward.cli.session import Session
-from hasteward.cli.shared import BASIC, REPOSITORY
+from hasteward.cli.shared import BASIC, REPOSITORY, secret_variables
 from hasteward.config.password import WAYS, chosen
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
+from hasteward.plugins import built_in
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.repository import FakeRepository
@@ -143,7 +143,7 @@ def test_a_command_does_not_get_the_password_of_the_environment() -> None:
     names = ("RESTIC_PASSWORD", "HASTEWARD_RESTIC_PASSWORD", "HASTEWARD_PING_URL", "HASTEWARD_NOTICE_URL")
     given = {"HOME": "/home/me"} | dict.fromkeys(names, HUSH)
 
-    assert without_secrets(given) == {"HOME": "/home/me"}
+    assert given.keys() - secret_variables(built_in()) == {"HOME"}
 
 
 @pytest.mark.parametrize(

@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from command_lines import BY_NAME, CATALOG
 
 from hasteward import Diagnosis, RepairRequest, Severity, plugins
 from hasteward.cli import parser
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.settings import BY_NAME
 from hasteward.cli.suggested import completed
 from hasteward.config.resolve import resolve
 from hasteward.domain.errors import DependencyError
@@ -56,7 +56,8 @@ def texts(file: Path) -> Iterator[str]:
 def printed() -> set[str]:
     """The commands in all texts of the source, as they would be printed."""
     files = [*(ROOT / "core/src").rglob("*.py"), *ROOT.glob("engines/*/src/**/*.py")]
-    found = [text for file in files for text in texts(file) if re.search("hasteward |kubectl ", text)]
+    found = {text for file in files for text in texts(file) if re.search("hasteward |kubectl ", text)}
+    found -= {example for command in CATALOG.commands().values() for example in command.examples}
     return {complete(line) for text in found for mark, line in hint_lines(text) if mark == "next"}
 
 

@@ -14,13 +14,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from command_lines import OF_REAL_REPOSITORIES, typed
+from command_lines import COMMANDS, OF_REAL_REPOSITORIES, typed
 
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.render.console import Console, Mode
 from hasteward.cli.render.journal import Journal
 from hasteward.cli.render.progress import LineMeter, so_far
-from hasteward.cli.render.schema import DATA, schema
-from hasteward.cli.verb import VERBS
+from hasteward.cli.render.schema import schema, with_schema
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import Progress
 from hasteward.testing.clock import VirtualClock
@@ -75,7 +75,7 @@ def test_json_is_one_document_with_the_whole_head(cli: Any, there: tuple[str, ..
 
 
 # serve answers only when it is stopped
-@pytest.mark.parametrize("command", sorted(set(DATA) - OF_REAL_REPOSITORIES - {"serve"}))
+@pytest.mark.parametrize("command", sorted(set(with_schema(Catalog())) - OF_REAL_REPOSITORIES - {"serve"}))
 def test_the_schema_describes_the_answer(
     command: str, cli: Any, there: tuple[str, ...], tmp_path: Path
 ) -> None:
@@ -101,7 +101,7 @@ def test_the_schema_describes_the_answer(
         assert re.fullmatch("[a-z][A-Za-z]*", name)
 
 
-@pytest.mark.parametrize("command", VERBS)
+@pytest.mark.parametrize("command", COMMANDS)
 def test_json_is_alone_on_standard_output(
     command: str, cli: Any, there: tuple[str, ...], tmp_path: Path
 ) -> None:

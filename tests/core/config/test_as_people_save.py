@@ -6,9 +6,8 @@ import codecs
 from pathlib import Path
 
 import pytest
-from command_lines import settings
+from command_lines import BY_NAME, settings
 
-from hasteward.cli.settings import BY_NAME
 from hasteward.config.file import read
 from hasteward.domain.errors import InvalidInput
 

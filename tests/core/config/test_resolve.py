@@ -3,14 +3,14 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from command_lines import settings
+from command_lines import BY_NAME, SETTINGS, settings
 
-from hasteward.cli.settings import BY_NAME, SETTINGS
-from hasteward.cli.shared import SHARED
+from hasteward.cli.shared import secret_variables
 from hasteward.config.file import read
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import InvalidInput
+from hasteward.plugins import built_in
 
 
 @pytest.fixture
@@ -207,9 +207,11 @@ def test_the_table_is_consistent() -> None:
     assert len(BY_NAME) == len(SETTINGS)
     for setting in SETTINGS:
         assert setting.help.endswith(".")
-        assert bool(setting.choices) is (setting.kind is Kind.CHOICE or setting.name == "hook_verbs")
+        assert bool(setting.choices) is (setting.kind is Kind.CHOICE)
         assert setting.has_flag or (setting.env and setting.in_file)
-        assert not setting.secret or setting.name in SHARED, "every run has to hide it"
+        assert not setting.secret or set(setting.env) <= secret_variables(built_in()), (
+            "every run has to hide it"
+        )
         assert setting.short != "-o" or setting.name == "file"
 
 
@@ -232,7 +234,6 @@ def test_a_list_and_a_command_in_the_file_are_lists_of_texts(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ('hook_verbs = ["backup", "repiar"]', "'repiar' is not one of triage, backup"),
         ('hook_verbs = "backup"', "a list of texts in quotes"),
         ("pre_hook = [1]", "a list of texts in quotes"),
         ("pre_hook = true", "a list of texts in quotes"),

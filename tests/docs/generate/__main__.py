@@ -19,6 +19,7 @@ from refusals import refusals
 from resources import resources
 from statuses import exit_codes
 
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.render import schema
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -64,7 +65,7 @@ def files() -> Iterator[tuple[str, str]]:
     for name, maker in makers.items():
         title, *rest = maker()
         yield name, "\n".join([title, "", MADE, *rest]).rstrip() + "\n"
-    for command in schema.DATA:
+    for command in schema.with_schema(Catalog()):
         yield schema_file(command), json.dumps(schema.schema(command), indent=2) + "\n"
     yield "schema/events.json", json.dumps(schema.events_schema(), indent=2) + "\n"
     yield "schema/report.json", json.dumps(schema.report_schema(), indent=2) + "\n"

@@ -12,10 +12,11 @@ from datetime import UTC, datetime
 from pieces import code, prose, table
 
 from hasteward.app import lines, results
-from hasteward.app.document import Shape, camel
+from hasteward.app.document import Result, camel
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.render.console import Console, Mode
 from hasteward.cli.render.journal import Journal
-from hasteward.cli.render.schema import DATA
+from hasteward.cli.render.schema import with_schema
 from hasteward.domain import events
 from hasteward.domain.plan import Plan, Reversal, Step
 
@@ -48,7 +49,7 @@ def json_answers() -> Iterator[str]:
     yield ""
     yield "A JSON Schema (2020-12) for each command lists and describes the fields of its `data`:"
     yield ""
-    yield ",\n".join(f"[`{command}`]({schema_file(command)})" for command in DATA) + "."
+    yield ",\n".join(f"[`{command}`]({schema_file(command)})" for command in with_schema(Catalog())) + "."
     yield ""
     yield from jsonl_events()
     yield "## Report"
@@ -84,7 +85,7 @@ def json_type(hint: object) -> str:
         return f"array of {json_type(arguments[0])}"
     if typing.get_origin(hint) is dict:
         return "object"
-    if isinstance(hint, type) and issubclass(hint, Shape):
+    if isinstance(hint, type) and issubclass(hint, Result):
         return f"[{hint.__name__}](#{hint.__name__.lower()})"
     names = {str: "string", int: "integer", float: "number", bool: "boolean", datetime: "time"}
     return names.get(typing.cast("type", hint), "any")

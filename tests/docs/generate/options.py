@@ -2,62 +2,81 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from pieces import anchor, code, table
 
-from hasteward.builtin.jobs.tables import CLUSTER_SETTINGS, COMMANDS, REPOSITORY_SETTINGS, job_settings
+from hasteward.builtin.jobs.tables import job_settings
+from hasteward.cli import help_text
+from hasteward.cli.catalog import Catalog
+from hasteward.cli.clusters import CLUSTER_SETTINGS
+from hasteward.cli.command import WORK_CODES
 from hasteward.cli.parser import VerbCommand
-from hasteward.cli.settings import SETTINGS
-from hasteward.cli.verb import BASIC, VERBS, Kind, Setting, load_verb, settings_of
+from hasteward.cli.repositories import REPOSITORY_SETTINGS
+from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY
+from hasteward.config.setting import Kind, Setting
+
+CATALOG = Catalog()
+SETTINGS = CATALOG.every_setting()
+JOBS = [name for name, command in CATALOG.commands().items() if command.job]
+#: what each group of shared options is called on the page
+SHARED = {"cluster": CLUSTER, "repository": REPOSITORY, "output": BASIC}
+#: what a status means unless the command says otherwise
+USUAL = {0: "done", 1: "failed", 2: "usage", 130: "interrupted"} | WORK_CODES
 
 
 def commands() -> Iterator[str]:
     """Every command: its help, its options, its exit codes."""
     yield "# Commands"
-    yield "What `--help` says, in one page. Options may stand before or after the command."
+    yield "What `--help` says, in one page. Shared options may stand before or after the command."
     yield "An option that is not given is taken from its environment variable, then from the"
     yield "[configuration file](configuration.md), then from its default."
     yield ""
-    rows = [
-        (f"[`hasteward {name}`](#{anchor('hasteward ' + name)})", entry.help) for name, entry in VERBS.items()
-    ]
+    specs = CATALOG.specs()
+    rows = [(f"[`{name}`](#{anchor('hasteward ' + name)})", spec.help) for name, spec in specs.items()]
     yield from table(("command", "what it does"), rows)
-    yield "Plugins may add commands of their own: the distribution `hasteward-lab` adds `hasteward lab`,"
-    yield "a cluster in a box ([tutorial](../tutorial/first-backup-and-restore.md); `hasteward lab --help`)."
-    yield "`hasteward --version` is short for `hasteward version`."
+    yield "[Plugins](../how-to/write-a-plugin.md) add others: `hasteward-lab` adds `hasteward lab`,"
+    yield "a cluster in a box ([tutorial](../tutorial/first-backup-and-restore.md))."
     yield ""
-    yield "## Options of every command"
+    yield "## Shared options"
     yield ""
-    yield from options(BASIC, {})
-    yield "`-h`, `--help` prints the command's help."
+    for subject, group in SHARED.items():
+        yield f"### {subject.capitalize()}"
+        yield ""
+        yield from options([one for one in group if subject == "cluster" or one not in CLUSTER], {})
+    yield "Every command has the options for the output, `-h` or `--help`, and `--help-all`."
+    yield "Below, an [exit status](exit-codes.md) is explained only where it means something more specific."
     yield ""
-    for name in VERBS:
+    for name in specs:
         yield from command_section(name)
 
 
 def command_section(name: str) -> Iterator[str]:
     """One command."""
-    verb = load_verb(name)
-    own = [one for one in settings_of(verb) if one not in BASIC and one.has_flag]
-    typed = VerbCommand(name, verb)
-    words = "".join(f" {one.metavar}" for one in typed.params if one.param_type_name == "argument")
+    command = CATALOG[name]
+    own, shared = help_text.split(command, CATALOG.settings_of(name))
+    parameters = VerbCommand(name, CATALOG).params
+    words = "".join(f" {one.metavar}" for one in parameters if one.param_type_name == "argument")
     yield f"## hasteward {name}"
     yield ""
-    yield f"`hasteward {name}{words}{' [OPTIONS]' if own else ''}`"
+    yield f"`hasteward {name}{words}`: {command.help} {command.details}"
     yield ""
-    yield verb.help
+    yield from ("```", *command.examples, "```", "")
+    if command.every_setting:
+        return
+    if own := [one for one in own if one.name in command.notes or one not in CLUSTER]:
+        yield from options(own, command.notes)
+    accepted = [one for one in command.settings if one not in own and one.has_flag]
+    whole = [
+        subject for subject in shared if subject != "output" and set(SHARED[subject]) <= set(command.settings)
+    ]
+    single = [code(one.flag) for one in accepted if not any(one in SHARED[subject] for subject in whole)]
+    if also := [*(f"those for the [{subject}](#{subject})" for subject in whole), *single]:
+        yield f"Shared options: {', '.join(also)}."
+    statuses = help_text.statuses(command)
+    said = (str(status) if text == USUAL.get(status) else f"{status} ({text})" for status, text in statuses)
+    yield f"Exit status: {', '.join(said)}."
     yield ""
-    yield verb.details
-    yield ""
-    if own:
-        yield from options(own, verb.notes)
-    else:
-        yield "No options but [those of every command](#options-of-every-command)."
-        yield ""
-    statuses = re.findall(r"(\d+) ([^;]+?)(?=[;.]\s|\.$)", typed.epilog or "")
-    yield from table(("exit status", "when"), list(statuses))
 
 
 def options(settings: Iterable[Setting], notes: Mapping[str, str]) -> Iterator[str]:
@@ -114,7 +133,8 @@ a secret is shown as `***`.
 
 TOML, one key per setting: its name in the table below, which is the long flag with `_` for `-`.
 The file is `--config FILE`, else `HASTEWARD_CONFIG`, else `hasteward/config.toml` below `XDG_CONFIG_HOME`,
-else `~/.config/hasteward/config.toml`.
+else `~/.config/hasteward/config.toml`; where that does not exist,
+`/etc/hasteward/config.toml` if you may read it.
 A file that was named must exist; the default one need not.
 
 ```toml
@@ -130,8 +150,8 @@ A file that holds `restic_password`, `ping_url` or `notice_url` and can be read 
 ## Clusters, repositories and jobs
 
 Below the settings may follow tables with names. [`hasteward run`](commands.md#hasteward-run) works by them
-([how to use them](../how-to/back-up-by-a-timer.md)). Other commands use only those of repositories, by
-their NAME in place of a path.
+([how to use them](../how-to/back-up-by-a-timer.md)). Other commands take the NAME of a repository in
+place of a path, and the NAME of a cluster after `-c`.
 The `kubeconfig` and `context` of a repository lead to its Secret or BackupRepository, never to a database.
 
 | table | keys |
@@ -145,13 +165,22 @@ without `repositories` the one that `backups_path` at the top names, or all if t
 What a table does not set is taken from the environment, from the top of the file, or is the default.
 What it sets overrides the environment. A password itself cannot stand in a table, only where it is.
 
+With `[clusters.wiki]`, `hasteward restore -c wiki` needs nothing else, and its plan names the table. The
+repository is `backups_path`, else the first one that a job names for the cluster, else the first of the file.
+The table is not used if a flag or a variable gives another engine, namespace, context or `--via`, or a flag
+another kubeconfig: that is another cluster of the same name, and a warning says so.
+
 ## The cluster
 
 Which API server is spoken to, and as whom, is found as `kubectl` finds it: `--kubeconfig`, else the files
 that `KUBECONFIG` lists, else `~/.kube/config`, and only then the service account of the pod.
 In a list the first current context, and the first entry of a name, count.
 `as`, `as-groups`, `proxy-url`, token files and credential plugins are honoured.
-Where no namespace is given, the one of the context is meant.
+Where no namespace is given, the one of the context is meant. Where no engine is given, it is the one that
+lists the cluster, if every engine's list could be read and only one has it.
+
+With `--via`, the namespace is by default the host's name without its domain, so that hosts can share a
+repository: the one after `ssh`, else this machine's. `--via ''` takes the context's namespace if it has one.
 
 ## Options of engines
 
@@ -180,7 +209,7 @@ def configuration() -> Iterator[str]:
     yield CONFIGURATION.format(
         clusters=", ".join(map(code, CLUSTER_SETTINGS)),
         repositories=", ".join(map(code, REPOSITORY_SETTINGS)),
-        commands=", ".join(map(code, COMMANDS)),
+        commands=", ".join(map(code, JOBS)),
     )
     rows = [
         (
@@ -194,7 +223,9 @@ def configuration() -> Iterator[str]:
         for one in SETTINGS
     ]
     yield from table(("setting", "flag", "environment", "in the file", "value", "default"), rows)
-    yield from (f"* `{one.name}`: {one.help}" for one in SETTINGS)
+    yield "[Commands](commands.md) explains those with a flag. The others belong to a machine:"
+    yield ""
+    yield from (f"* `{one.name}`: {one.help}" for one in SETTINGS if not one.has_flag)
 
 
 def _place(setting: Setting) -> str:
@@ -203,5 +234,5 @@ def _place(setting: Setting) -> str:
         return "yes"
     if setting.name in CLUSTER_SETTINGS:
         return "only in `[clusters.NAME]`"
-    of_jobs = any(setting.name in job_settings(load_verb(command)) for command in COMMANDS)
+    of_jobs = any(setting.name in job_settings(CATALOG[command]) for command in JOBS)
     return "only in `[jobs.NAME]`" if of_jobs else "no"

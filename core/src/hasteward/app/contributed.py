@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 import contextlib
-import importlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.pipelines.leased import leased_on_approval
+from hasteward.ports.command import CommandContext, CommandOutcome
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.hookspecs import CommandSpec
 
 
 @dataclass(frozen=True, slots=True)
-class ContributedData(Shape):
+class ContributedData(Result):
     """The result of a plugin's command: lines of `text`, and `details` that the plugin defines.
 
     `plan` is the last plan that was shown.
@@ -30,47 +30,37 @@ class ContributedData(Shape):
     details: dict[str, Any]
     dry_run: bool
     plan: PlanData | None
+    exit_code: ExitCode = ExitCode.OK
+
+    @property
+    def status(self) -> ExitCode:
+        """The status that the plugin has chosen."""
+        return self.exit_code
 
 
-def function_of(spec: CommandSpec) -> Callable[[Any], Any]:
-    """Import the function of the command."""
-    module, _, name = spec.target.partition(":")
-    try:
-        function: Callable[[Any], Any] = getattr(importlib.import_module(module), name)
-    except (ImportError, AttributeError) as error:
-        raise InvalidInput(
-            f"the command {spec.name!r} of a plugin cannot be loaded: {error}", code="plugin.command"
-        ) from error
-    return function
+@dataclass(frozen=True, slots=True)
+class ContributedRequest:
+    """Call a plugin's function. The cluster's Lease is taken when its first plan is approved."""
 
+    command: str
+    function: Callable[[CommandContext], object]
+    cluster: ClusterRequest
+    repository: Callable[[], RepositoryRequest]
+    output: str
 
-def perform(
-    run: Execution,
-    spec: CommandSpec,
-    request: ClusterRequest,
-    repository: Callable[[], RepositoryRequest],
-    output: str,
-) -> tuple[ContributedData, ExitCode]:
-    """Run a command that takes a context. The Lease is taken when its first plan is approved."""
-    function, cluster = function_of(spec), request.cluster
-    run.engine(request)
-
-    from hasteward.pipelines.leased import leased_on_approval
-    from hasteward.ports.command import CommandContext, CommandOutcome
-
-    with contextlib.ExitStack() as stack:
-        context = leased_on_approval(run.context(request), cluster, stack)
-        outcome = function(CommandContext(context, cluster, lambda: run.repository(repository()), output))
-    if not isinstance(outcome, CommandOutcome):
-        raise InvalidInput(
-            f"the command {spec.name!r} of a plugin returned {type(outcome).__name__}, not CommandOutcome",
-            code="plugin.command",
-        )
-    data = ContributedData(
-        cluster=ClusterData.of(cluster),
-        text=outcome.text,
-        details=dict(outcome.details),
-        dry_run=run.dry_run,
-        plan=run.recorder.plan,
-    )
-    return data, outcome.status
+    def perform(self, run: Execution) -> ContributedData:
+        """Call it, and check what it returns."""
+        run.engine(self.cluster)
+        cluster = self.cluster.cluster
+        with contextlib.ExitStack() as stack:
+            context = leased_on_approval(run.context(self.cluster), cluster, stack)
+            given = CommandContext(context, cluster, lambda: run.repository(self.repository()), self.output)
+            outcome = self.function(given)
+        if not isinstance(outcome, CommandOutcome):
+            raise InvalidInput(
+                f"the command {self.command!r} of a plugin returned {type(outcome).__name__}, not"
+                " CommandOutcome",
+                code="plugin.command",
+            )
+        about, details = ClusterData.of(cluster), dict(outcome.details)
+        return ContributedData(about, outcome.text, details, run.dry_run, run.recorder.plan, outcome.status)

@@ -18,7 +18,7 @@ def camel(name: str) -> str:
     return head + "".join(word.capitalize() for word in tail)
 
 
-class Shape:
+class Result:
     """The base class of everything that is printed as JSON.
 
     Pydantic reads the configuration when it generates the JSON Schema.
@@ -38,6 +38,15 @@ class Shape:
         answer, where hooks, notices and the operator look for the reason.
         """
         return ()
+
+    def summarize(self) -> Mapping[str, Any]:
+        """The few facts that a Kubernetes Job reports in its termination message, for the operator's status,
+        metrics and Events.
+        """
+        return {}
+
+
+Shape = Result  # its released name
 
 
 def stamp(moment: datetime) -> str:

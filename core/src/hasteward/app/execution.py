@@ -109,6 +109,8 @@ class Execution:
         self.report_file = ""
         #: where the repository's password came from; "" if there are several repositories
         self.password_source = ""
+        #: notes for every plan of this run
+        self.notes: tuple[str, ...] = ()
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
         self._repositories: list[Repository] = []
@@ -164,9 +166,14 @@ class Execution:
 
         if listen := getattr(repository, "on_retry", None):
             listen(retrying)
+        if listen := getattr(repository, "on_missing", None):
+            listen(lambda: self._way_back(request))
         repository.prefetch("open")
         self._repositories.append(repository)
         return repository
+
+    def _way_back(self, request: RepositoryRequest) -> str:
+        return next(filter(None, (one.repository_missing(request) for one in self.plugins.loaded)), "")
 
     def launcher(self, request: RepositoryRequest) -> Launcher:
         """The launcher of the repository's restic. The repository is opened, and must be the one that was
@@ -232,7 +239,7 @@ class Execution:
 
         The error only names what is replaced, which is the part of each text before a parenthesis.
         """
-        self.recorder.emit(Planned(plan))
+        self.recorder.emit(Planned(replace(plan, notes=(*plan.notes, *self.notes))))
         chosen = self.confirmation
         if chosen.dry_run:
             return False

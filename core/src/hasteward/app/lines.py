@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, assert_never
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import PlanData, StepData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan
 
 
 @dataclass(frozen=True, slots=True)
-class PhaseLine(Shape):
+class PhaseLine(Result):
     """A phase of the run starts."""
 
     type: Literal["phase"]
@@ -26,7 +26,7 @@ class PhaseLine(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ProgressLine(Shape):
+class ProgressLine(Result):
     """The bytes that a phase has transferred. `about` is an estimate of the total, null if it is unknown."""
 
     type: Literal["progress"]
@@ -39,7 +39,7 @@ class ProgressLine(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class StepLine(Shape):
+class StepLine(Result):
     """A step is finished."""
 
     type: Literal["step"]
@@ -51,7 +51,7 @@ class StepLine(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class WarningLine(Shape):
+class WarningLine(Result):
     """A problem that does not stop the run. `code` is stable."""
 
     type: Literal["warning"]
@@ -63,7 +63,7 @@ class WarningLine(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class PlanLine(Shape):
+class PlanLine(Result):
     """What the run is about to do."""
 
     type: Literal["plan"]

@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.domain.cluster import ClusterRef
 
 SCHEMA_VERSION = "v1alpha1"
 
 
 @dataclass(frozen=True, slots=True)
-class WarningData(Shape):
+class WarningData(Result):
     """A problem that did not stop the run. `code` is stable."""
 
     code: str
@@ -27,7 +27,7 @@ class WarningData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ErrorData(Shape):
+class ErrorData(Result):
     """Why the run failed. `code` and `category` are stable, `hint` says what to do."""
 
     code: str
@@ -38,7 +38,7 @@ class ErrorData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class Envelope(Shape):
+class Envelope(Result):
     """The document of ``--output json``, and the last line of ``--output jsonl``.
 
     `success` is ``exitCode == 0``. `data` is null if there is no answer. If a part of the work has failed,
@@ -65,7 +65,7 @@ class Report(Envelope):
 
 
 @dataclass(frozen=True, slots=True)
-class StepData(Shape):
+class StepData(Result):
     """A step. `reversal` is ``read-only``, ``reversible`` or ``forward-only``."""
 
     text: str
@@ -73,7 +73,7 @@ class StepData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class PlanData(Shape):
+class PlanData(Result):
     """What the run was about to do. If `gives_up` is not empty, the plan needs ``--yes``."""
 
     title: str
@@ -83,7 +83,7 @@ class PlanData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterData(Shape):
+class ClusterData(Result):
     """The cluster of a run."""
 
     engine: str

@@ -56,7 +56,7 @@ def run(
     `reporter` receives every event immediately. Several runs can be active in different threads.
     """
     cluster = getattr(request, "cluster", None)
-    about = ("", "", "")
+    about = getattr(request, "about", ("", "", ""))
     if isinstance(cluster, ClusterRequest):
         about = (cluster.cluster.engine, cluster.cluster.namespace, cluster.cluster.name)
     execution = Execution(

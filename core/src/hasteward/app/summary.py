@@ -1,6 +1,6 @@
 """Summarize the end of a run, short enough for the termination message of a Kubernetes Job.
 
-The operator reads it there. `tests/core/cli/test_summary.py` has examples of all kinds.
+The operator reads it there.
 """
 
 from __future__ import annotations
@@ -11,19 +11,11 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from hasteward.app.document import stamp
+from hasteward.app.document import Result, stamp
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.app.results import Envelope
-    from hasteward.builtin.backup.request import BackupData
-    from hasteward.builtin.check.request import RepositoryCheckData
-    from hasteward.builtin.copy.request import CopyData
-    from hasteward.builtin.prune.request import PruneData
-    from hasteward.builtin.repair.request import RepairData
-    from hasteward.builtin.restore.request import RestoreData
-    from hasteward.builtin.stats.request import StatsData
-    from hasteward.builtin.verify.request import VerifyData
 
 Facts = Mapping[str, Any]
 
@@ -36,7 +28,8 @@ _LENGTHS = (1500, 700, 300, 100, 30)
 @dataclass(frozen=True, slots=True)
 class Summary:
     """How a run has ended. `status` is None if it is not known, for example after a kill. `error` and
-    `message` are the code and the text of the error, "" if there is none. `facts` come from `facts_of`.
+    `message` are the code and the text of the error, "" if there is none. `facts` come from
+    `Result.summarize`.
     """
 
     command: str
@@ -60,14 +53,8 @@ def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
         made.timestamp + timedelta(milliseconds=made.duration_ms),
         error.code if error else "",
         clean(error.message) if error else "",
-        _each_text(facts_of(made.command, made.data), clean),
+        _each_text(made.data.summarize() if isinstance(made.data, Result) else {}, clean),
     )
-
-
-def facts_of(command: str, data: Any) -> Facts:
-    """The parts of a result that are needed for status, metrics and events; {} if there are none."""
-    found = _FACTS.get(command)
-    return {} if found is None or data is None else found(data)
 
 
 def text_of(summary: Summary) -> str:
@@ -131,94 +118,3 @@ def _cut(value: Any, length: int) -> Any:
 
 #: the keys of the document, which are always kept
 _TOP = ("command", "run", "exitCode", "begun", "ended", "error", "message", "facts")
-
-
-def _backup(data: BackupData) -> Facts:
-    return {
-        "snapshot": data.snapshot,
-        "native": data.native.name if data.native else "",
-        "member": data.member,
-        "size": data.size,
-        "added": data.added,
-        "seconds": data.seconds,
-        "shrunkFrom": data.shrunk_from,
-    }
-
-
-def _repair(data: RepairData) -> Facts:
-    """`treated` is the remediation of each member. `healthy` is null if there was no triage."""
-    last = data.after or data.before
-    return {
-        "treated": {one.member: one.remediation for one in data.treated},
-        "waiting": data.waiting,
-        "snapshots": data.snapshots,
-        "settled": data.settled,
-        "healthy": last.healthy if last else None,
-    }
-
-
-def _restore(data: RestoreData) -> Facts:
-    return {
-        "snapshot": data.snapshot,
-        "restored": data.restored,
-        "kept": data.kept,
-        "seconds": data.seconds,
-        "undo": data.undo,
-    }
-
-
-def _verify(data: VerifyData) -> Facts:
-    return {
-        "snapshot": data.snapshot,
-        "verdict": data.verdict,
-        "differences": data.differences,
-        "restoreSeconds": data.restore_seconds,
-        "seconds": data.seconds,
-    }
-
-
-def _copy(data: CopyData) -> Facts:
-    """Totals for all repositories. `failed` has the errors of those that did not receive everything."""
-    return {
-        "copied": sum(len(one.copied) for one in data.targets),
-        "there": sum(one.there for one in data.targets),
-        "size": sum(one.size for one in data.targets),
-        "failed": {one.location: one.error.message for one in data.targets if one.error},
-    }
-
-
-def _prune(data: PruneData) -> Facts:
-    return {"removed": len(data.removed), "kept": len(data.kept)}
-
-
-def _check(data: RepositoryCheckData) -> Facts:
-    return {
-        "whole": data.whole,
-        "backups": data.backups,
-        "damaged": len(data.damaged),
-        "findings": data.findings,
-        "parts": len(data.read.parts),
-        "of": data.read.of,
-    }
-
-
-def _stats(data: StatsData) -> Facts:
-    return {
-        "backups": data.backups,
-        "total": data.total,
-        "stored": data.stored,
-        "damageFound": stamp(data.damage_found) if data.damage_found else None,
-        "damaged": data.damaged,
-    }
-
-
-_FACTS: Mapping[str, Callable[[Any], Facts]] = {
-    "backup": _backup,
-    "repair": _repair,
-    "restore": _restore,
-    "verify": _verify,
-    "copy": _copy,
-    "prune": _prune,
-    "check": _check,
-    "stats": _stats,
-}

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, cast
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.snapshot import Snapshot
-from hasteward.plugins import EntryPoint, Plugins, installed_entry_points, load
+from hasteward.plugins import EntryPoint, Plugins, built_in, installed_entry_points, load
 from hasteward.ports.context import Clock
 from hasteward.ports.host import Host
 from hasteward.ports.kubernetes import Kubernetes
@@ -105,7 +105,6 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
     from hasteward.adapters.restic.password import Password
     from hasteward.adapters.restic.program import find_program
     from hasteward.adapters.restic.repository import ResticRepository
-    from hasteward.builtin.s3.lost import way_back
 
     if request.claim and not is_mounted_here(request.location):
         raise InvalidInput(
@@ -126,9 +125,10 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
     )
     known = known_repositories()
     check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))
-    back, create = partial(way_back, request), _INIT_JOB if request.claim else ""
-    pinned = PinnedRepository(repository, request.location, check, require_new, way_back=back, create=create)
-    return cast("Repository", pinned)
+    create = _INIT_JOB if request.claim else ""
+    return cast(
+        "Repository", PinnedRepository(repository, request.location, check, require_new, create=create)
+    )
 
 
 def known_repositories() -> KnownRepositories:
@@ -171,6 +171,10 @@ class PinnedRepository:
         self._require_new = require_new
         self.way_back, self._create = way_back, create
         self._info: RepositoryInfo | None = None
+
+    def on_missing(self, way_back: Callable[[], str]) -> None:
+        """Set `way_back`."""
+        self.way_back = way_back
 
     def open(self) -> RepositoryInfo:
         """Check that it exists, that the password is correct, and that it is the same one as before."""
@@ -236,4 +240,4 @@ class World:
 
     def plugins(self) -> Plugins:
         """All installed engines and plugins, including broken ones."""
-        return self.loaded or load(self.entry_points(), self.reserved)
+        return self.loaded or load(self.entry_points(), self.reserved, after=built_in())

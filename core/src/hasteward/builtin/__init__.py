@@ -1,1 +1,31 @@
-"""The features of hasteward, one folder each."""
+"""The features of hasteward. Each is a plugin, on the hooks that every other plugin has."""
+
+#: loaded before the installed plugins; ``hasteward --help`` lists their commands in this order
+DEFAULT_PLUGINS = (
+    "hasteward.builtin.triage",
+    "hasteward.builtin.repair",
+    "hasteward.builtin.undo",
+    "hasteward.builtin.backup",
+    "hasteward.builtin.restore",
+    "hasteward.builtin.verify",
+    "hasteward.builtin.export",
+    "hasteward.builtin.status",
+    "hasteward.builtin.backups",
+    "hasteward.builtin.policies",
+    "hasteward.builtin.repositories",
+    "hasteward.builtin.stats",
+    "hasteward.builtin.diff",
+    "hasteward.builtin.mount",
+    "hasteward.builtin.init",
+    "hasteward.builtin.prune",
+    "hasteward.builtin.check",
+    "hasteward.builtin.copy",
+    "hasteward.builtin.keys",
+    "hasteward.builtin.s3",
+    "hasteward.builtin.jobs",
+    "hasteward.builtin.operator",
+    "hasteward.builtin.notices",
+    "hasteward.builtin.doctor",
+    "hasteward.builtin.engines",
+    "hasteward.builtin.about",
+)

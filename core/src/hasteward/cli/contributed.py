@@ -1,41 +1,33 @@
-"""Run a plugin's command like one of our own, if it asks for a context."""
+"""The `Command` for a function that asks for a `CommandContext`."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from functools import partial
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any
 
+from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, YES
-from hasteward.cli.verb import WORK_CODES, Answer, Verb
 
 if TYPE_CHECKING:
     from hasteward.app.contributed import ContributedData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
     from hasteward.hookspecs import CommandSpec
 
 
-def verb_of(spec: CommandSpec, engine: str) -> Verb:
-    """The plugin's command as a `Verb`. If `engine` is "", it accepts clusters of every engine."""
-    return Verb(
-        partial(_run, spec),
-        spec.details,
-        settings=(YES, *CLUSTER, *REPOSITORY),
-        exit_codes=WORK_CODES,
-        needs_repository=False,
-        engine=engine,
-        help=spec.help,
-        observed=spec.observed,
-    )
+def with_context(spec: CommandSpec, function: Callable[[], Any]) -> Command:
+    """A command about one cluster. `function` imports the plugin's function."""
 
+    def work(inputs: Inputs) -> Work:
+        from hasteward.app.contributed import ContributedRequest
 
-def _run(spec: CommandSpec, session: Session) -> Answer:
-    from hasteward.app.contributed import perform
+        output = inputs.settings.text("output")
+        return Work(
+            ContributedRequest(spec.name, function(), inputs.cluster(), inputs.repository, output), _text
+        )
 
-    output = session.settings.text("output")
-    data, status = perform(session.execution, spec, session.cluster(), session.repository, output)
-    return Answer(data, _text, status)
+    settings = (YES, *CLUSTER, *REPOSITORY)
+    return Command(work, spec.details, settings, WORK_CODES, needs_repository=False)
 
 
 def _text(data: ContributedData, paint: Paint) -> Iterable[str]:

@@ -8,38 +8,10 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping, Sequence
 
+from hasteward.cli.catalog import Catalog
 from hasteward.cli.shared import COMMON, SHARED
-from hasteward.cli.verb import load_verb
-from hasteward.cli.verbs import GROUPS, VERBS
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import ExitCode, HastewardError
-
-#: names of our commands in other tools
-_ELSEWHERE = {
-    "status": "get status",
-    "clusters": "get status",
-    "get clusters": "get status",
-    "heal": "repair",
-    "fix": "repair",
-    "rollback": "undo",
-    "revert": "undo",
-    "dump": "backup",
-    "save": "backup",
-    "backups": "get backups",
-    "snapshots": "get backups",
-    "list": "get backups",
-    "ls": "get backups",
-    "policies": "get policies",
-    "repositories": "get repositories",
-    "get policy": "get policies",
-    "get repository": "get repositories",
-    "get snapshots": "get backups",
-    "get backup": "get backups",
-}
-
-
-#: alternative names of our commands
-_ALIASES = {"sync": "copy"}
 
 
 class BadUsage(HastewardError):
@@ -49,24 +21,24 @@ class BadUsage(HastewardError):
     code = "usage"
 
 
-def corrected(arguments: Sequence[str]) -> list[str]:
+def corrected(arguments: Sequence[str], catalog: Catalog) -> list[str]:
     """The arguments with ``help`` replaced by ``--help``, and kubectl's ``-o json`` by ``--output json``."""
     words = list(arguments)
     at = _first_word(words)
     if at is None:
         return words
-    words[at] = _ALIASES.get(words[at], words[at])
     if words[at] == "help":
         return [*words[:at], *words[at + 1 :], "--help"]
-    end = at + (2 if words[at] in GROUPS else 1)
-    verb = " ".join(words[at:end])
-    if verb not in VERBS:
+    verb = catalog.named_by(words[at:])
+    if not verb or (command := catalog.find(verb)) is None:
         return words
+    end = at + len(verb.split())
+    words[at:end] = verb.split()
     if words[end : end + 1] == ["help"]:
         words[end] = "--help"
     forms = {f"-o{sign}{form}": f"--output={form}" for form in SHARED["output"].choices for sign in ("", "=")}
     forms["-o"] = "--output"
-    if not forms.keys().isdisjoint(words) and all(one.short != "-o" for one in load_verb(verb).settings):
+    if not forms.keys().isdisjoint(words) and all(one.short != "-o" for one in command.settings):
         words = respelled(words, forms)
     return words
 
@@ -93,11 +65,6 @@ def _first_word(words: Sequence[str]) -> int | None:
         else:
             return at
     return None
-
-
-def equivalent_verb(word: str) -> str:
-    """Our command for `word`, as another tool calls it; "" if it is unknown."""
-    return _ELSEWHERE.get(word, "")
 
 
 def unexpected_words(

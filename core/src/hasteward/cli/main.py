@@ -6,7 +6,7 @@ import functools
 import gc
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from hasteward import __version__
@@ -14,7 +14,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 
 if TYPE_CHECKING:
     from hasteward.app.world import World
-    from hasteward.cli.parser import Contributed, Invocation
+    from hasteward.cli.parser import Invocation
     from hasteward.plugins import Plugins
 
 
@@ -57,14 +57,12 @@ def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
     _require_linux()
     from hasteward.cli import parser
     from hasteward.cli.render.written import written
+    from hasteward.cli.shared import SHARED
+    from hasteward.plugins import built_in, installed_entry_points, load
 
     @functools.cache
     def plugins() -> Plugins:
-        from hasteward.cli.shared import SHARED
-        from hasteward.plugins import installed_entry_points, load
-
-        found = world.entry_points() if world else installed_entry_points()
-        return load(found, SHARED)
+        return load(world.entry_points() if world else installed_entry_points(), SHARED, after=built_in())
 
     try:
         with written(sys.stdout):
@@ -72,12 +70,12 @@ def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
     except parser.UsageProblem as error:
         from hasteward.cli.broken import with_broken_engines
 
-        raise with_broken_engines(_bad_usage(error), error, plugins) from error
+        raise with_broken_engines(_bad_usage(error, plugins), error, plugins) from error
     if isinstance(asked, int):
         return asked
     gc.enable()
     if isinstance(asked, parser.Contributed):
-        return _run_contributed(asked)
+        return int(asked.function(list(asked.arguments)) or 0)
     if alone:
         from hasteward.adapters.system import leave_no_core_dump
 
@@ -99,14 +97,7 @@ def _status(error: SystemExit) -> int:
     return ExitCode.FAILED
 
 
-def _run_contributed(asked: Contributed) -> int:
-    """Run a plugin's command, which parses its arguments itself."""
-    from hasteward.app.contributed import function_of
-
-    return int(function_of(asked.spec)(list(asked.arguments)) or 0)
-
-
-def _bad_usage(error: Exception) -> HastewardError:
+def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardError:
     from hasteward.cli.corrections import BadUsage
     from hasteward.cli.parser import unknown_option
 
@@ -114,7 +105,7 @@ def _bad_usage(error: Exception) -> HastewardError:
     path = getattr(context, "command_path", "hasteward")
     message = str(getattr(error, "format_message", error.__str__)())
     if option := getattr(error, "option_name", ""):
-        message = unknown_option(option, path.removeprefix("hasteward ")) or message
+        message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message
     return BadUsage(message.rstrip("."), hint=f"{path} --help")
 
 

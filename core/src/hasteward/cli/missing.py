@@ -4,44 +4,34 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.policies.kinds import name_in
 from hasteward.config import password
 from hasteward.domain.errors import InvalidInput
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
-    from hasteward.cli.verb import Verb
-    from hasteward.config.resolve import Settings
+    from hasteward.cli.command import Command
+    from hasteward.cli.inputs import Inputs
 
 
-def needs_repository(verb: Verb, settings: Settings) -> bool:
-    """Whether the command opens the repository with these settings."""
-    if not verb.needs_repository or "backups_path" not in settings:
-        return False
-    saves_nothing = "no_escrow" in settings and settings.flag("no_escrow")
-    return not saves_nothing and not ("method" in settings and settings.text("method") == "native")
-
-
-def require_all(verb: Verb, session: Session) -> None:
+def require_all(command: Command, inputs: Inputs) -> None:
     """Raise InvalidInput if several settings are missing.
 
     A single one is reported by the code that reads it, because that knows more about it.
     """
-    settings = session.settings
-    if verb.every_setting:
-        return  # config show needs no settings
-    names = [one for one in ("engine", "namespace", "cluster") if verb.about_cluster]
-    if needs_repository(verb, settings):
+    settings = inputs.settings
+    names = [
+        one for one in ("engine", "namespace", "cluster") if command.about_cluster and command.needs_cluster
+    ]
+    if command.opens_repository(settings):
         names.append("backups_path")
     missing = [name for name in names if not settings.text(name)]
-    if verb.repository_on_demand and set(missing) <= {"backups_path"}:
+    if command.repository_on_demand and set(missing) <= {"backups_path"}:
         return
-    if "namespace" in missing and len(missing) > 1 and session.namespace:
+    if "namespace" in missing and len(missing) > 1 and inputs.namespace:
         missing.remove("namespace")
     lacking = [settings.resolved(name).setting for name in missing]
     what = [one.flag for one in lacking]
     ways = [one.ways for one in lacking]
-    declared = "backups_path" in settings and name_in(settings.text("backups_path")) is not None
+    declared = "backups_path" in settings and inputs.lookup(settings.text("backups_path"))
     if (
         "backups_path" in names
         and not declared

@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING, Any, cast
 import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
-from hasteward.cli.corrections import corrected, equivalent_verb, respelled, unexpected_words
+from hasteward.cli import help_text
+from hasteward.cli.catalog import Catalog, installed
+from hasteward.cli.command import Argument, Command
+from hasteward.cli.corrections import corrected, respelled, unexpected_words
 from hasteward.cli.shared import COMMON, SHARED
-from hasteward.cli.verb import Argument, Verb, every_setting, load_verb, settings_of
-from hasteward.cli.verbs import GROUPS, VERBS
 from hasteward.config.setting import Kind, Known, Setting, engine_settings
 
 if TYPE_CHECKING:
@@ -30,10 +31,7 @@ UsageProblem: type[Exception] = typer.BadParameter.__bases__[0]
 #: set by the script that `hasteward completion` prints
 _COMPLETION = "_HASTEWARD_COMPLETE"
 _WIDTH = {"max_content_width": 100, "help_option_names": ["-h", "--help"]}
-_ABOUT = """Triage, repair, backup and restore of database clusters.
-
-Each setting is taken from its flag, else from its environment variable, else from the configuration file;
-`hasteward config show` shows which. Flags may precede or follow the command."""
+_ABOUT = "Triage, repair, backup and restore of database clusters."
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,46 +41,24 @@ class Invocation:
     """
 
     command: str
-    verb: Verb
+    verb: Command
     given: Mapping[str, Any]
     arguments: Mapping[str, tuple[str, ...]]
     engines: Mapping[str, Sequence[Setting]]
     known: Mapping[str, Setting]
+    settings: Sequence[Setting]
 
 
 @dataclass(frozen=True, slots=True)
 class Contributed:
     """A plugin's command with its unparsed arguments."""
 
-    spec: CommandSpec
+    function: Callable[[list[str]], int | None]
     arguments: tuple[str, ...]
 
 
 #: returns the installed plugins; they are loaded on the first call
 Installed = Callable[[], "Plugins"]
-
-
-def no_plugins() -> Plugins:
-    """No plugins, for the reference pages: they show the command line without engines."""
-    from hasteward.plugins import Plugins
-
-    return Plugins({}, (), ())
-
-
-def engine_options(command: str, verb: Verb, installed: Installed) -> dict[str, tuple[Setting, ...]]:
-    """The options that each engine adds to the command: by default to every command on one cluster."""
-    if not verb.about_cluster:
-        return {}
-    taken = {one.name for one in settings_of(verb)}
-    return {
-        engine: tuple(
-            one
-            for one in settings
-            if (not one.verbs or command in one.verbs or verb.every_setting) and one.name not in taken
-        )
-        for engine, settings in engine_settings(installed().options).items()
-        if verb.engine in {"", engine}
-    }
 
 
 def _merged(engines: Mapping[str, Sequence[Setting]]) -> list[Setting]:
@@ -148,28 +124,26 @@ def _completer(setting: Setting) -> Callable[[Any, Any, str], list[str]] | None:
 
 
 def _installed_engines() -> list[str]:
-    from hasteward.plugins import installed_entry_points, load
-
-    return sorted(load(installed_entry_points()).engines)
+    return sorted(installed().plugins().engines)
 
 
 class VerbCommand(TyperCommand):
     """A command for typer. Invoking it returns the `Invocation`; it does not run the command."""
 
-    def __init__(self, command: str, verb: Verb, installed: Installed = no_plugins) -> None:
+    def __init__(self, command: str, catalog: Catalog) -> None:
         self.command = command
-        self.verb = verb
-        self.settings = settings_of(verb)
-        self.engines = engine_options(command, verb, installed)
-        self._installed = installed
+        self.verb = verb = catalog[command]
+        self.settings = catalog.settings_of(command)
+        self.engines = catalog.engine_options(command)
+        self._catalog = catalog
+        self._everything = False
         parameters: list[Any] = [_argument(one) for one in verb.arguments]
         parameters += [_option(one, verb.notes.get(one.name, "")) for one in self.settings if one.has_flag]
-        parameters += [_option(one) for one in _merged(self.engines)]
+        parameters += [_option(one) for one in _merged(self.engines) if one.has_flag]
         super().__init__(
             command.rpartition(" ")[2],
             params=parameters,
             help=f"{verb.help}\n\n{verb.details}".strip(),
-            epilog=_epilog(verb),
             context_settings={**_WIDTH, "allow_extra_args": True},
             rich_markup_mode=None,
         )
@@ -177,7 +151,16 @@ class VerbCommand(TyperCommand):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Replace ``--deep`` with ``--deep=yes``, because typer has no options with an optional value."""
         bare = {one.flag: f"{one.flag}={one.bare}" for one in self.settings if one.bare}
-        return super().parse_args(ctx, respelled(args, bare))
+        self._everything = help_text.ALL in args
+        return super().parse_args(ctx, respelled(args, {**bare, help_text.ALL: "--help"}))
+
+    def format_options(self, ctx: Any, formatter: Any) -> None:
+        """Print its own options and examples, then the shared options, then the exit statuses."""
+        records = {one.name: one.get_help_record(ctx) for one in self.params}
+        of_engines = [one for one in _merged(self.engines) if one.has_flag]
+        help_text.command(
+            formatter, self.verb, self.settings, of_engines, records, everything=self._everything
+        )
 
     def invoke(self, ctx: Any) -> Invocation:
         """Collect the values that were given before and after the command."""
@@ -196,8 +179,8 @@ class VerbCommand(TyperCommand):
             ctx.fail(f"{self.command!r} is a command of engine {owner}, not of {given['engine']}.")
         # a key of the file may be for another command, whose setting has the name of one of ours
         own = [one for one in self.settings if one.in_file or one.engine]
-        known = Known((*own, *SHARED.values()), self._options_of_engines, every_setting)
-        return Invocation(self.command, self.verb, given, arguments, self.engines, known)
+        known = Known((*own, *SHARED.values()), self._options_of_engines, self._catalog.every_setting)
+        return Invocation(self.command, self.verb, given, arguments, self.engines, known, self.settings)
 
     @staticmethod
     def _words(ctx: Any, argument: Argument, typed: str | Sequence[str]) -> tuple[str, ...]:
@@ -208,31 +191,25 @@ class VerbCommand(TyperCommand):
         return words
 
     def _stray(self, ctx: Any, given: Mapping[str, Any]) -> str:
-        """Accept the cluster's name without ``-c`` for triage, which changes nothing. Otherwise raise the
-        error.
-        """
+        """Accept the cluster's name without ``-c`` if the command does. Otherwise raise the error."""
         about_cluster = self.verb.about_cluster and not self.verb.arguments
         unnamed = "cluster" not in given and ctx.find_root().params.get("cluster") is None
-        if self.command == "triage" and unnamed and len(ctx.args) == 1:
+        if self.verb.bare_cluster and unnamed and len(ctx.args) == 1:
             return str(ctx.args[0])
         raise unexpected_words(self.command, ctx.args, ctx.obj, about_cluster=about_cluster and unnamed)
 
     def _options_of_engines(self) -> list[Setting]:
-        return [one for each in engine_settings(self._installed().options).values() for one in each]
-
-
-def _epilog(verb: Verb) -> str:
-    texts: dict[int, str] = {0: "done", 1: "failed", 2: "usage", 130: "interrupted"}
-    texts.update({code.value: text for code, text in verb.exit_codes.items()})
-    return f"Exit status: {'; '.join(f'{code} {texts[code]}' for code in sorted(texts))}."
+        return [one for each in engine_settings(self._catalog.plugins().options).values() for one in each]
 
 
 class ContributedCommand(TyperCommand):
     """A plugin's command that parses its arguments itself, including ``--help``."""
 
-    def __init__(self, spec: CommandSpec) -> None:
-        self.spec = spec
-        super().__init__(spec.name, help=spec.help, add_help_option=False, rich_markup_mode=None)
+    def __init__(self, spec: CommandSpec, function: Any) -> None:
+        self.function = function
+        super().__init__(
+            spec.name.rpartition(" ")[2], help=spec.help, add_help_option=False, rich_markup_mode=None
+        )
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Keep the arguments unparsed."""
@@ -241,98 +218,77 @@ class ContributedCommand(TyperCommand):
 
     def invoke(self, ctx: Any) -> Contributed:
         """Return the command with its arguments."""
-        return Contributed(self.spec, tuple(ctx.args))
+        return Contributed(self.function, tuple(ctx.args))
 
 
 class Group(TyperGroup):
-    """A group of commands. Only the module of the chosen command is imported."""
+    """All commands, or those that begin with `prefix`. Only the module of the chosen one is imported."""
 
-    def __init__(self, prefix: str = "", installed: Installed = no_plugins, **more: Any) -> None:
+    def __init__(self, catalog: Catalog, prefix: str = "", **more: Any) -> None:
         self.prefix = prefix
-        self._installed = installed
+        self._catalog = catalog
         super().__init__(context_settings=dict(_WIDTH), rich_markup_mode=None, **more)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Show the help text if there are no arguments."""
-        return super().parse_args(ctx, args or ["--help"])
+        return super().parse_args(ctx, ["--help"] if args in ([], [help_text.ALL]) else args)
 
-    def _commands(self) -> Sequence[CommandSpec]:
-        """The commands of plugins, which are all at the top level."""
-        return () if self.prefix else self._installed().commands
-
-    def _lines(self) -> dict[str, str]:
-        """The names at this level with their help texts."""
-        lines: dict[str, str] = {}
-        for command, entry in VERBS.items():
-            if command.startswith(self.prefix):
-                name, _, deeper = command.removeprefix(self.prefix).partition(" ")
-                lines.setdefault(name, GROUPS[name] if deeper else entry.help)
-        for spec in self._commands():
-            lines.setdefault(spec.name, spec.help)
-        return lines
+    def _specs(self) -> list[CommandSpec]:
+        return [spec for name, spec in self._catalog.specs().items() if name.startswith(self.prefix)]
 
     def list_commands(self, ctx: Any) -> list[str]:
-        """The names at this level; those of plugins come last."""
+        """The words that can come next."""
         del ctx
-        return list(self._lines())
+        return list(dict.fromkeys(spec.name.removeprefix(self.prefix).split()[0] for spec in self._specs()))
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Import and return the command; None if it does not exist."""
         del ctx
-        command = self.prefix + cmd_name
-        if command in VERBS:
-            return VerbCommand(command, load_verb(command), self._installed)
-        if not self.prefix and cmd_name in GROUPS:
-            return Group(f"{cmd_name} ", self._installed, name=cmd_name, help=GROUPS[cmd_name])
-        return next((self._contributed(spec) for spec in self._commands() if spec.name == cmd_name), None)
+        name, catalog = self.prefix + cmd_name, self._catalog
+        if catalog.is_group(name):
+            return Group(catalog, f"{name} ", name=cmd_name)
+        if (spec := catalog.spec(name)) is None:
+            return None
+        return (
+            VerbCommand(name, catalog)
+            if catalog.find(name)
+            else ContributedCommand(spec, catalog.target(spec))
+        )
 
-    def _contributed(self, spec: CommandSpec) -> Any:
-        if not spec.context:
-            return ContributedCommand(spec)
-        from hasteward.cli.contributed import verb_of
-
-        engines = self._installed().engines.items()
-        owner = next((name for name, engine in engines if spec in engine.commands), "")
-        return VerbCommand(spec.name, verb_of(spec, owner), self._installed)
-
-    def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """Print the list of commands without importing them."""
+    def format_options(self, ctx: Any, formatter: Any) -> None:
+        """Print the commands, without importing them."""
         del ctx
-        with formatter.section("Commands"):
-            formatter.write_dl(list(self._lines().items()))
+        help_text.commands(formatter, self._specs(), self._catalog.plugins().clashes)
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Extend typer's "Did you mean" to our commands, which it has not imported."""
-        if self.prefix + args[0] not in VERBS and args[0] not in GROUPS:
-            names = self._lines()
-            if args[0] not in names and (verb := equivalent_verb(self.prefix + args[0])):
-                ctx.fail(f"No such command {args[0]!r}. Did you mean {verb!r}?")
-            self.commands = cast("dict[str, Any]", dict.fromkeys(names))
+        name = self.prefix + args[0]
+        if not self._catalog.is_group(name) and self._catalog.spec(name) is None:
+            for spec in self._catalog.specs().values():
+                if name in spec.suggest_for:
+                    ctx.fail(f"No such command {args[0]!r}. Did you mean {spec.name!r}?")
+            self.commands = cast("dict[str, Any]", dict.fromkeys(self.list_commands(ctx)))
         return super().resolve_command(ctx, args)
 
 
-def unknown_option(option: str, command: str) -> str:
+def unknown_option(option: str, command: str, plugins: Installed) -> str:
     """An error text that names the commands which accept the option; "" if there are none."""
-    verbs = {name: verb for name in VERBS if not (verb := load_verb(name)).every_setting}
+    catalog = Catalog(plugins)
     takers = [
         name
-        for name, verb in verbs.items()
-        if any(option in {one.flag, one.short} for one in settings_of(verb))
+        for name, verb in catalog.commands().items()
+        if not verb.every_setting
+        and any(option in {one.flag, one.short} for one in catalog.settings_of(name))
     ]
     return f"{option} is an option of {', '.join(takers)}, not of {command}" if takers else ""
 
 
-def root(installed: Installed) -> Group:
+def root(catalog: Catalog) -> Group:
     """The whole command line."""
-    return Group(
-        installed=installed,
-        name="hasteward",
-        help=_ABOUT,
-        params=[_option(setting) for setting in COMMON],
-    )
+    return Group(catalog, name="hasteward", help=_ABOUT, params=[_option(setting) for setting in COMMON])
 
 
-def parse(arguments: Sequence[str], installed: Installed) -> Invocation | Contributed | int:
+def parse(arguments: Sequence[str], plugins: Installed) -> Invocation | Contributed | int:
     """Parse the command line. Returns an exit status if only help was shown. Raises `UsageProblem` and
     SystemExit.
     """
@@ -341,8 +297,9 @@ def parse(arguments: Sequence[str], installed: Installed) -> Invocation | Contri
         from typer.completion import get_completion_inspect_parameters
 
         get_completion_inspect_parameters()
-    words = corrected(arguments)
-    result = root(installed).main(
+    catalog = Catalog(plugins)
+    words = corrected(arguments, catalog)
+    result = root(catalog).main(
         words, prog_name="hasteward", complete_var=_COMPLETION, standalone_mode=False, obj=words
     )
     return result if isinstance(result, Invocation | Contributed) else int(result or 0)

@@ -17,68 +17,91 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Finished
     from hasteward.app.results import Envelope
     from hasteward.app.world import World
+    from hasteward.cli.command import Answer, Command
     from hasteward.cli.parser import Invocation
     from hasteward.cli.render.console import Console
     from hasteward.cli.session import Session
-    from hasteward.cli.verb import Answer
 
 
 def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> int:
     """Run the command. Until there is a session, errors are raised to `main`; later ones are printed here."""
     from hasteward.cli.session import Session
-    from hasteward.cli.suggested import completed, repeated
-    from hasteward.cli.verb import settings_of
+    from hasteward.cli.suggested import repeated
     from hasteward.config.resolve import resolve
 
-    typed = settings = resolve(settings_of(asked.verb), asked.given, environ, asked.known, asked.engines)
-    if settings.file.tables:
-        from hasteward.cli.repositories import with_repository
-
-        settings = with_repository(typed)
-    session = Session(asked.command, settings, arguments=asked.arguments, world=world)
-    session.console.complete = partial(completed, typed, confirm=not session.console.interactive)
+    typed = resolve(asked.settings, asked.given, environ, asked.known, asked.engines)
+    session = Session(asked.command, typed, arguments=asked.arguments, world=world)
     answers: list[Answer] = []
 
     def act() -> tuple[Any, ExitCode]:
+        if report := typed.text("report"):
+            session.execution.report_to(report)
+        _complete_settings(asked, session, environ)
         answers.append(_act(asked, session))
         return answers[0].data, answers[0].exit_code
 
     finished = session.execution.carry_out(act)
     told = summarized(finished.answer(), session.console)
     if finished.error is None:
-        return _deliver(session, finished, answers[0], asked.verb.metrics) or told
+        return _deliver(session, finished, answers[0], asked.verb) or told
     words = [word for one in asked.arguments.values() for word in one]
     _fail(session, finished, finished.error, partial(repeated, [*asked.command.split(), *words], typed))
     return told
 
 
+def _complete_settings(asked: Invocation, session: Session, environ: Mapping[str, str]) -> None:
+    """Add what the names of the cluster and the repository stand for."""
+    from hasteward.cli.suggested import completed
+
+    console = session.console
+    console.complete = partial(completed, session.settings, confirm=not console.interactive)
+    if "cluster" in session.settings and session.settings.text("cluster"):
+        from hasteward.cli.clusters import with_cluster
+
+        with_cluster(asked, session, environ)
+    # suggested commands repeat the repository's name, not the values of its table
+    console.complete = partial(completed, session.settings, confirm=not console.interactive)
+    if session.settings.file.tables:
+        from hasteward.cli.repositories import with_repository
+
+        session.use(with_repository(session.settings))
+    session.log_settings()
+
+
 def _act(asked: Invocation, session: Session) -> Answer:
+    from hasteward.cli.command import Work
     from hasteward.cli.missing import require_all
 
     _require_metrics(asked, session)
     require_all(asked.verb, session)
-    if report := session.settings.text("report"):
-        session.execution.report_to(report)
     if asked.verb.observed:
         session.execution.begin()
-    return asked.verb.run(session)
+    work = asked.verb.run(session)
+    if not isinstance(work, Work):
+        return work
+    if "watch" in session.settings and session.settings.flag("watch"):
+        from hasteward.cli.watch import watched
+
+        return watched(session, work)
+    return session.perform(work.request, work.text, to_stderr=work.to_stderr)
 
 
 def _require_metrics(asked: Invocation, session: Session) -> None:
     """Refuse ``--output prometheus`` before the run, if the command has no metrics."""
+    from hasteward.cli.catalog import Catalog
     from hasteward.cli.render.console import Mode
-    from hasteward.cli.verb import VERBS, load_verb
 
     if session.console.mode is Mode.PROMETHEUS and not asked.verb.metrics:
-        able = ", ".join(name for name in VERBS if load_verb(name).metrics)
+        commands = Catalog(lambda: session.execution.plugins).commands()
         raise InvalidInput(
             f"{asked.command} has no metrics, so --output prometheus has no meaning for it",
-            hint=f"these have: {able}",
+            hint=f"these have: {', '.join(name for name, one in commands.items() if one.metrics)}",
             code="output.no_metrics",
         )
 
 
-def _deliver(session: Session, finished: Finished, answer: Answer, metrics: str) -> int:
+def _deliver(session: Session, finished: Finished, answer: Answer, command: Command) -> int:
+    from hasteward.cli.command import imported
     from hasteward.cli.render.console import Mode
 
     console = session.console
@@ -88,9 +111,7 @@ def _deliver(session: Session, finished: Finished, answer: Answer, metrics: str)
         elif console.mode is Mode.HUMAN:
             console.answer(answer.human(answer.data, console.paint))
         elif console.mode is Mode.PROMETHEUS:
-            from pkgutil import resolve_name
-
-            console.answer(resolve_name(metrics)(answer.data))
+            console.answer(imported(command.metrics)(answer.data))
         else:
             _print(session, finished)
     except BrokenPipeError:
@@ -156,10 +177,10 @@ def _peek(arguments: Sequence[str], flag: str, variable: str) -> str:
 
 def _command(arguments: Sequence[str]) -> str:
     """The command in the arguments. Returns only known words, because any other may be a secret."""
-    from hasteward.cli.verb import VERBS
+    from hasteward.plugins import built_in
 
     words = " ".join(arguments).split()
-    return next((verb for verb in VERBS if set(verb.split()) <= set(words)), "")
+    return next((one.name for one in built_in().commands if set(one.name.split()) <= set(words)), "")
 
 
 def _say(console: Console, error: HastewardError) -> None:

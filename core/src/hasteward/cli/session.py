@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, cast
 
 from hasteward.app.execution import Execution
 from hasteward.app.world import Secret, World
-from hasteward.cli.answer import Answer
-from hasteward.cli.render.console import Console, Log, Mode, Paint
+from hasteward.cli.command import Answer, Text
+from hasteward.cli.inputs import Inputs
+from hasteward.cli.render.console import Console, Log, Mode
 from hasteward.cli.render.journal import Journal
-from hasteward.cli.requests import Requests
-from hasteward.cli.shared import SHARED
+from hasteward.cli.shared import SHARED, secret_variables
 from hasteward.config.resolve import Origin, Settings
+from hasteward.plugins import built_in
 from hasteward.ports.request import (
     Access,
-    ClusterRequest,
     Confirmation,
     RepositoryRequest,
 )
@@ -34,13 +34,12 @@ _NAMES = frozenset({"engine", "cluster", "namespace", "backups_path", "via", "co
 
 def hide_environment(console: Console) -> None:
     """Hide the secrets in our environment variables from all output."""
-    for setting in SHARED.values():
-        for variable in setting.env if setting.secret else ():
-            console.hide(os.environ.get(variable, ""))
+    for variable in secret_variables(built_in()):
+        console.hide(os.environ.get(variable, ""))
 
 
-class Session(Requests):
-    """Passed to the command."""
+class Session(Inputs):
+    """The inputs of a run on the command line, with its console."""
 
     def __init__(
         self,
@@ -52,13 +51,12 @@ class Session(Requests):
     ) -> None:
         self.command = command
         self.settings = settings
-        self._arguments = arguments
         confirmation = Confirmation(
             dry_run="dry_run" in settings and settings.flag("dry_run"),
             agreed="yes" in settings and settings.flag("yes"),
             ask=self._ask,
         )
-        self.execution = Execution(
+        execution = Execution(
             command,
             self._traced(replace(world or World(), reserved=self._reserved())),
             confirmation,
@@ -66,32 +64,34 @@ class Session(Requests):
             observers=self._observers,
             about=self._about,
         )
-        detail = self.journal.detail
-        detail(f"run {self.execution.run.id}: hasteward {command}")
-        for one in settings.all():
-            if one.origin is not Origin.DEFAULT:
-                detail(f"{one.setting.name} = {one.shown}   (from {one.place})")
+        super().__init__(settings, execution, arguments)
+        self.use(settings)
+        self.journal.detail(f"run {self.execution.run.id}: hasteward {command}")
         if settings.file.exposed:
             self.execution.warn(
                 "config.exposed", f"{settings.file.path} holds a secret and others can read it"
             )
 
+    def use(self, settings: Settings) -> None:
+        """Go on with these settings: their secrets are hidden, and the names in them are not."""
+        self.settings = settings
+        vars(self).pop("namespace", None)
+        for one in settings.all():
+            if one.setting.plugin and one.setting.secret and one.value:
+                self.console.hide(str(one.value))
+            elif one.setting.name in _NAMES:
+                self.console.secrets.show(str(one.shown))
+
+    def log_settings(self) -> None:
+        """With ``--verbose``, print the values that were given, and where."""
+        for one in self.settings.all():
+            if one.origin is not Origin.DEFAULT:
+                self.journal.detail(f"{one.setting.name} = {one.shown}   (from {one.place})")
+
     def _reserved(self) -> set[str]:
-        """Names that engines cannot use for their options."""
-        return {*SHARED, *(one.setting.name for one in self.settings.all() if not one.setting.engine)}
-
-    @property
-    def wide(self) -> bool:
-        """Whether tables show all columns (``--output wide``)."""
-        return self.settings.text("output") == "wide"
-
-    def words(self, argument: str) -> tuple[str, ...]:
-        """The words of a positional argument."""
-        return self._arguments.get(argument, ())
-
-    def word(self, argument: str) -> str:
-        """The first word of a positional argument, "" if it was not given."""
-        return next(iter(self.words(argument)), "")
+        """Names that plugins cannot use for their options."""
+        settings = (one.setting for one in self.settings.all())
+        return {*SHARED, *(one.name for one in settings if not (one.engine or one.plugin))}
 
     def _journal(self, execution: Execution) -> Journal:
         settings, clock, run = self.settings, execution.clock, execution.run.id
@@ -104,26 +104,16 @@ class Session(Requests):
         )
         hide_environment(self.console)
         tables = settings.file.tables.values()
-        self.console.secrets.show(*(str(one.shown) for one in settings.all() if one.setting.name in _NAMES))
         self.console.secrets.show(*(name for kind in tables if isinstance(kind, dict) for name in kind))
         dry_run = execution.dry_run
         now, monotonic = clock.now, clock.monotonic
         self.journal = Journal(self.console, self.command, run, now=now, monotonic=monotonic, dry_run=dry_run)
         return self.journal
 
-    def perform(
-        self, request: Request, human: Callable[[Any, Paint], Iterable[str]], *, to_stderr: bool = False
-    ) -> Answer:
+    def perform(self, request: Request, human: Text, *, to_stderr: bool = False) -> Answer:
         """Carry out the request. `human` formats its result as text."""
         data = request.perform(self.execution)
         return Answer(data, human, data.status, to_stderr=to_stderr)
-
-    def has_triage(self, request: ClusterRequest) -> bool:
-        """Whether the cluster's engine supports triage."""
-        from hasteward.domain.capability import Capability, Supported
-
-        engine = self.execution.plugins.engine(request.cluster.engine)
-        return isinstance(engine.info.capability(Capability.TRIAGE), Supported)
 
     def _ask(self) -> bool | None:
         return self.console.ask('Type "yes" to continue: ') == "yes" if self.console.interactive else None
@@ -138,26 +128,13 @@ class Session(Requests):
         return engine, self.namespace if cluster else given, cluster
 
     def _observers(self) -> Iterator[Observer]:
-        """The configured hook programs and URLs. A run that was started by a hook has none."""
-        chosen = self.settings
-        commands = {name: argv for name in ("pre", "post", "error") if (argv := chosen.items(f"{name}_hook"))}
-        urls = {name: text for name in ("ping_url", "notice_url") if (text := chosen.text(name))}
-        if "HASTEWARD_HOOK" in os.environ or not (commands or urls):
-            return
-        from hasteward.builtin.notices import observers
-
-        verbs = chosen.items("hook_verbs")
-        if commands:
-            patience = chosen.seconds("hook_timeout")
-            yield observers.programs(commands, verbs, patience, os.environ, self.journal.detail)
-        for url in urls.values():
-            self.console.hide(url)
-        seconds = chosen.seconds("notice_timeout")
-        if "ping_url" in urls:
-            yield observers.ping(urls["ping_url"], chosen.resolved("ping_url").place, seconds)
-        if "notice_url" in urls:
-            always, place = chosen.text("notice_when") == "always", chosen.resolved("notice_url").place
-            yield observers.notice(urls["notice_url"], place, verbs, seconds, always=always)
+        """The observers that plugins make from their options."""
+        values = self.settings.all()
+        for plugin in self.execution.plugins.loaded:
+            options = {one.setting.name: one.value for one in values if one.setting.plugin == plugin.name}
+            own = self.settings.options() if plugin.is_engine else options
+            if not plugin.is_engine or plugin.name == self._about()[0]:
+                yield from plugin.observers(own, self.journal.detail)
 
     def _traced(self, world: World) -> World:
         """With ``--verbose``, log every call to Kubernetes and restic."""

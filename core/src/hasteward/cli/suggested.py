@@ -8,9 +8,10 @@ import re
 import shlex
 from collections.abc import Sequence
 
+from hasteward.cli.catalog import installed
 from hasteward.cli.flags import flags
 from hasteward.cli.render.hints import is_command, verb_of
-from hasteward.cli.verb import load_verb, settings_of
+from hasteward.cli.shared import BASIC
 from hasteward.config.resolve import Origin, Settings
 
 _OF_REPOSITORY = {
@@ -29,7 +30,7 @@ _KUBECTL = re.compile(r"""\bkubectl(?: +(?!-- |[|&<>#])(?:[^\s'"]|'[^']*'|"[^"]*
 def completed(settings: Settings, command: str, *, confirm: bool = False) -> str:
     """Add the flags of this run that a command needs and does not have yet, except secrets.
 
-    `confirm` is for a run without a terminal, where a forced repair could not ask: it gets ``--yes``.
+    `confirm` is for a run without a terminal, where a forced command could not ask: it gets ``--yes``.
     """
     if not is_command(command):
         return command
@@ -40,8 +41,12 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
     if words[0] != "hasteward" or not verb:
         return command
     named = {word.partition("=")[0] for word in words}
-    taken = load_verb(verb)
-    place = {one.name for one in settings_of(taken)}.intersection(_PLACE)
+    taken = installed()[verb]
+    place = (
+        set(_PLACE)
+        if taken.every_setting
+        else {one.name for one in (*taken.settings, *BASIC)}.intersection(_PLACE)
+    )
     if _names_another_repository(settings, words):
         place -= _OF_REPOSITORY
     more: list[str] = []
@@ -53,7 +58,7 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
             wanted = setting.name in place
         if wanted and one.origin.is_particular and not setting.secret:
             more += [] if {setting.flag, setting.short} & named else flags(one)
-    if confirm and verb == "repair" and "--force" in named and named.isdisjoint({"--yes", "--dry-run"}):
+    if confirm and taken.confirm_forced and "--force" in named and named.isdisjoint({"--yes", "--dry-run"}):
         more.append("--yes")
     return f"{command} {shlex.join(more)}" if more else command
 

@@ -2,41 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
-from hasteward.cli.answer import Answer
+from hasteward.cli.command import Answer, Work
 from hasteward.domain.errors import HastewardError
 
 if TYPE_CHECKING:
-    from hasteward.app.run import Request
-    from hasteward.cli.render.console import Paint
     from hasteward.cli.session import Session
 
-Text = Callable[[Any, "Paint"], Iterable[str]]
 
-
-def _as_it_is(data: Any) -> Any:
-    return data
-
-
-def watched(
-    session: Session,
-    request: Request,
-    text: Text,
-    *,
-    seconds: float,
-    timeless: Callable[[Any], Any] = _as_it_is,
-) -> Answer:
-    """The answer. With ``--watch``, repeat the request every few `seconds`, until the run is interrupted.
+def watched(session: Session, work: Work) -> Answer:
+    """Repeat the request until the run is interrupted.
 
     Of text output, only new lines are printed. JSON and YAML are printed whole if anything has changed.
-    `timeless` removes the parts of the data that always change.
     """
-    if not session.settings.flag("watch"):
-        return session.perform(request, text)
-    run = session.execution
-    printed = _Printed(session, text, timeless)
+    run, request = session.execution, work.request
+    printed = _Printed(session, work)
     data = request.perform(run)
     outage: set[tuple[str, str]] = set()
     while True:
@@ -44,9 +25,9 @@ def watched(
             printed.update(data)
         except BrokenPipeError:
             # the reader has closed the pipe; printing the answer fails too, and ends the run
-            return Answer(data, text)
+            return Answer(data, work.text)
         run.release()
-        run.clock.sleep(seconds)
+        run.clock.sleep(work.every)
         try:
             data = request.perform(run)
         except HastewardError as error:
@@ -62,8 +43,8 @@ def watched(
 class _Printed:
     """Remembers what was printed."""
 
-    def __init__(self, session: Session, text: Text, timeless: Callable[[Any], Any]) -> None:
-        self._session, self._text, self._timeless = session, text, timeless
+    def __init__(self, session: Session, work: Work) -> None:
+        self._session, self._text, self._timeless = session, work.text, work.timeless
         self._before: frozenset[str] = frozenset()
 
     def update(self, data: Any) -> None:

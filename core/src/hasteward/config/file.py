@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import os
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -18,6 +19,8 @@ from hasteward.kit.small_file import read_small
 
 #: the kinds of named tables, such as ``[clusters.shop]``
 TABLES = ("clusters", "repositories", "jobs")
+#: read if the user has no file
+SYSTEM_FILE = Path("/etc/hasteward/config.toml")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +44,14 @@ class ConfigFile:
         return f"{self.path}, line {line_of(self.text, keys)}"
 
 
+def _default(environ: Mapping[str, str]) -> Path | None:
+    """The user's file, else the machine's. That may be for root alone, and is then none of our business."""
+    own = default_path(environ)
+    if own is not None and own.is_file():
+        return own
+    return SYSTEM_FILE if os.access(SYSTEM_FILE, os.R_OK) and SYSTEM_FILE.is_file() else None
+
+
 def default_path(environ: Mapping[str, str]) -> Path | None:
     """``hasteward/config.toml`` below XDG_CONFIG_HOME or ~/.config; None without a home."""
     if base := environ.get("XDG_CONFIG_HOME"):
@@ -54,8 +65,8 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
 
     Raises InvalidInput if a named file is missing, for invalid TOML, and for unknown keys.
     """
-    path = Path(named).expanduser() if named else default_path(environ)
-    if path is None or (not named and not path.is_file()):
+    path = Path(named).expanduser() if named else _default(environ)
+    if path is None:
         return ConfigFile()
     try:
         file = ConfigFile(path, text=_text(path))

@@ -119,6 +119,7 @@ class Settings:
 
 
 _NO_ENGINES: Mapping[str, Sequence[Setting]] = {}
+_NO_FLAGS: Given = {}
 
 
 def resolve(
@@ -136,27 +137,28 @@ def resolve(
     """
     config = _one(known["config"], given, environ, ConfigFile())
     file = read(str(config.value or ""), environ, known)
-    chosen = _one(known["engine"], given, environ, file)
-    engine = _spelled(str(chosen.value or ""), engines)
-    options = _options(engine, given, engines)
-    found = [_one(setting, given, environ, file) for setting in (*settings, *options)]
-    return Settings([replace(one, value=engine) if engine and one == chosen else one for one in found], file)
+    return resolve_job(settings, {}, environ, file, engines, given)
 
 
-def resolve_job(
+def resolve_job(  # noqa: PLR0917  one argument for each source of values
     settings: Iterable[Setting],
     tables: Mapping[str, Resolved],
     environ: Mapping[str, str],
     file: ConfigFile,
     engines: Mapping[str, Sequence[Setting]] = _NO_ENGINES,
+    given: Given = _NO_FLAGS,
 ) -> Settings:
-    """The settings of a job of the configuration file. The values in `tables` override the environment."""
-    found = {one.name: tables.get(one.name) or _one(one, {}, environ, file) for one in settings}
+    """The same with a file that was read. The values in `tables` override everything but flags."""
+
+    def value(setting: Setting) -> Resolved:
+        typed = given.get(setting.name) not in (None, ())
+        return (not typed and tables.get(setting.name)) or _one(setting, given, environ, file)
+
+    found = {one.name: value(one) for one in settings}
     if chosen := found.get("engine"):
         engine = _spelled(str(chosen.value or ""), engines)
-        found["engine"] = replace(chosen, value=engine)
-        for one in engines.get(engine, ()):
-            found[one.name] = tables.get(one.name) or _one(one, {}, environ, file)
+        found["engine"] = replace(chosen, value=engine or chosen.value)
+        found |= {one.name: value(one) for one in _options(engine, given, engines)}
     return Settings(found.values(), file)
 
 

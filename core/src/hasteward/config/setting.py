@@ -39,6 +39,8 @@ class Setting:
     engine: str = ""
     verbs: tuple[str, ...] = ()
     is_path: bool = False
+    #: the plugin that defines the option, if that is no engine
+    plugin: str = ""
 
     @property
     def flag(self) -> str:
@@ -81,10 +83,13 @@ class Known(Mapping[str, Setting]):
 
 def engine_settings(options: Mapping[str, Iterable[OptionSpec]]) -> dict[str, tuple[Setting, ...]]:
     """The options of all engines as settings, by engine."""
-    return {engine: tuple(_setting(engine, one) for one in specs) for engine, specs in options.items()}
+    return {
+        engine: tuple(setting_of(one, engine=engine) for one in specs) for engine, specs in options.items()
+    }
 
 
-def _setting(engine: str, spec: OptionSpec) -> Setting:
+def setting_of(spec: OptionSpec, *, engine: str = "", plugin: str = "") -> Setting:
+    """The option of an engine, or of another plugin, as a setting."""
     return Setting(
         spec.name,
         spec.kind,
@@ -98,4 +103,6 @@ def _setting(engine: str, spec: OptionSpec) -> Setting:
         in_file=spec.in_file,
         engine=engine,
         verbs=spec.verbs,
+        has_flag=spec.has_flag,
+        plugin=plugin,
     )

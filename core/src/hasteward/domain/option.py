@@ -1,4 +1,4 @@
-"""Options as data: the kinds of values, and the options that engines add to the command line."""
+"""Options as data: the kinds of values, and the options that plugins add to the command line."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ Value = str | int | float | bool | tuple[str, ...] | None
 
 @dataclass(frozen=True, slots=True)
 class OptionSpec:
-    """An option of an engine. `name` determines the flag, the environment variable and the key in the file.
+    """An option of a plugin. `name` determines the flag, the environment variable and the key in the file.
 
     ``db_type`` can be set by ``--db-type``, ``HASTEWARD_DB_TYPE`` or ``db_type = ...``, in this order of
     precedence. Every hook finds the value in ``context.options["db_type"]``, parsed as `kind`. `form` is a
     regular expression that the whole text must match. The error does not repeat the text, because it may be a
     secret that was given by mistake. The engine checks how values combine. `verbs` limits the option to some
     commands; by default, every command about one cluster has it. `in_file` is False for options that must be
-    given for each run.
+    given for each run, `has_flag` for those that belong to the machine or must not be in the process list.
 
     Several engines can declare the same option; the value is parsed for the engine that ``--engine`` selects.
     They must agree on whether it is a flag, a list or a single value.
@@ -50,6 +50,7 @@ class OptionSpec:
     secret: bool = False
     in_file: bool = True
     verbs: tuple[str, ...] = ()
+    has_flag: bool = True
 
     @property
     def env(self) -> str:

@@ -1,7 +1,8 @@
-"""A short name for the place that a command prefix leads to. Pure."""
+"""Short names for the place that a command prefix leads to."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Sequence
 from pathlib import PurePosixPath
 
@@ -20,6 +21,17 @@ def place_name(prefix: Sequence[str]) -> str:
     if any(found):
         return " on ".join(filter(None, found))
     return " ".join([*prefix[:_WORDS], "…"] if len(prefix) > _WORDS + 1 else prefix)
+
+
+def host_name(prefix: Sequence[str], this_machine: str) -> str:
+    """The host that a prefix leads to, as a namespace: ``db1`` for ``ssh admin@db1.example.org``. Without
+    ssh it is this machine. An address keeps all its parts, since its first one does not tell hosts apart.
+    """
+    host = (
+        (_operand(prefix, "ssh", _OF_SSH) or this_machine).removeprefix("ssh://").rpartition("@")[2].lower()
+    )
+    short = host if re.fullmatch(r"[\d.]+(:\d+)?|.*:.*:.*", host) else re.split("[.:]", host)[0]
+    return re.sub("[^a-z0-9]+", "-", short)[:63].strip("-")
 
 
 def _operand(prefix: Sequence[str], command: str, with_value: Collection[str]) -> str:

@@ -4,8 +4,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-
-from hasteward.cli.settings import SETTINGS
+from command_lines import SETTINGS
 
 
 def rows(cli: Any, *argv: str) -> dict[str, dict[str, Any]]:
@@ -80,6 +79,6 @@ def test_a_file_that_others_can_read_is_warned_about(cli: Any, tmp_path: Path) -
 def test_programs_find_the_table_of_settings_where_it_was_in_0_1_0() -> None:
     from hasteward.config import settings
 
-    assert settings.SETTINGS is SETTINGS
+    assert settings.SETTINGS == SETTINGS
     assert settings.BY_NAME["engine"] is SETTINGS[0]
     assert "backup" in settings.OBSERVED

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from command_lines import BY_NAME
 
-from hasteward.cli.settings import BY_NAME
 from hasteward.config.file import read
 from hasteward.config.lines import line_of
 from hasteward.config.resolve import Origin

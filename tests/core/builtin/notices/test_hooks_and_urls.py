@@ -323,7 +323,18 @@ def test_an_invalid_url_ends_with_3_and_is_not_quoted(
     done = cli("backup", *there)
 
     assert (done.code, cli.toy.given) == (3, [])
-    assert done.err == f"error: {name}: the value given is not an http or https URL\n"
+    assert done.err.endswith(f"({name}): the value given is not an http or https URL\n")
+    assert url not in done.err
+
+
+def test_a_misspelt_command_for_hooks_is_an_error(cli: Any, there: tuple[str, ...], monkeypatch: Env) -> None:
+    monkeypatch.setenv("HASTEWARD_PRE_HOOK", "true")
+    monkeypatch.setenv("HASTEWARD_HOOK_VERBS", "backup,repiar")
+
+    done = cli("backup", *there)
+
+    assert (done.code, cli.toy.given) == (3, [])
+    assert "'repiar' is not one of triage, repair" in done.err
 
 
 def test_a_url_is_never_shown(cli: Any, monkeypatch: Env) -> None:

@@ -15,8 +15,8 @@ from typing import Any, TypeVar, cast
 import pytest
 from serving import Beside, Serving, Site, until, world_of
 
+from hasteward.app.clusters import Search
 from hasteward.app.world import World
-from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
 from hasteward.builtin.policies.repository import repository_request
 from hasteward.builtin.policies.rules import PREFIX
@@ -26,7 +26,7 @@ from hasteward.domain.snapshot import Snapshot
 from hasteward.plugins import installed_entry_points
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import EVENTS, Kubernetes, Resource
-from hasteward.ports.request import ClusterRequest
+from hasteward.ports.request import Access, ClusterRequest
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.toy import ToyWorld
 from hasteward.testing.toy.engine import BOXES
@@ -173,7 +173,8 @@ def shop(folder: Path, *, all_engines: bool = False, **policy: Any) -> Iterator[
 
 
 def request_of(ref: ClusterRef, **options: Any) -> ClusterRequest:
-    return Requests(World().plugins()).cluster(FoundCluster(ref, options=options), None)
+    engine = World().plugins().engine(ref.engine)
+    return Search(Access(), "", {}).request(engine, FoundCluster(ref, options=options))
 
 
 def postgres(lab: Lab) -> Database:

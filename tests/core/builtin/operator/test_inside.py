@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import threading
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -14,12 +15,12 @@ from hasteward.builtin.operator.inside import InsideRunner
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import HistoryLimits
 from hasteward.builtin.operator.tasks import Kind, Outcome, Task
+from hasteward.builtin.policies.kinds import REPOSITORIES
 from hasteward.builtin.policies.rules import ClusterPolicy
-from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.errors import ExitCode
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
-from hasteward.ports.kubernetes import CONFIG_MAPS, ApiUnavailable, Json, Resource
-from hasteward.ports.request import PasswordText, RepositoryRequest
+from hasteward.ports.kubernetes import CONFIG_MAPS, SECRETS, ApiUnavailable, Json, Resource
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.kubernetes import FakeKubernetes
@@ -31,10 +32,12 @@ FOUND, POLICY = FoundCluster(CLUSTER), ClusterPolicy("default")
 BACKUP = Task(Kind.BACKUP, NOON, CLUSTER, "near")
 
 
-def near(name: str) -> RepositoryRequest:
-    if name != "near":
-        raise InvalidInput(f"there is no BackupRepository {name}")
-    return RepositoryRequest("/srv/near", PasswordText("sesame"))
+def declare_near(api: FakeKubernetes) -> None:
+    """The BackupRepository of the tasks, and its password."""
+    secret = {"name": "near", "namespace": "steward"}
+    spec = {"restic": {"repository": "/srv/near", "passwordSecretRef": secret | {"key": "password"}}}
+    api.add(REPOSITORIES, {"metadata": {"name": "near"}, "spec": spec})
+    api.add(SECRETS, {"metadata": secret, "data": {"password": base64.b64encode(b"sesame").decode()}})
 
 
 class Api(FakeKubernetes):
@@ -54,6 +57,7 @@ class Stage:
 
     def __init__(self) -> None:
         self.toy = ToyWorld()
+        declare_near(self.toy.kubernetes)
         self.api = Api()
         self.ended = threading.Event()
         self.clocks: list[VirtualClock] = []
@@ -74,7 +78,6 @@ class Stage:
             self.api,
             requests,
             self.world,
-            near,
             namespace="steward",
             limits=HistoryLimits(),
             notify=self.ended.set,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
@@ -10,25 +9,21 @@ from typing import Any
 import pytest
 
 from hasteward.app.world import World
-from hasteward.builtin.operator.requests import Requests, confirmation
+from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.tasks import Kind, Task
 from hasteward.builtin.policies.kinds import REPOSITORIES
 from hasteward.builtin.policies.rules import ClusterPolicy
 from hasteward.cli import parser
-from hasteward.cli.answer import Answer
-from hasteward.cli.repositories import named_repository
 from hasteward.cli.session import Session
-from hasteward.cli.verb import settings_of
 from hasteward.config.resolve import resolve
 from hasteward.domain.capability import EngineInfo
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import ExitCode
 from hasteward.domain.option import Kind as OptionKind
 from hasteward.domain.option import OptionSpec
 from hasteward.hookspecs import hookimpl
 from hasteward.plugins import Plugins, load
 from hasteward.ports.discovery import FoundCluster
-from hasteward.ports.request import ClusterRequest, RepositoryRequest
+from hasteward.ports.request import ClusterRequest
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import ToyEngine
@@ -57,42 +52,23 @@ class Opted(ToyEngine):
         )
 
 
-class Asked(Session):
-    """Saves the request instead of executing it."""
-
-    request: Any = None
-
-    def perform(
-        self, request: Any, human: Callable[[Any, Any], Iterable[str]], *, to_stderr: bool = False
-    ) -> Answer:
-        self.request = request
-        return Answer(None, human, ExitCode.OK)
-
-
 @pytest.fixture
 def plugins() -> Plugins:
     return load([FakeEntryPoint("toy", Opted())])
 
 
-def typed(command: tuple[str, ...], plugins: Plugins) -> Asked:
-    """Parse a command, and return the session with its request."""
+def session_of(command: tuple[str, ...], plugins: Plugins) -> tuple[Session, Any]:
+    """Parse a command, and return its session and its request."""
     invocation = parser.parse(list(command[1:]), lambda: plugins)
     assert isinstance(invocation, parser.Invocation)
-    settings = resolve(
-        settings_of(invocation.verb),
-        invocation.given,
-        {"RESTIC_PASSWORD": "x"},
-        invocation.known,
-        invocation.engines,
-    )
+    settings = resolve(invocation.settings, invocation.given, {}, invocation.known, invocation.engines)
     world = World(
         entry_points=lambda: [FakeEntryPoint("toy", Opted())],
         kubernetes=lambda _: declaring("near", "far"),
         namespace_of=lambda _: "",
     )
-    session = Asked(invocation.command, settings, arguments=invocation.arguments, world=world)
-    invocation.verb.run(session)
-    return session
+    session = Session(invocation.command, settings, arguments=invocation.arguments, world=world)
+    return session, invocation.verb.work(session).request
 
 
 def declaring(*names: str) -> FakeKubernetes:
@@ -136,18 +112,15 @@ def test_the_command_and_the_task_have_the_same_request(task: Task, plugins: Plu
     found = FoundCluster(BOX, options=options) if task.cluster else None
     policy = POLICY if task.cluster else None
 
-    session = typed(requests.command(task, found, policy), plugins)
+    session, typed = session_of(requests.command(task, found, policy), plugins)
 
-    def repository(name: str) -> RepositoryRequest:
-        return named_repository(session, f"kubernetes:{name}")
-
-    asked: Any = requests.request(task, found, policy, repository)
+    asked: Any = requests.describe(task, found, policy).work(session.execution).request
     if policy and task.kind is not Kind.COPY:
         # a Job gets the time zone by TZ, not by a flag
         assert asked.cluster.time_zone == policy.time_zone
         asked = replace(asked, cluster=replace(asked.cluster, time_zone=""))
-    assert _comparable(asked) == _comparable(session.request)
-    assert confirmation(task) == replace(session.execution.confirmation, ask=confirmation(task).ask)
+    assert _comparable(asked) == _comparable(typed)
+    assert session.execution.confirmation.agreed is (task.kind is Kind.PRUNE)
 
 
 def test_a_command_has_no_default_values_and_no_secrets(plugins: Plugins) -> None:
@@ -166,4 +139,6 @@ def test_a_command_has_no_default_values_and_no_secrets(plugins: Plugins) -> Non
         "--heal-timeout=900",
         "--backups-path=kubernetes:near",
     )
-    assert requests.cluster(found, POLICY).options["box_key"] == "sesame"
+    assert (
+        requests.describe(Task(Kind.BACKUP, NOON, BOX, "near"), found, POLICY).values["box_key"] == "sesame"
+    )

@@ -28,7 +28,7 @@ require_mount = true
 
 
 @pytest.fixture
-def session(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+def session(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clean_environment: None) -> Any:
     monkeypatch.delenv("RESTIC_PASSWORD")
     keys = tmp_path / "keys"
     keys.write_text("# of the office\nexport AWS_ACCESS_KEY_ID=k\nAWS_SECRET_ACCESS_KEY='a #b c'\n")

@@ -1,1 +1,33 @@
-"""The feature about."""
+"""Commands about hasteward itself."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its commands."""
+    return (
+        CommandSpec(
+            "config show",
+            "Print every setting and where its value comes from.",
+            f"{__name__}.config:COMMAND",
+            section="This installation",
+        ),
+        CommandSpec(
+            "schema",
+            "Print the JSON Schema of a command's answer.",
+            f"{__name__}.schema:COMMAND",
+            section="This installation",
+        ),
+        CommandSpec(
+            "completion",
+            "Print the completion script of a shell.",
+            f"{__name__}.completion:COMMAND",
+            section="This installation",
+        ),
+        CommandSpec(
+            "version", "Print the version.", f"{__name__}.version:COMMAND", section="This installation"
+        ),
+    )

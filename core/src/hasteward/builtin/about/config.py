@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.verb import Answer, Verb
+from hasteward.cli.command import Answer, Command
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 
-def _run(session: Session) -> Answer:
+def _answer(inputs: Inputs) -> Answer:
     from hasteward.builtin.about.text import ConfigData, SettingData, config
 
     rows = tuple(
@@ -23,27 +23,30 @@ def _run(session: Session) -> Answer:
             origin=one.origin.value,
             place=one.place,
         )
-        for one in session.settings.all()
+        for one in inputs.settings.all()
     )
-    file = session.settings.file.path
-    return Answer(ConfigData(str(file) if file else "", rows, _password(session)), config)
+    file = inputs.settings.file.path
+    return Answer(ConfigData(str(file) if file else "", rows, _password(inputs)), config)
 
 
-def _password(session: Session) -> str:
+def _password(inputs: Inputs) -> str:
     from hasteward.config.password import chosen
     from hasteward.domain.errors import InvalidInput
 
     try:
-        found = chosen(session.settings)
+        found = chosen(inputs.settings)
     except InvalidInput as error:
         return f"none ({error.message})"
     return f"{found.setting.name} ({found.place})"
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _answer,
     "Accepts every flag of every command, to show the value that it would set. Secrets are not shown.",
     exit_codes={ExitCode.INVALID: "a value or the file is invalid"},
     data="hasteward.builtin.about.text:ConfigData",
     every_setting=True,
+    needs_cluster=False,
+    needs_repository=False,
+    examples=("hasteward config show", "hasteward config show -c wiki"),
 )

@@ -6,13 +6,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.cli.render.console import Paint
 from hasteward.cli.render.units import table
 
 
 @dataclass(frozen=True, slots=True)
-class SettingData(Shape):
+class SettingData(Result):
     """A setting. `origin` is ``flag``, ``table``, ``environment``, ``file`` or ``default``; `place` is the
     flag, the table, the variable or the file.
     """
@@ -26,7 +26,7 @@ class SettingData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ConfigData(Shape):
+class ConfigData(Result):
     """All settings. `file` is the configuration file, "" if there is none.
 
     `password` says where the repository's password is taken from, or why there is none.
@@ -38,7 +38,7 @@ class ConfigData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class VersionData(Shape):
+class VersionData(Result):
     """The versions of hasteward and Python, and the system."""
 
     version: str

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward import __version__
-from hasteward.cli.verb import Answer, Verb
+from hasteward.cli.command import Answer, Command
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 
-def _run(_session: Session) -> Answer:
+def _answer(_inputs: Inputs) -> Answer:
     import platform
 
     from hasteward.builtin.about.text import VersionData, version
@@ -20,8 +20,9 @@ def _run(_session: Session) -> Answer:
     return Answer(VersionData(__version__, platform.python_version(), system), version)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _answer,
     "`hasteward doctor` also checks the environment.",
     data="hasteward.builtin.about.text:VersionData",
+    examples=("hasteward version", "hasteward version --output json"),
 )

@@ -1,1 +1,20 @@
-"""The feature backup."""
+"""Back a cluster up."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "backup",
+            "Back a cluster up into a restic repository.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Backup and restore",
+            suggest_for=("dump", "save"),
+        ),
+    )

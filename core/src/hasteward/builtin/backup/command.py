@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import WORK_CODES, Command, Work
+from hasteward.cli.shared import CLUSTER, REPOSITORY
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
     from hasteward.config.resolve import Settings
 
 METHOD = Setting(
@@ -34,24 +36,24 @@ def require_dump(settings: Settings) -> None:
         )
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
     from hasteward.builtin.backup.text import backup
 
-    cluster, instance = session.cluster(), session.settings.integer("instance")
-    if session.settings.text("method") == "dump":
-        return session.perform(BackupRequest(cluster, session.repository(), instance), backup)
+    cluster, instance = inputs.cluster(), inputs.settings.integer("instance")
+    if inputs.settings.text("method") == "dump":
+        return Work(BackupRequest(cluster, inputs.repository(), instance), backup)
     if instance is not None:
         raise InvalidInput(
             "--method native and -i exclude each other: the cluster's configuration chooses the member",
             hint="omit -i",
             code="setting.conflict",
         )
-    return session.perform(NativeBackupRequest(cluster), backup)
+    return Work(NativeBackupRequest(cluster), backup)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
     " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
     " --method native the database's operator makes and stores the backup, and no repository is needed.",
@@ -68,5 +70,8 @@ VERB = Verb(
         "heal_timeout": "With --method native: seconds to wait until the operator starts the backup.",
         "force": "Accepted; a backup has nothing to override.",
     },
+    needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.backup.request:BackupData",
+    examples=("hasteward backup -c shop -n db --backups-path /backups", "hasteward backup -c wiki --dry-run"),
+    job=True,
 )

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class NativeData(Shape):
+class NativeData(Result):
     """A backup made by the database's operator. `name` is its object, `details` are those of the operator."""
 
     name: str
@@ -34,7 +34,7 @@ class NativeData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class BackupData(Shape):
+class BackupData(Result):
     """The new snapshot. `added` is how much the repository has grown. In a dry run, the ids are empty.
 
     `shrunk_from` is the usual size if this backup is much smaller (exit status 5), else null. `native` is
@@ -73,6 +73,18 @@ class BackupData(Shape):
             code="backup.shrunk",
         )
         return (error_data(error),)
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        return {
+            "snapshot": self.snapshot,
+            "native": self.native.name if self.native else "",
+            "member": self.member,
+            "size": self.size,
+            "added": self.added,
+            "seconds": self.seconds,
+            "shrunkFrom": self.shrunk_from,
+        }
 
 
 @dataclass(frozen=True, slots=True)

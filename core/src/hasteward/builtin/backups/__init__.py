@@ -1,1 +1,19 @@
-"""The feature backups."""
+"""List the snapshots of a repository."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "get backups",
+            "List the snapshots of a repository.",
+            f"{__name__}.command:COMMAND",
+            section="Look around",
+            suggest_for=("backups", "snapshots", "list", "ls", "get snapshots", "get backup"),
+        ),
+    )

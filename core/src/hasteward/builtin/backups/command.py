@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY
+from hasteward.config.setting import Kind, Setting
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 TYPE = Setting(
     "type",
@@ -21,24 +22,24 @@ TYPE = Setting(
 )
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.backups.request import BackupsRequest
     from hasteward.builtin.backups.text import backups
 
-    chosen, namespace = session.settings, session.listed_namespace()
+    chosen, namespace = inputs.settings, inputs.listed_namespace()
     kind = chosen.text("type")
     request = BackupsRequest(
-        session.repository(),
+        inputs.repository(),
         engine=chosen.text("engine"),
         namespace=namespace,
         cluster=chosen.text("cluster"),
         type="" if kind == "all" else kind,
     )
-    return session.perform(request, backups)
+    return Work(request, backups)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Newest first. A snapshot is proven if it has a manifest with the checksums of its data. Snapshots of"
     " other tools are listed too, and can be exported.",
     settings=(TYPE, ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, *REPOSITORY),
@@ -49,5 +50,9 @@ VERB = Verb(
         "namespace": "Only backups of this namespace.",
     },
     data="hasteward.builtin.backups.request:BackupsData",
-    metrics="hasteward.cli.render.prometheus:backups",
+    metrics="hasteward.builtin.backups.text:metrics",
+    examples=(
+        "hasteward get backups --backups-path /backups",
+        "hasteward get backups -c shop --backups-path /backups --output json",
+    ),
 )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import SnapshotFilter, entries
 from hasteward.ports.request import RepositoryRequest
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class SnapshotData(Shape):
+class SnapshotData(Result):
     """A snapshot. It is `proven` if its manifest confirms its content. `size` is null if it was not recorded.
 
     `identity` are the identifiers of the cluster by kind, empty if they were not recorded. `verdict` is the
@@ -50,7 +50,7 @@ class SnapshotData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class BackupsData(Shape):
+class BackupsData(Result):
     """All snapshots that match, newest first. `damageFound` is the time when a check found damage in the
     repository that is still there, else null.
     """

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.console import Paint
+from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import size
 from hasteward.domain.verdict import VerdictResult
@@ -64,3 +65,27 @@ def _verified(one: SnapshotData, paint: Paint) -> str:
     if one.verdict == VerdictResult.VERIFIED:
         return paint.good(f"{one.verdict_time:%Y-%m-%d}")
     return paint.warn("sealed") if one.verdict == VerdictResult.SEALED else paint.bad("differs")
+
+
+def metrics(data: BackupsData) -> Iterator[str]:
+    """The newest proven backup of each cluster that is not known to be damaged."""
+    newest: dict[tuple[str, str, str], SnapshotData] = {}
+    for one in data.backups:
+        if one.proven and not one.damaged and one.type == "backup":
+            newest.setdefault((one.engine, one.namespace, one.cluster), one)
+    named = [(cluster_labels(one, data.location), one) for one in newest.values()]
+    yield from gauge(
+        "backup_last_success_timestamp",
+        "Time of the newest proven backup.",
+        [(labels, one.time.timestamp()) for labels, one in named],
+    )
+    yield from gauge(
+        "backup_size_bytes",
+        "Size of the newest proven backup.",
+        [(labels, one.size) for labels, one in named if one.size is not None],
+    )
+    yield from gauge(
+        "repository_damage_known",
+        "1: a check has found damage that is still there.",
+        [({"repository": data.location}, float(data.damage_found is not None))],
+    )

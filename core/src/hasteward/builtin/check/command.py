@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import REPOSITORY
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 WITHIN = Setting(
     "read_data_within",
@@ -27,17 +29,17 @@ READ_DATA = Setting(
 )
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.check.request import CheckRequest
     from hasteward.builtin.check.text import check
 
-    days = session.settings.integer("read_data_within")
-    request = CheckRequest(session.repository(), days or 0, everything=session.settings.flag("read_data"))
-    return session.perform(request, check)
+    days = inputs.settings.integer("read_data_within")
+    request = CheckRequest(inputs.repository(), days or 0, everything=inputs.settings.flag("read_data"))
+    return Work(request, check)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Takes no lock. The data is divided into one part per day. A check reads the parts of all days since the"
     " last check without findings. That check is recorded in the repository, so it may have run on another"
     " machine. Damage is recorded too: every later check reads those files again, and until they are sound,"
@@ -49,5 +51,10 @@ VERB = Verb(
         ExitCode.DEPENDENCY: "restic is missing, or a file cannot be reached or may not be read",
     },
     data="hasteward.builtin.check.request:RepositoryCheckData",
-    metrics="hasteward.cli.render.prometheus:check",
+    metrics="hasteward.builtin.check.text:metrics",
+    examples=(
+        "hasteward check --backups-path /backups",
+        "hasteward check --backups-path /backups --read-data",
+    ),
+    job=True,
 )

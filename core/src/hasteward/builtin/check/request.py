@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData
@@ -32,7 +32,7 @@ _AGAIN = ", and the files in which damage was found before"
 
 
 @dataclass(frozen=True, slots=True)
-class DamagedBackupData(Shape):
+class DamagedBackupData(Result):
     """A backup that cannot be restored. `lacks` is what is damaged or missing: a part of its ``data``, its
     ``manifest``, the ``snapshot`` itself (then `id` is that of its manifest), or the repository's ``index``.
     """
@@ -48,7 +48,7 @@ class DamagedBackupData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterBackupsData(Shape):
+class ClusterBackupsData(Result):
     """The number of `backups` of a cluster, and how many of them are `whole`. `newest` is the id of the
     newest whole one, or empty.
     """
@@ -63,7 +63,7 @@ class ClusterBackupsData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ShareData(Shape):
+class ShareData(Result):
     """The `parts` of the data that were read, out of this number. If there are none, only the structure was
     checked.
     """
@@ -73,7 +73,7 @@ class ShareData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class RepositoryCheckData(Shape):
+class RepositoryCheckData(Result):
     """`whole` is true if there is no damage in the data that was `read`.
 
     `findings` are restic's messages, and `next` says what to do. `clusters` shows how many backups each has
@@ -118,6 +118,17 @@ class RepositoryCheckData(Shape):
             code="check.damaged",
         )
         return (error_data(error),)
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        return {
+            "whole": self.whole,
+            "backups": self.backups,
+            "damaged": len(self.damaged),
+            "findings": self.findings,
+            "parts": len(self.read.parts),
+            "of": self.read.of,
+        }
 
 
 @dataclass(frozen=True, slots=True)

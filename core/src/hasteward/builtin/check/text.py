@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.check.damage import DamagedPart
 from hasteward.builtin.check.rotation import Share
 from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import counted
 
@@ -88,3 +89,13 @@ def _read(data: RepositoryCheckData) -> str:
 def _more(count: int) -> Iterable[str]:
     if count > _SHOWN:
         yield f"... and {count - _SHOWN} more (--output json has them all)"
+
+
+def metrics(data: RepositoryCheckData) -> Iterator[str]:
+    """Whether there is damage, and how many backups it affects."""
+    where = {"repository": data.location}
+    yield from gauge("repository_check_result", "1: no damage was found.", [(where, float(data.whole))])
+    yield from gauge("repository_check_timestamp", "Time of the check.", [(where, data.time.timestamp())])
+    yield from gauge(
+        "repository_damaged_backups", "Backups that cannot be restored.", [(where, len(data.damaged))]
+    )

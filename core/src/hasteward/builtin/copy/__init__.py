@@ -1,1 +1,20 @@
-"""The feature copy."""
+"""Copy backups to other repositories."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "copy",
+            "Copy backups to other repositories.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Repositories",
+            aliases=("sync",),
+        ),
+    )

@@ -6,14 +6,15 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.copy.request import CopyData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 TO = Setting(
     "to",
@@ -53,13 +54,13 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
             yield f"{paint.good(one.location)}: {new}" + (f", {one.there} already there" if one.there else "")
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.copy.request import CopyRequest
     from hasteward.cli.repositories import named_repository
     from hasteward.domain.retention_policy import SPAN, before
     from hasteward.domain.snapshot import SnapshotFilter
 
-    chosen = session.settings
+    chosen = inputs.settings
     names = chosen.items("to")
     if not names:
         raise InvalidInput("--to is required", hint="name the repository to copy to", code="setting.missing")
@@ -68,22 +69,22 @@ def _run(session: Session) -> Answer:
         text = f"--within: {within!r} is not a duration"
         raise InvalidInput(text, hint="use years, months, days and hours, as in 1y5m7d2h")
     request = CopyRequest(
-        session.repository(),
-        tuple(named_repository(session, name) for name in names),
+        inputs.repository(),
+        tuple(named_repository(inputs, name) for name in names),
         SnapshotFilter(
             chosen.text("engine").lower(),
             chosen.text("namespace"),
             chosen.text("cluster"),
             "" if kind == "all" else kind,
-            clusters=session.limits,
+            clusters=inputs.limits,
         ),
-        since=before(session.execution.begun, within) if within else None,
+        since=before(inputs.execution.begun, within) if within else None,
     )
-    return session.perform(request, _text)
+    return Work(request, _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Backups are copied with their tags, manifests and verdicts, so a copy is as proven and verified as the"
     " original. Existing copies are skipped, so the next run completes one that was killed. Create the other"
     " repository with `hasteward init --from`, so that copies and backups in it share their data.",
@@ -100,4 +101,9 @@ VERB = Verb(
         "backups_path": "Restic repository to copy from: a path or a URL.",
     },
     data="hasteward.builtin.copy.request:CopyData",
+    examples=(
+        "hasteward copy --backups-path /backups --to /mnt/usb/backups",
+        "hasteward copy -c shop --backups-path /backups --to offsite --within 14d",
+    ),
+    job=True,
 )

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
 from hasteward.app.lines import plan_data
 from hasteward.app.report import error_data
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class CopyTargetData(Shape):
+class CopyTargetData(Result):
     """The result for one repository. `copied` are the source's ids of the backups that it has received,
     `there` is the number that it already had, and `size` is the size of the new ones. `error` says why some
     are missing.
@@ -41,7 +41,7 @@ class CopyTargetData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class CopyData(Shape):
+class CopyData(Result):
     """The results for all targets."""
 
     source: str
@@ -58,6 +58,15 @@ class CopyData(Shape):
     def errors_within(self) -> tuple[ErrorData, ...]:
         """Those of the targets."""
         return tuple(one.error for one in self.targets if one.error)
+
+    def summarize(self) -> dict[str, Any]:
+        """Totals for all repositories. `failed` has the errors of those that did not receive everything."""
+        return {
+            "copied": sum(len(one.copied) for one in self.targets),
+            "there": sum(one.there for one in self.targets),
+            "size": sum(one.size for one in self.targets),
+            "failed": {one.location: one.error.message for one in self.targets if one.error},
+        }
 
 
 @dataclass(slots=True)

@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import ENGINE, NAME, NAMESPACE
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Argument, Verb
+from hasteward.cli.command import STORE_CODES, Argument, Command, Work
+from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, REPOSITORY
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.diff.request import DiffRequest
     from hasteward.builtin.diff.text import diff
     from hasteward.domain.snapshot import SnapshotFilter
 
-    chosen = session.settings
+    chosen = inputs.settings
     engine, namespace, cluster = (chosen.text(name) for name in ("engine", "namespace", "cluster"))
     wanted = SnapshotFilter(engine.lower(), namespace, cluster)
-    return session.perform(DiffRequest(session.repository(), session.words("snapshot"), wanted), diff)
+    return Work(DiffRequest(inputs.repository(), inputs.words("snapshot"), wanted), diff)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Takes the ids of two snapshots. A single one is compared with the backup before it. Without ids, it"
     " compares the last two backups of the cluster. Reads only manifests.",
     settings=(ENGINE, NAME, NAMESPACE, *REPOSITORY),
@@ -36,4 +36,8 @@ VERB = Verb(
         "namespace": "Only backups of this namespace.",
     },
     data="hasteward.builtin.diff.request:DiffData",
+    examples=(
+        "hasteward diff -c shop --backups-path /backups",
+        "hasteward diff 4f2a9c1e 91be07d3 --backups-path /backups",
+    ),
 )

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.builtin.diff.rules import Change, changes, recorded, sections
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, entries
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class ComparedData(Shape):
+class ComparedData(Result):
     """One of the two backups."""
 
     id: str
@@ -29,7 +29,7 @@ class ComparedData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeData(Shape):
+class ChangeData(Result):
     """A number that has changed, null where there is none. `database` is empty for a section."""
 
     database: str
@@ -39,7 +39,7 @@ class ChangeData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class DiffData(Shape):
+class DiffData(Result):
     """The changes, largest first. `sections` are sizes in the dump, one for each database.
 
     `tables` are sizes on disk, as the server has estimated them; `recorded` says whether both backups have

@@ -4,40 +4,60 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import NAMESPACE
-from hasteward.cli.verb import REPOSITORY, Answer, Verb
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, REPOSITORY, VIA
 from hasteward.domain.errors import ExitCode, HastewardError
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
     from hasteward.ports.request import RepositoryRequest
 
 
-def _repository(session: Session) -> RepositoryRequest | HastewardError | None:
-    if not session.settings.text("backups_path"):
+def _repository(inputs: Inputs) -> RepositoryRequest | HastewardError | None:
+    if not inputs.settings.text("backups_path"):
         return None
     try:
-        return session.repository()
+        return inputs.repository()
     except HastewardError as error:
         return error
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.doctor.request import DoctorRequest
     from hasteward.builtin.doctor.text import doctor
+    from hasteward.cli.clusters import cluster_inputs
+    from hasteward.config.tables import tables
 
-    repository, options = _repository(session), session.engine_options()
-    request = DoctorRequest(session.access, repository, session.namespace, options)
-    return session.perform(request, doctor)
+    repository, name, file = _repository(inputs), inputs.settings.text("cluster"), inputs.settings.file
+    if inputs.via is not None:
+        return Work(
+            DoctorRequest(repository=repository, clusters=(inputs.cluster(),), kubernetes=False), doctor
+        )
+    named = (
+        [] if name else [cluster_inputs(one, inputs.execution) for one in tables(file, "clusters").values()]
+    )
+    request = DoctorRequest(
+        inputs.access,
+        repository,
+        inputs.namespace,
+        inputs.engine_options(),
+        clusters=tuple(one.cluster() for one in named if one.via is not None),
+        only=name,
+        kubernetes=True if name or any(one.via is None for one in named) else None,
+    )
+    return Work(request, doctor)
 
 
-VERB = Verb(
-    _run,
-    "Checks this machine, the repository, the API server and the engines. With --namespace, it also checks"
-    " your rights there, and whether each cluster is ready for a backup, a restore and a repair. Changes"
-    " nothing.",
-    settings=(NAMESPACE, *REPOSITORY),
+COMMAND = Command(
+    _work,
+    "Checks this machine, the repository, the API server and the engines, and whether the clusters of the"
+    " configuration file on plain servers are ready for a backup and a restore. With --namespace, it also"
+    " checks your rights and the clusters there. Changes nothing.",
+    settings=(ENGINE, NAME, NAMESPACE, VIA, *REPOSITORY),
     exit_codes={ExitCode.DEPENDENCY: "something is missing"},
     needs_repository=False,
+    needs_cluster=False,
+    notes={"cluster": "Check only this cluster."},
     data="hasteward.builtin.doctor.request:DoctorData",
+    examples=("hasteward doctor -n db --backups-path /backups", "hasteward doctor -c wiki"),
 )

@@ -19,15 +19,21 @@ if TYPE_CHECKING:
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.request import ClusterRequest
 
 
-def check_engines(run: Execution, search: Search) -> Iterator[tuple[ClusterRef | None, Check]]:
-    """Check our rights for each engine, then let it check its clusters. Yields None as the cluster of a check
-    that is not about a single one.
+def check_engines(
+    run: Execution, search: Search, only: str = ""
+) -> Iterator[tuple[ClusterRef | None, Check]]:
+    """Check our rights for each engine, then let it check its clusters, or `only` one. Yields None as the
+    cluster of a check that is not about a single one.
     """
     engines = [engine for _, engine in sorted(run.plugins.engines.items())]
     finding = [engine for engine in engines if _offers(engine, Capability.DISCOVER)]
     found, unread = search.all(run, finding)
+    if only and not (found := [one for one in found if one[1].cluster.name == only]):
+        text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
+        yield None, Check("cluster", text, Verdict.PROBLEM, "hasteward get status -A")
     own = [one for one in found if not one[1].foreign]
     idle = {one.info.name for one in finding} - {one.info.name for one, _ in (*own, *unread)}
     for engine in engines:
@@ -99,8 +105,15 @@ def _verbs(info: EngineInfo) -> dict[str, tuple[Capability, ...]]:
 def _ask(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> Sequence[Check]:
     if found.problem:
         return (Check("cluster", found.problem, Verdict.SKIPPED if found.foreign else Verdict.PROBLEM),)
-    context = run.context(search.request(engine, found))
+    return check_cluster(run, search.request(engine, found))
+
+
+def check_cluster(run: Execution, request: ClusterRequest) -> Sequence[Check]:
+    """What the engine checks in one cluster."""
     try:
-        return engine.require(Capability.CHECKS).checks(context=context, cluster=found.cluster)
+        engine = run.engine(request)
+        if not _offers(engine, Capability.CHECKS):
+            return (Check("cluster", f"engine {engine.info.name} has no checks", Verdict.SKIPPED),)
+        return engine.require(Capability.CHECKS).checks(context=run.context(request), cluster=request.cluster)
     except Exception as failure:  # noqa: BLE001  it must not stop the checks of other clusters
         return (Check.failed("cluster", known(failure)),)

@@ -5,16 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.clusters import Search
-from hasteward.app.document import Shape
+from hasteward.app.clusters import Search, each
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
-from hasteward.builtin.doctor.readiness import check_engines
+from hasteward.builtin.doctor.readiness import check_cluster, check_engines
 from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import ExitCode, HastewardError
-from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
+from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -27,7 +28,7 @@ _OLDEST_SERVER = (1, 30)
 
 
 @dataclass(frozen=True, slots=True)
-class CheckData(Shape):
+class CheckData(Result):
     """A check. `state` is ``ok``, ``problem``, ``warning`` or ``skipped``.
 
     `cluster` is null if the check is not about a single cluster.
@@ -41,7 +42,7 @@ class CheckData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class DoctorData(Shape):
+class DoctorData(Result):
     """All checks."""
 
     checks: tuple[CheckData, ...]
@@ -59,7 +60,9 @@ class DoctorRequest:
     and its clusters.
 
     `repository` is None if none is configured, or the error if its settings are invalid. `options` are the
-    engines' own options, by engine.
+    engines' own options, by engine. `clusters` are reached without Kubernetes. Of those in Kubernetes, `only`
+    names the one to check. `kubernetes` says whether it is needed; by default, if a namespace is given.
+    If it is False, Kubernetes is not looked at.
     """
 
     command: ClassVar[str] = "doctor"
@@ -67,10 +70,13 @@ class DoctorRequest:
     repository: RepositoryRequest | HastewardError | None = None
     namespace: str = ""
     options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
+    clusters: tuple[ClusterRequest, ...] = ()
+    only: str = ""
+    kubernetes: bool | None = None
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
-        looks = (_machine(), self._restic(run), self._cluster(run), _engines(run))
+        looks = (_machine(), self._restic(run), self._cluster(run), self._hosts(run), _engines(run))
         return DoctorData(tuple(check for look in looks for check in look))
 
     def _restic(self, run: Execution) -> Iterator[CheckData]:
@@ -97,11 +103,23 @@ class DoctorRequest:
         for well, text, hint in protection(self.repository, run.clock.now()):
             yield CheckData("protection", "ok" if well else "warning", text, hint)
 
+    def _hosts(self, run: Execution) -> Iterator[CheckData]:
+        for request, checks in zip(
+            self.clusters, each(self.clusters, partial(check_cluster, run)), strict=True
+        ):
+            yield from (_said(check, request.cluster) for check in checks)
+
     def _cluster(self, run: Execution) -> Iterator[CheckData]:
+        if self.kubernetes is False:
+            return
         try:
             connect(run.kubernetes(self.access), self.namespace)
             version = run.world.server_version(self.access)
         except Exception as error:  # noqa: BLE001  whatever a broken kubeconfig or library raises is a finding
+            needed = self.kubernetes or self.namespace or self.access != Access()
+            if getattr(error, "code", "") == "kubeconfig.missing" and not needed:
+                yield CheckData("kubernetes", "skipped", "none is configured; only --via can be used", "")
+                return
             yield _problem("kubernetes", error)
             yield CheckData("rights", "skipped", "the API server cannot be reached", "")
             return
@@ -144,7 +162,7 @@ class DoctorRequest:
                 "rights", "skipped", text, "give --namespace to check them and the clusters there"
             )
             return
-        found = list(check_engines(run, Search(self.access, self.namespace, self.options)))
+        found = list(check_engines(run, Search(self.access, self.namespace, self.options), self.only))
         if not any(check.id == "rights" for _, check in found):
             yield CheckData("rights", "skipped", "no installed engine takes backups", "")
         yield from (_said(check, cluster) for cluster, check in found)
@@ -178,3 +196,5 @@ def _engines(run: Execution) -> Iterator[CheckData]:
     for broken in plugins.broken:
         text = f"{broken.name} cannot be loaded: {broken.reason}"
         yield CheckData("plugin", "problem", text, "hasteward engines")
+    for clash in plugins.clashes:
+        yield CheckData("plugin", "warning", f"{clash.name}: {clash.reason}", "hasteward plugins")

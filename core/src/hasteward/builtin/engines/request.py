@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.builtin.engines.old_names import old_names
 from hasteward.domain.capability import Capability, Unsupported
 from hasteward.domain.errors import InvalidInput
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class CapabilityData(Shape):
+class CapabilityData(Result):
     """Whether an engine supports a capability. `reason` says why not."""
 
     name: str
@@ -25,7 +25,7 @@ class CapabilityData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class OldNameData(Shape):
+class OldNameData(Result):
     """An old name of hasteward, which keeps working, and the name that it has `now`."""
 
     name: str
@@ -33,7 +33,7 @@ class OldNameData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class EngineData(Shape):
+class EngineData(Result):
     """An installed engine. `old_names` are the old names of hasteward that its code uses."""
 
     name: str
@@ -43,7 +43,7 @@ class EngineData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class BrokenData(Shape):
+class BrokenData(Result):
     """A plugin that could not be loaded, and why."""
 
     name: str
@@ -52,7 +52,7 @@ class BrokenData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class EnginesData(Shape):
+class EnginesData(Result):
     """The installed engines, and the plugins that cannot be loaded."""
 
     engines: tuple[EngineData, ...]

@@ -1,1 +1,19 @@
-"""The feature export."""
+"""Write a backup to a file."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "export",
+            "Write a snapshot to a file, checked byte by byte.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Backup and restore",
+        ),
+    )

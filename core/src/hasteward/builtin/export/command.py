@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import SNAPSHOT
-from hasteward.cli.verb import CLUSTER, REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import CLUSTER, REPOSITORY, SNAPSHOT
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 FILE = Setting(
     "file",
@@ -29,36 +30,35 @@ RAW = Setting(
 )
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.app.output_file import STDOUT
     from hasteward.builtin.export.request import ExportRequest
     from hasteward.builtin.export.text import export
-    from hasteward.cli.render.console import Mode
 
-    settings = session.settings
+    settings = inputs.settings
     name = settings.required("file")
-    cluster = session.cluster()
+    cluster = inputs.cluster()
     to_stdout = name == STDOUT
-    if to_stdout and session.console.mode is not Mode.HUMAN:
+    if to_stdout and settings.text("output") not in {"human", "wide"}:
         raise InvalidInput(
-            f"-o - and --output {session.console.mode} both write to standard output",
+            f"-o - and --output {settings.text('output')} both write to standard output",
             hint="name a file: -o FILE",
             code="setting.conflict",
         )
     request = ExportRequest(
         cluster,
-        session.repository(),
+        inputs.repository(),
         name,
         snapshot=settings.text("snapshot"),
         instance=settings.integer("instance"),
         raw=settings.flag("raw"),
         force=settings.flag("force"),
     )
-    return session.perform(request, export, to_stderr=to_stdout and not session.execution.dry_run)
+    return Work(request, export, to_stderr=to_stdout and not inputs.execution.dry_run)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Writes plain SQL. The file appears under its name only after all data has matched its checksums.",
     settings=(SNAPSHOT, FILE, RAW, *CLUSTER, *REPOSITORY),
     exit_codes={
@@ -72,4 +72,8 @@ VERB = Verb(
         "force": "Replace the file if it exists.",
     },
     data="hasteward.builtin.export.request:ExportData",
+    examples=(
+        "hasteward export -c shop -n db --backups-path /backups -o shop.sql.gz",
+        "hasteward export -c shop -n db --backups-path /backups --snapshot 4f2a9c1e -o -",
+    ),
 )

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import output_file, rights
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class ExportData(Shape):
+class ExportData(Result):
     """The new file. `size` is the size before compression. `proven` means that all data matched its
     checksums.
     """

@@ -1,1 +1,19 @@
-"""The feature init."""
+"""Create a repository."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "init",
+            "Create a repository. No other command does.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Repositories",
+        ),
+    )

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import DRY_RUN, FORCE
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import DRY_RUN, FORCE, REPOSITORY
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 FROM = Setting(
     "from",
@@ -21,18 +22,18 @@ FROM = Setting(
 )
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.init.request import InitRequest
     from hasteward.builtin.init.text import init
     from hasteward.cli.repositories import named_repository
 
-    name = session.settings.text("from")
-    like = named_repository(session, name) if name else None
-    return session.perform(InitRequest(session.repository(), session.settings.flag("force"), like), init)
+    name = inputs.settings.text("from")
+    like = named_repository(inputs, name) if name else None
+    return Work(InitRequest(inputs.repository(), inputs.settings.flag("force"), like), init)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "No other command creates a repository, so there a missing volume or a misspelt path is an error. If"
     " another repository was at this location before, it refuses, because the volume may not be mounted.",
     settings=(FROM, DRY_RUN, FORCE, *REPOSITORY),
@@ -45,4 +46,8 @@ VERB = Verb(
         " one that is there now."
     },
     data="hasteward.builtin.init.request:InitData",
+    examples=(
+        "hasteward init --backups-path /backups",
+        "hasteward init --backups-path /mnt/usb/backups --from /backups",
+    ),
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.lines import plan_data
 from hasteward.app.results import PlanData
 from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
@@ -29,7 +29,7 @@ def _plan(like: str) -> Plan:
 
 
 @dataclass(frozen=True, slots=True)
-class InitData(Shape):
+class InitData(Result):
     """The new repository. `id` is empty in a dry run. `accepted` means that it was there already."""
 
     id: str

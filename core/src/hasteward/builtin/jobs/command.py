@@ -5,28 +5,29 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
+from hasteward.cli.command import Argument, Command, Work
 from hasteward.cli.shared import DRY_RUN
-from hasteward.cli.verb import Answer, Argument, Kind, Setting, Verb
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 ONLY = Setting("only", Kind.LIST, "Only the jobs with these names.", metavar="NAME...", in_file=False)
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.jobs.request import JobsRequest
     from hasteward.builtin.jobs.tables import Jobs
     from hasteward.builtin.jobs.text import jobs
 
-    entries = Jobs(session).entries([*session.settings.items("only"), *session.words("name")])
-    file = os.path.realpath(str(session.settings.file.path))
-    return session.perform(JobsRequest([one.job for one in entries], file), jobs(entries))
+    entries = Jobs(inputs).entries([*inputs.settings.items("only"), *inputs.words("name")])
+    file = os.path.realpath(str(inputs.settings.file.path))
+    return Work(JobsRequest([one.job for one in entries], file), jobs(entries))
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "For machines without the operator; start it from a timer or cron. Jobs are the [jobs.NAME] tables of the"
     " configuration file, and run in that order. A job that fails does not stop the others.",
     settings=(ONLY, DRY_RUN),
@@ -38,5 +39,6 @@ VERB = Verb(
     },
     notes={"dry_run": "Check and plan every job, print the plans, change nothing."},
     data="hasteward.builtin.jobs.request:JobsData",
-    metrics="hasteward.cli.render.prometheus:jobs",
+    metrics="hasteward.builtin.jobs.text:metrics",
+    examples=("hasteward run --dry-run", "hasteward run backup prune"),
 )

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.report import error_data
 from hasteward.app.results import Envelope, ErrorData
 from hasteward.app.run import Request, run
@@ -54,7 +54,7 @@ class Job:
 
 
 @dataclass(frozen=True, slots=True)
-class JobData(Shape):
+class JobData(Result):
     """A job for one cluster and one repository. `answer` is the answer of its command, as with ``--output
     json``; null if it was not started.
     """
@@ -67,7 +67,7 @@ class JobData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class JobsData(Shape):
+class JobsData(Result):
     """All jobs, in the order of the file."""
 
     jobs: tuple[JobData, ...]

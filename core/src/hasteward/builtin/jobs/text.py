@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
+from hasteward.cli.command import Text
 from hasteward.cli.render.console import Paint, pasted
 from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import seconds, table
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.builtin.jobs.request import Job, JobData, JobsData
-
-Text = Callable[[Any, Paint], Iterable[str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,3 +68,31 @@ def _ending(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
             return paint.warn("interrupted"), took
         case _:
             return paint.bad("would fail" if dry_run else "failed"), took
+
+
+def metrics(data: JobsData) -> Iterator[str]:
+    """The exit code, start and duration of each job."""
+    named = [
+        (
+            {
+                "job": one.name,
+                "command": one.command,
+                "cluster": one.cluster,
+                "repository": one.repository,
+            },
+            one.answer,
+        )
+        for one in data.jobs
+        if one.answer and not data.dry_run
+    ]
+    yield from gauge(
+        "job_exit_code", "Exit code of the job; 0: done.", [(labels, one.exit_code) for labels, one in named]
+    )
+    yield from gauge(
+        "job_timestamp", "Time of its start.", [(labels, one.timestamp.timestamp()) for labels, one in named]
+    )
+    yield from gauge(
+        "job_duration_seconds",
+        "How long it took.",
+        [(labels, one.duration_ms / 1000) for labels, one in named],
+    )

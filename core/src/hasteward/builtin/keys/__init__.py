@@ -1,1 +1,39 @@
-"""The feature keys."""
+"""Manage the passwords of a repository."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its commands."""
+    return (
+        CommandSpec(
+            "key list",
+            "List the keys of a repository, one for each password.",
+            f"{__name__}.list:COMMAND",
+            section="Repositories",
+        ),
+        CommandSpec(
+            "key add",
+            "Add a password that opens a repository.",
+            f"{__name__}.add:COMMAND",
+            observed=True,
+            section="Repositories",
+        ),
+        CommandSpec(
+            "key rotate",
+            "Replace a repository's password where it is stored.",
+            f"{__name__}.rotate:COMMAND",
+            observed=True,
+            section="Repositories",
+        ),
+        CommandSpec(
+            "key remove",
+            "Remove a key, so that its password no longer opens the repository.",
+            f"{__name__}.remove:COMMAND",
+            observed=True,
+            section="Repositories",
+        ),
+    )

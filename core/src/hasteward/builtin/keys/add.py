@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import DRY_RUN
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import DRY_RUN, REPOSITORY
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.keys.request import KeyChangeData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
-    from hasteward.config.resolve import Settings
     from hasteward.ports.request import Password
 
 #: the exit codes of every command that changes keys
@@ -54,10 +53,10 @@ def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     yield f"{paint.good('Key ' + data.added.id[:8])} is added for the password from {data.place}"
 
 
-def _new(settings: Settings) -> Password:
-    from hasteward.cli.requests import without_secrets
+def _new(inputs: Inputs) -> Password:
     from hasteward.ports.request import PasswordCommand, PasswordFile, PasswordSecret
 
+    settings = inputs.settings
     given = [one for one in map(settings.resolved, (one.name for one in NEW)) if one.value]
     if len(given) != 1:
         *others, last = (one.flag for one in NEW)
@@ -68,24 +67,28 @@ def _new(settings: Settings) -> Password:
         )
     name, place = given[0].setting.name, given[0].place
     if name == "new_password_command":
-        return PasswordCommand(settings.items(name), place, without_secrets(os.environ))
+        return PasswordCommand(settings.items(name), place, inputs.environment())
     where = settings.text(name)
     return PasswordFile(where, place) if name == "new_password_file" else PasswordSecret(where, place)
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.keys.request import KeyAddRequest
 
-    repository = session.repository()
-    request = KeyAddRequest(repository, _new(session.settings), repository.access)
-    return session.perform(request, _text)
+    repository = inputs.repository()
+    request = KeyAddRequest(repository, _new(inputs), repository.access)
+    return Work(request, _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "The existing passwords stay valid. Give each machine a password of its own, to be able to remove one"
     " without changing the others.",
     settings=(*NEW, DRY_RUN, *REPOSITORY),
     exit_codes=KEY_CODES,
     data="hasteward.builtin.keys.request:KeyChangeData",
+    examples=(
+        "hasteward key add --backups-path /backups --new-password-file db2.password",
+        "hasteward key add --backups-path /backups --new-password-command 'pass show db2'",
+    ),
 )

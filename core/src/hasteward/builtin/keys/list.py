@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import REPOSITORY
 
 if TYPE_CHECKING:
     from hasteward.builtin.keys.request import KeysData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 
 def _text(data: KeysData, paint: Paint) -> Iterable[str]:
@@ -23,16 +24,20 @@ def _text(data: KeysData, paint: Paint) -> Iterable[str]:
     yield from table(("ID", "MADE", "BY", "ON", ""), rows)
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.keys.request import KeyListRequest
 
-    return session.perform(KeyListRequest(session.repository()), _text)
+    return Work(KeyListRequest(inputs.repository()), _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Each password of a repository has its own key. `in use` marks the key of the password given here.",
     settings=REPOSITORY,
     exit_codes=STORE_CODES,
     data="hasteward.builtin.keys.request:KeysData",
+    examples=(
+        "hasteward key list --backups-path /backups",
+        "hasteward key list --backups-path /backups --output json",
+    ),
 )

@@ -6,13 +6,13 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.keys.add import KEY_CODES
-from hasteward.cli.shared import DRY_RUN, YES
-from hasteward.cli.verb import REPOSITORY, Answer, Argument, Verb
+from hasteward.cli.command import Argument, Command, Work
+from hasteward.cli.shared import DRY_RUN, REPOSITORY, YES
 
 if TYPE_CHECKING:
     from hasteward.builtin.keys.request import KeyChangeData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
@@ -25,14 +25,14 @@ def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
         yield f"{paint.good('Key ' + key.id[:8])} is removed: its password no longer opens the repository"
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.keys.request import KeyRemoveRequest
 
-    return session.perform(KeyRemoveRequest(session.repository(), session.word("id")), _text)
+    return Work(KeyRemoveRequest(inputs.repository(), inputs.word("id")), _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Takes a key's id, or its beginning. The key in use cannot be removed, but `hasteward key rotate`"
     " replaces it.",
     settings=(YES, DRY_RUN, *REPOSITORY),
@@ -40,4 +40,8 @@ VERB = Verb(
     exit_codes=KEY_CODES,
     notes={"yes": "Confirm that a password will no longer open the repository."},
     data="hasteward.builtin.keys.request:KeyChangeData",
+    examples=(
+        "hasteward key remove 7c1d22ab --backups-path /backups --dry-run",
+        "hasteward key remove 7c1d22ab --backups-path /backups --yes",
+    ),
 )

@@ -8,7 +8,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.lines import plan_data
 from hasteward.app.results import PlanData
 from hasteward.builtin.keys.rotation import opened_by, rotate
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class KeyData(Shape):
+class KeyData(Result):
     """A key. `user` and `host` are where it was created; `current` marks the key of the given password."""
 
     id: str
@@ -47,14 +47,14 @@ class KeyData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class KeysData(Shape):
+class KeysData(Result):
     """All keys, oldest first."""
 
     keys: tuple[KeyData, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class KeyChangeData(Shape):
+class KeyChangeData(Result):
     """The key that was added, and those that were removed. `place` is where the new password is stored."""
 
     added: KeyData | None

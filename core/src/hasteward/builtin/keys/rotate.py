@@ -6,13 +6,13 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.keys.add import KEY_CODES
-from hasteward.cli.shared import DRY_RUN, YES
-from hasteward.cli.verb import REPOSITORY, Answer, Verb
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import DRY_RUN, REPOSITORY, YES
 
 if TYPE_CHECKING:
     from hasteward.builtin.keys.request import KeyChangeData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
@@ -27,17 +27,17 @@ def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     yield "Keep that too while another repository, or a copy of this one's files, has the old password."
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.keys.request import KeyRotateRequest
-    from hasteward.cli.repositories import sharing_password
+    from hasteward.builtin.keys.sharing import sharing_password
 
-    repository = session.repository()
-    sharing = tuple(sharing_password(session, repository.password))
-    return session.perform(KeyRotateRequest(repository, sharing), _text)
+    repository = inputs.repository()
+    sharing = tuple(sharing_password(inputs, repository.password))
+    return Work(KeyRotateRequest(repository, sharing), _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Creates a new password and stores it in place of the old one, in a file or a Kubernetes Secret. The old"
     " one is removed from the repository only after the new one was read back and has opened it. If a run is"
     " killed, the next one completes it. It refuses if another repository takes its password from there.",
@@ -45,4 +45,8 @@ VERB = Verb(
     exit_codes=KEY_CODES,
     notes={"yes": "Confirm that other copies of the old password will stop working."},
     data="hasteward.builtin.keys.request:KeyChangeData",
+    examples=(
+        "hasteward key rotate --backups-path /backups --dry-run",
+        "hasteward key rotate --backups-path /backups --restic-password-file /etc/hasteward/password --yes",
+    ),
 )

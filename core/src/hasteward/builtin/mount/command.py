@@ -5,27 +5,28 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Argument, Verb
+from hasteward.cli.command import STORE_CODES, Argument, Command, Work
+from hasteward.cli.shared import REPOSITORY
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.builtin.mount.request import MountData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 
 def _text(data: MountData, _paint: Paint) -> Iterable[str]:
     yield f"{data.directory} is unmounted."
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.mount.request import MountRequest
 
-    return session.perform(MountRequest(session.repository(), session.word("directory")), _text)
+    return Work(MountRequest(inputs.repository(), inputs.word("directory")), _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Read-only, until the command is interrupted. Needs FUSE. Each backup is a file, whose data is read from"
     " the repository on access. Checksums are not compared; `hasteward export` does that.",
     settings=REPOSITORY,
@@ -36,4 +37,8 @@ VERB = Verb(
         ExitCode.DEPENDENCY: "FUSE or restic is missing, or the repository cannot be reached",
     },
     data="hasteward.builtin.mount.request:MountData",
+    examples=(
+        "hasteward mount /mnt/backups --backups-path /backups",
+        "hasteward mount /mnt/backups --backups-path offsite",
+    ),
 )

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
 from hasteward.domain.events import PhaseStarted
 from hasteward.ports.request import RepositoryRequest
@@ -19,7 +19,7 @@ _SLICE_SECONDS = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class MountData(Shape):
+class MountData(Result):
     """The directory, which is unmounted by now."""
 
     directory: str

@@ -74,6 +74,11 @@ class Ping(ObserverSpec):
     url: str = field(repr=False)
     seconds: float
 
+    @property
+    def patience(self) -> float:
+        """Enough for both pings, and for the report of their timeouts."""
+        return 2 * self.seconds + 5
+
     @hookimpl
     def run_started(self, run: RunInfo) -> None:
         """Send the ping for the start."""
@@ -98,6 +103,11 @@ class Notice(ObserverSpec):
     verbs: Collection[str]
     always: bool
     seconds: float
+
+    @property
+    def patience(self) -> float:
+        """Enough for the notice, and for the report of its timeout."""
+        return self.seconds + 5
 
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:

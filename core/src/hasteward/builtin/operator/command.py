@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE
-from hasteward.cli.verb import Answer, Kind, Setting, Verb
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.builtin.operator.serve import ServeData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 
 def _text_of(name: str, text: str, metavar: str, default: str | None = None) -> Setting:
@@ -67,13 +68,13 @@ def _text(_data: ServeData, _paint: Paint) -> Iterable[str]:
     return ()
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.operator.job_body import JobSettings, resources_for
     from hasteward.builtin.operator.serve import ServeRequest
     from hasteward.builtin.operator.task_records import HistoryLimits
 
-    chosen = session.settings
-    own_namespace = session.execution.world.namespace_of(session.access) or "default"
+    chosen = inputs.settings
+    own_namespace = inputs.execution.world.namespace_of(inputs.access) or "default"
     kept = chosen.integer("job_history") or 0
     jobs = JobSettings(
         namespace=chosen.text("job_namespace") or own_namespace,
@@ -87,20 +88,20 @@ def _run(session: Session) -> Answer:
     )
     request = ServeRequest(
         jobs,
-        session.access,
-        namespace=session.listed_namespace(),
-        options=session.engine_options(),
+        inputs.access,
+        namespace=inputs.listed_namespace(),
+        options=inputs.engine_options(),
         inside=chosen.flag("inside"),
         runs=chosen.integer("runs") or 1,
         triages=chosen.integer("triages") or 1,
         metrics=chosen.integer("metrics_port") or 0,
         health=chosen.integer("health_port") or 0,
     )
-    return session.perform(request, _text)
+    return Work(request, _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Carries out BackupPolicies: it backs up, triages, repairs and checks every database whose annotation"
     " names a policy. If several replicas run, one of them is active. SIGTERM stops it with status 0.",
     settings=(
@@ -120,4 +121,5 @@ VERB = Verb(
     },
     notes={"namespace": "Only clusters of this namespace."},
     data="hasteward.builtin.operator.serve:ServeData",
+    examples=("hasteward serve -A", "hasteward serve -n db --inside"),
 )

@@ -17,7 +17,7 @@ from hasteward.app.run import run
 from hasteward.app.summary import Summary, summary_of
 from hasteward.app.world import World
 from hasteward.builtin.operator.heartbeats import BEAT_SECONDS, Heartbeats
-from hasteward.builtin.operator.requests import Requests, confirmation
+from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import (
     HistoryLimits,
     TaskRecord,
@@ -27,12 +27,13 @@ from hasteward.builtin.operator.task_records import (
 )
 from hasteward.builtin.operator.tasks import Outcome, Task
 from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.cli.description import Description
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
-from hasteward.ports.request import RepositoryRequest
+from hasteward.ports.request import Confirmation
 
 
 class _Secrets(Recorder):
@@ -45,8 +46,7 @@ class _Secrets(Recorder):
 class InsideRunner:
     """Implements `hasteward.builtin.operator.tasks.Runner`. `api` may use a cache; the tasks use `world`.
 
-    `repository` creates the request for a BackupRepository. `notify` is called after each task, in its
-    thread, and while another replica runs tasks.
+    `notify` is called after each task, in its thread, and while another replica runs tasks.
     """
 
     def __init__(
@@ -54,7 +54,6 @@ class InsideRunner:
         api: Kubernetes,
         requests: Requests,
         world: World,
-        repository: Callable[[str], RepositoryRequest],
         *,
         namespace: str,
         limits: HistoryLimits,
@@ -62,7 +61,6 @@ class InsideRunner:
     ) -> None:
         self._requests = requests
         self._world = world
-        self._repository = repository
         self._notify = notify
         self._clock: Clock = world.clock()
         self._records = TaskRecords(api, CONFIG_MAPS, namespace, limits)
@@ -80,7 +78,8 @@ class InsideRunner:
 
     def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
         """Start the task in a thread; False if it was started before. Raises the Api* errors."""
-        command = self._requests.command(task, cluster, policy)
+        work = self._requests.describe(task, cluster, policy)
+        command = work.argv(self._requests.plugins)
         body = {"apiVersion": "v1", "kind": "ConfigMap"}
         try:
             created = self._records.create(task, command, body, replica=self._id)
@@ -90,7 +89,7 @@ class InsideRunner:
         if not created and not (task in self._uncertain and self._records.owns(self._id, task)):
             return False
         self._uncertain.discard(task)
-        thread = threading.Thread(target=self._run, args=(task, cluster, policy), name=task.name, daemon=True)
+        thread = threading.Thread(target=self._run, args=(task, work), name=task.name, daemon=True)
         self._threads[task] = thread
         thread.start()
         return True
@@ -144,18 +143,12 @@ class InsideRunner:
         if self._heartbeats.beat(tuple(self._threads)):
             self._notify()
 
-    def _run(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> None:
+    def _run(self, task: Task, work: Description) -> None:
         begun = self._clock.now()
         secrets = _Secrets(str(task.kind), "", now=self._clock.now)
-        try:
-            request = self._requests.request(task, cluster, policy, self._repository)
-        except HastewardError as error:
-            summary = Summary(
-                str(task.kind), "", error.exit_code, begun, self._clock.now(), error.code, error.message
-            )
-        else:
-            finished = run(request, world=self._world, confirmation=confirmation(task), reporter=secrets)
-            summary = summary_of(finished.answer(), secrets.clean)
+        confirmation = Confirmation(agreed=bool(work.values.get("yes")))
+        finished = run(work, world=self._world, confirmation=confirmation, reporter=secrets)
+        summary = summary_of(finished.answer(), secrets.clean)
         summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
         self._save(task, summary)
         del self._threads[task]

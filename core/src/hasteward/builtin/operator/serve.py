@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, cast
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.builtin.operator.announcer import Announcer
@@ -28,7 +28,6 @@ from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.repository import repository_request
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiNotFound, Kubernetes
@@ -44,7 +43,7 @@ _GC_THRESHOLD = 50_000
 
 
 @dataclass(frozen=True, slots=True)
-class ServeData(Shape):
+class ServeData(Result):
     """The operator has no result."""
 
 
@@ -161,7 +160,6 @@ class _Operator:
             self._cached,
             requests,
             world,
-            lambda name: repository_request(self._api, name),
             namespace=jobs.namespace,
             limits=jobs.history,
             notify=lambda: self._changes.mark(CONFIG_MAPS),

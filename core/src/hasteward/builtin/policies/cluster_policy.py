@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Known, Reading, Unread
@@ -23,7 +23,7 @@ _FIRST_YEAR = 1970
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterPolicyData(Shape):
+class ClusterPolicyData(Result):
     """The policy of a cluster. `name` is empty if the cluster no longer has one. `managed` says whether an
     operator carries it out.
 

@@ -5,25 +5,24 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE, WATCH
-from hasteward.cli.verb import Answer, Verb
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.policies.request import PoliciesRequest
     from hasteward.builtin.policies.text import policies
-    from hasteward.cli.watch import watched
 
-    request = PoliciesRequest(session.access, session.listed_namespace(), session.engine_options())
-    return watched(session, request, partial(policies, wide=session.wide), seconds=5)
+    request = PoliciesRequest(inputs.access, inputs.listed_namespace(), inputs.engine_options())
+    return Work(request, partial(policies, wide=inputs.wide), every=5)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Lists the BackupPolicy objects and the number of their clusters. Invalid values are listed below,"
     " including those in annotations of the clusters.",
     settings=(NAMESPACE, ALL_NAMESPACES, WATCH, *ACCESS),
@@ -33,4 +32,5 @@ VERB = Verb(
     },
     notes={"namespace": "Only count the clusters of this namespace. Policies have no namespace."},
     data="hasteward.builtin.policies.request:PoliciesData",
+    examples=("hasteward get policies", "hasteward get policies -n db --output wide"),
 )

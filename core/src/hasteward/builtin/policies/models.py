@@ -16,6 +16,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
 from hasteward.builtin.policies.rules import Method, Mode
+from hasteward.domain.retention_policy import Policy as RetentionPolicy
 
 
 def _rule(rule: str, message: str) -> dict[str, Any]:
@@ -24,6 +25,7 @@ def _rule(rule: str, message: str) -> dict[str, Any]:
 
 
 #: lengths are limited because the API server rejects definitions whose rules could take too long
+_KEPT = RetentionPolicy()
 Name = Annotated[str, Field(min_length=1, max_length=253, pattern=r"^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$")]
 Key = Annotated[str, Field(min_length=1, max_length=253, pattern=r"^[A-Za-z0-9._-]+$")]
 Names = Annotated[tuple[Name, ...], Field(max_length=20, json_schema_extra={"x-kubernetes-list-type": "set"})]
@@ -87,13 +89,13 @@ class Retention(Part):
         )
     )
 
-    keep_last: Count = Field(7, description="Keep the last N backups.")
+    keep_last: Count = Field(_KEPT.last, description="Keep the last N backups.")
     keep_daily: Count = Field(
-        30, description="Keep the newest backup of each of the last N days that have one."
+        _KEPT.daily, description="Keep the newest backup of each of the last N days that have one."
     )
-    keep_weekly: Count = Field(12, description="The same for weeks.")
-    keep_monthly: Count = Field(24, description="The same for months.")
-    keep_yearly: Count = Field(0, description="The same for years.")
+    keep_weekly: Count = Field(_KEPT.weekly, description="The same for weeks.")
+    keep_monthly: Count = Field(_KEPT.monthly, description="The same for months.")
+    keep_yearly: Count = Field(_KEPT.yearly, description="The same for years.")
     keep_within: str = Field(
         "",
         max_length=30,

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import Search
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
 from hasteward.domain.capability import Capability
 from hasteward.ports.request import Access
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class PolicyData(Shape):
+class PolicyData(Result):
     """A BackupPolicy. Empty schedules are disabled."""
 
     name: str
@@ -44,7 +44,7 @@ class PolicyData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class PoliciesData(Shape):
+class PoliciesData(Result):
     """All policies by name. `problems` are invalid or unreadable policies, annotations and clusters."""
 
     policies: tuple[PolicyData, ...]

@@ -24,6 +24,7 @@ _parse = lru_cache(maxsize=4096)(Schedule.parse)
 PREFIX = "clinic.hasteward.prplanit.com/"
 #: disables a schedule, also that of the BackupPolicy
 NEVER = "never"
+_KEPT = Retention()
 _COUNTS = ("last", "daily", "weekly", "monthly", "yearly")
 #: the annotations that users set; the operator writes the others with this prefix
 SETTINGS = (
@@ -79,11 +80,11 @@ class PolicySpec:
     method: Method = Method.DUMP
     repositories: tuple[str, ...] = ()
     copy_to: tuple[str, ...] = ()
-    keep_last: int = 7
-    keep_daily: int = 30
-    keep_weekly: int = 12
-    keep_monthly: int = 24
-    keep_yearly: int = 0
+    keep_last: int = _KEPT.last
+    keep_daily: int = _KEPT.daily
+    keep_weekly: int = _KEPT.weekly
+    keep_monthly: int = _KEPT.monthly
+    keep_yearly: int = _KEPT.yearly
     keep_within: str = ""
     verify_namespace: str = "hasteward-drills"
     heal_timeout: int = 600

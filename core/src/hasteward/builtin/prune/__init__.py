@@ -1,1 +1,19 @@
-"""The feature prune."""
+"""Remove the backups that a retention policy does not keep."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "prune",
+            "Remove the backups that a retention policy does not keep.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Repositories",
+        ),
+    )

@@ -4,25 +4,28 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, YES
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.retention_policy import Policy
 
 if TYPE_CHECKING:
     from hasteward.app.clusters import Search
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 
-def _count(name: str, text: str, default: int) -> Setting:
+def _count(name: str, text: str) -> Setting:
+    default = getattr(Policy(), name.removeprefix("keep_"))
     return Setting(name, Kind.INTEGER, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar="N")
 
 
 KEEP = (
-    _count("keep_last", "Keep the last N backups.", 7),
-    _count("keep_daily", "Keep the newest backup of each of the last N days that have one.", 30),
-    _count("keep_weekly", "The same for weeks.", 12),
-    _count("keep_monthly", "The same for months.", 24),
-    _count("keep_yearly", "The same for years.", 0),
+    _count("keep_last", "Keep the last N backups."),
+    _count("keep_daily", "Keep the newest backup of each of the last N days that have one."),
+    _count("keep_weekly", "The same for weeks."),
+    _count("keep_monthly", "The same for months."),
+    _count("keep_yearly", "The same for years."),
     Setting(
         "keep_within",
         Kind.TEXT,
@@ -30,7 +33,7 @@ KEEP = (
         env=("HASTEWARD_KEEP_WITHIN",),
         metavar="TIME",
     ),
-    _count("min_backups", "Keep N proven backups of a cluster, whatever the other options say.", 1),
+    _count("min_backups", "Keep N proven backups of a cluster, whatever the other options say."),
 )
 TYPE = Setting(
     "type",
@@ -50,11 +53,11 @@ BY_POLICY = Setting(
 )
 
 
-def _by_policy(session: Session) -> Search | None:
+def _by_policy(inputs: Inputs) -> Search | None:
     """Where to look for clusters and their policies, with ``--by-policy``."""
     from hasteward.app.clusters import Search
 
-    chosen = session.settings
+    chosen = inputs.settings
     if not chosen.flag("by_policy"):
         return None
     if given := [one.setting.flag for one in map(chosen.resolved, _KEEPING) if one.origin.is_particular]:
@@ -63,36 +66,35 @@ def _by_policy(session: Session) -> Search | None:
             hint="leave one of them out, or change the policy",
             code="setting.conflict",
         )
-    return Search(session.access, chosen.text("namespace"), session.engine_options())
+    return Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.prune.request import PruneRequest
     from hasteward.builtin.prune.text import prune
-    from hasteward.domain.retention_policy import Policy
 
-    chosen, kind = session.settings, session.settings.text("type")
+    chosen, kind = inputs.settings, inputs.settings.text("type")
     policy = Policy(
         **{name.removeprefix("keep_"): chosen.integer(name) or 0 for name in _COUNTS},
         within=chosen.text("keep_within"),
     )
     request = PruneRequest(
-        session.repository(),
+        inputs.repository(),
         policy,
         engine=chosen.text("engine"),
         namespace=chosen.text("namespace"),
         cluster=chosen.text("cluster"),
         type="" if kind == "all" else kind,
-        clusters=session.limits,
-        by_policy=_by_policy(session),
+        clusters=inputs.limits,
+        by_policy=_by_policy(inputs),
     )
-    return session.perform(request, prune)
+    return Work(request, prune)
 
 
 _KEEPING = tuple(one.name for one in KEEP)
 _COUNTS = tuple(one.name for one in KEEP if one.kind is Kind.INTEGER)
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Removes the snapshots that no --keep option keeps, and deletes their data. The snapshots of one run"
     " count as one backup, and each selection of a cluster, such as a directory, is counted separately. Its"
     " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
@@ -112,4 +114,9 @@ VERB = Verb(
         "yes": "Confirm that several clusters are pruned.",
     },
     data="hasteward.builtin.prune.request:PruneData",
+    examples=(
+        "hasteward prune --backups-path /backups --dry-run",
+        "hasteward prune -c shop --backups-path /backups --keep-daily 14",
+    ),
+    job=True,
 )

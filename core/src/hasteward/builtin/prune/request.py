@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app.clusters import Search
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
 from hasteward.app.results import ErrorData
 from hasteward.builtin.prune import restic
@@ -45,7 +45,7 @@ _AT_ONCE = 4
 
 
 @dataclass(frozen=True, slots=True)
-class PrunedData(Shape):
+class PrunedData(Result):
     """A snapshot, with the reasons why it is kept or removed."""
 
     id: str
@@ -63,7 +63,7 @@ class PrunedData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class RetentionInEffectData(Shape):
+class RetentionInEffectData(Result):
     """The values of the ``--keep`` options that were applied. `cluster` is ``ENGINE/NAMESPACE/NAME`` if each
     cluster has its own policy, else empty.
     """
@@ -79,7 +79,7 @@ class RetentionInEffectData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class PruneData(Shape):
+class PruneData(Result):
     """The snapshots, newest first. In a dry run, `removed` are those that would be removed.
 
     `locked` is the number of files whose object lock was extended. `left_alone` are the clusters, as
@@ -105,6 +105,10 @@ class PruneData(Shape):
     def errors_within(self) -> tuple[ErrorData, ...]:
         """Why object locks were not extended."""
         return (self.lock_error,) if self.lock_error else ()
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        return {"removed": len(self.removed), "kept": len(self.kept)}
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,1 +1,20 @@
-"""The feature repair."""
+"""Repair unhealthy members."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "repair",
+            "Repair unhealthy members, the least destructive way that works.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="When something is wrong",
+            suggest_for=("heal", "fix"),
+        ),
+    )

@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.triage.command import DEEP, depth_of
-from hasteward.cli.shared import YES
-from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import WORK_CODES, Command, Work
+from hasteward.cli.shared import CLUSTER, REPOSITORY, YES
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 NO_ESCROW = Setting(
     "no_escrow",
@@ -36,14 +37,14 @@ PROMOTE = Setting(
 )
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.repair.request import RepairRequest
     from hasteward.builtin.repair.text import repair
 
-    settings, cluster = session.settings, session.cluster()
+    settings, cluster = inputs.settings, inputs.cluster()
     repository, unset = None, None
     try:
-        repository = None if settings.flag("no_escrow") else session.repository()
+        repository = None if settings.flag("no_escrow") else inputs.repository()
     except InvalidInput as error:
         # a restart, or the end of an interrupted repair, needs none; a forced repair nearly always does
         if error.code not in {"setting.missing", "repository.no_password"} or settings.flag("force"):
@@ -59,11 +60,11 @@ def _run(session: Session) -> Answer:
         promote=settings.integer("promote"),
         unset=unset,
     )
-    return session.perform(request, repair)
+    return Work(request, repair)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Reads every member first, as `triage --deep` does, then repairs the unhealthy ones, one after the other."
     " Data that only one member has is saved and proven before it is overwritten. If a run dies, the next one"
     " finishes or undoes its repair; `hasteward undo` only undoes it.",
@@ -81,6 +82,12 @@ VERB = Verb(
         " remaining members if a majority is lost. With --promote: choose whose data stays if the members"
         " have diverged. With either: decide where the files of a stopped member give no position.",
     },
+    needs_repository=lambda settings: not settings.flag("no_escrow"),
     repository_on_demand=True,
+    confirm_forced=True,
     data="hasteward.builtin.repair.request:RepairData",
+    examples=(
+        "hasteward repair -c shop -n db --backups-path /backups --dry-run",
+        "hasteward repair -c shop -n db --backups-path /backups -i 2",
+    ),
 )

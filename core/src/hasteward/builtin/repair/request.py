@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.triage.request import TriageData, data_of
 from hasteward.domain import repair as asked
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class TreatedData(Shape):
+class TreatedData(Result):
     """A member that was repaired, or in a dry run would be."""
 
     member: str
@@ -32,7 +32,7 @@ class TreatedData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class SavedData(Shape):
+class SavedData(Result):
     """A snapshot that a repair made first: of what `member` had, or of the cluster if that is empty."""
 
     snapshot: str
@@ -40,7 +40,7 @@ class SavedData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class RepairData(Shape):
+class RepairData(Result):
     """The members that were `treated`, those that were `skipped` and those that still recover (`waiting`).
     `snapshots` were saved first; `saved` says what each holds.
 
@@ -66,6 +66,17 @@ class RepairData(Shape):
         last = self.after or self.before
         well = self.dry_run or last is None or last.healthy
         return ExitCode.OK if well else ExitCode.UNHEALTHY
+
+    def summarize(self) -> dict[str, Any]:
+        """`treated` is the remediation of each member. `healthy` is null if there was no triage."""
+        last = self.after or self.before
+        return {
+            "treated": {one.member: one.remediation for one in self.treated},
+            "waiting": self.waiting,
+            "snapshots": self.snapshots,
+            "settled": self.settled,
+            "healthy": last.healthy if last else None,
+        }
 
 
 @dataclass(frozen=True, slots=True)

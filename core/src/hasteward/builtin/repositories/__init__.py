@@ -1,1 +1,19 @@
-"""The feature repositories."""
+"""List the known repositories."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "get repositories",
+            "List the known repositories and their state.",
+            f"{__name__}.command:COMMAND",
+            section="Look around",
+            suggest_for=("repositories", "get repository"),
+        ),
+    )

@@ -6,26 +6,26 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import ALL_NAMESPACES, NAMESPACE, WATCH
-from hasteward.cli.verb import REPOSITORY, Answer, Verb
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import ALL_NAMESPACES, NAMESPACE, REPOSITORY, WATCH
 from hasteward.domain.errors import ExitCode, HastewardError
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
     from hasteward.ports.request import RepositoryRequest
 
 
-def _configured(session: Session) -> Iterator[tuple[str, RepositoryRequest | HastewardError]]:
+def _configured(inputs: Inputs) -> Iterator[tuple[str, RepositoryRequest | HastewardError]]:
     """The repository of the settings, and those with a table in the configuration file."""
     from hasteward.cli.repositories import named_repository
     from hasteward.config.resolve import Origin
     from hasteward.config.tables import tables
 
-    place = session.settings.resolved("backups_path")
+    place = inputs.settings.resolved("backups_path")
     if place.value and place.origin is not Origin.TABLE:
-        yield "", _asked(session.repository)
-    for name in tables(session.settings.file, "repositories"):
-        yield name, _asked(partial(named_repository, session, name))
+        yield "", _asked(inputs.repository)
+    for name in tables(inputs.settings.file, "repositories"):
+        yield name, _asked(partial(named_repository, inputs, name))
 
 
 def _asked(make: Callable[[], RepositoryRequest]) -> RepositoryRequest | HastewardError:
@@ -35,17 +35,16 @@ def _asked(make: Callable[[], RepositoryRequest]) -> RepositoryRequest | Hastewa
         return error
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.repositories.request import RepositoriesRequest
     from hasteward.builtin.repositories.text import repositories
-    from hasteward.cli.watch import watched
 
-    request = RepositoriesRequest(tuple(_configured(session)), session.access)
-    return watched(session, request, partial(repositories, wide=session.wide), seconds=30)
+    request = RepositoriesRequest(tuple(_configured(inputs)), inputs.access)
+    return Work(request, partial(repositories, wide=inputs.wide), every=30)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Lists the repository of the settings, those of the configuration file, the BackupRepository objects of"
     " the Kubernetes cluster, and others that this machine has used before. For a BackupRepository, the state"
     " that the operator has written is shown; without an operator, the repository is opened.",
@@ -61,4 +60,5 @@ VERB = Verb(
     },
     needs_repository=False,
     data="hasteward.builtin.repositories.request:RepositoriesData",
+    examples=("hasteward get repositories", "hasteward get repositories --output wide"),
 )

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import each
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.report import known
 from hasteward.builtin.policies.kinds import REPOSITORIES, location_of
 from hasteward.domain.errors import ExitCode, HastewardError
@@ -32,7 +32,7 @@ class State(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class RepositoryData(Shape):
+class RepositoryData(Result):
     """A repository. `state` is ready; failed, with the `reason`; or known, if it is not configured but was
     used from this machine.
 
@@ -57,7 +57,7 @@ class RepositoryData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class RepositoriesData(Shape):
+class RepositoriesData(Result):
     """The configured repositories in their order, then the others."""
 
     repositories: tuple[RepositoryData, ...]

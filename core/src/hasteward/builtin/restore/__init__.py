@@ -1,1 +1,19 @@
-"""The feature restore."""
+"""Restore a backup."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "restore",
+            "Restore a proven snapshot.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Backup and restore",
+        ),
+    )

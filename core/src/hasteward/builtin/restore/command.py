@@ -6,12 +6,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.backup.command import METHOD, require_dump
-from hasteward.cli.shared import INSTANCE, SNAPSHOT, YES
-from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import WORK_CODES, Command, Work
+from hasteward.cli.shared import CLUSTER, INSTANCE, REPOSITORY, SNAPSHOT, YES
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 DATABASE = Setting(
     "database",
@@ -39,14 +40,14 @@ AS_SUPERUSER = Setting(
 _REPEATED = (*REPOSITORY, INSTANCE, DATABASE, KEEP_OLD, AS_SUPERUSER)
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.restore.request import RestoreRequest
     from hasteward.builtin.restore.text import restore
     from hasteward.ports.context import RestoreOptions
 
-    settings = session.settings
+    settings = inputs.settings
     require_dump(settings)
-    cluster = session.cluster()
+    cluster = inputs.cluster()
     options = RestoreOptions(
         instance=settings.integer("instance"),
         databases=settings.items("database"),
@@ -54,13 +55,13 @@ def _run(session: Session) -> Answer:
         force=settings.flag("force"),
         as_superuser=settings.flag("as_superuser"),
     )
-    again = session.flags(*(one.name for one in _REPEATED))
-    request = RestoreRequest(cluster, session.repository(), settings.text("snapshot"), options, again)
-    return session.perform(request, partial(restore, looks=session.has_triage(cluster)))
+    again = inputs.flags(*(one.name for one in _REPEATED))
+    request = RestoreRequest(cluster, inputs.repository(), settings.text("snapshot"), options, again)
+    return Work(request, partial(restore, looks=inputs.has_triage(cluster)))
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Only proven snapshots are restored. The new data is loaded next to the live data, checked, and made live"
     " in a single step. Until then, the live data does not change.",
     settings=(SNAPSHOT, DATABASE, KEEP_OLD, AS_SUPERUSER, METHOD, YES, *CLUSTER, *REPOSITORY),
@@ -69,5 +70,10 @@ VERB = Verb(
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
         " first, in a temporary scratch server."
     },
+    needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.restore.request:RestoreData",
+    examples=(
+        "hasteward restore -c shop -n db --backups-path /backups --dry-run",
+        "hasteward restore -c shop -n db --backups-path /backups --snapshot 4f2a9c1e --database orders --yes",
+    ),
 )

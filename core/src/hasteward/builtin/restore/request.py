@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.lineage import StoredLineage
 from hasteward.adapters.restic.known import default_state_file
 from hasteward.app import rights
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.pipelines import restore as operation
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class RestoreData(Shape):
+class RestoreData(Result):
     """What was restored, where the replaced data is kept, and what was checked.
 
     `undo` is the command that undoes the restore, empty if that is not possible.
@@ -40,6 +40,16 @@ class RestoreData(Shape):
     seconds: float
     dry_run: bool
     plan: PlanData | None
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        return {
+            "snapshot": self.snapshot,
+            "restored": self.restored,
+            "kept": self.kept,
+            "seconds": self.seconds,
+            "undo": self.undo,
+        }
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,1 +1,32 @@
-"""The feature s3."""
+"""Object locks and file versions of repositories in S3."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.ports.request import RepositoryRequest
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "recover",
+            "Restore deleted or overwritten files of a repository in S3.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Repositories",
+        ),
+    )
+
+
+@hookimpl
+def repository_missing(request: RepositoryRequest) -> str:
+    """A bucket with versioning may still have its files."""
+    from hasteward.builtin.s3.lost import way_back
+
+    return way_back(request)

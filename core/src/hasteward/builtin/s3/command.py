@@ -6,14 +6,15 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import DRY_RUN
-from hasteward.cli.verb import REPOSITORY, STORE_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import DRY_RUN, REPOSITORY
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.s3.request import RecoverData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 TO = Setting(
     "to",
@@ -49,15 +50,15 @@ def _time(text: str) -> datetime:
     return found.astimezone(UTC) if found.tzinfo else found.replace(tzinfo=UTC)
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.s3.request import RecoverRequest
 
-    when = _time(session.settings.required("to"))
-    return session.perform(RecoverRequest(session.repository(), when), _text)
+    when = _time(inputs.settings.required("to"))
+    return Work(RecoverRequest(inputs.repository(), when), _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "For a repository in a bucket with versioning. Restores the files that were deleted or overwritten after"
     " that time, by accident or by somebody with the credentials of the backups. Newer files stay, including"
     " backups, but those that restic cannot read are hidden."
@@ -69,4 +70,8 @@ VERB = Verb(
         if code not in {ExitCode.NO_REPOSITORY, ExitCode.WRONG_PASSWORD}
     },
     data="hasteward.builtin.s3.request:RecoverData",
+    examples=(
+        "hasteward recover --backups-path offsite --to 2026-12-20T03:00 --dry-run",
+        "hasteward recover --backups-path offsite --to 2026-12-20T03:00+01:00",
+    ),
 )

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import PlanData
 from hasteward.builtin.s3 import strays
 from hasteward.builtin.s3.bucket import Bucket
@@ -26,7 +26,7 @@ _AT_ONCE = 8
 
 
 @dataclass(frozen=True, slots=True)
-class RecoverData(Shape):
+class RecoverData(Result):
     """The number and size of the files that were restored, or in a dry run would be. `hidden` are the newer
     files that restic cannot read; the bucket keeps their versions.
     """

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result, stamp
 from hasteward.app.execution import launcher_of
 from hasteward.builtin.stats.rules import growth, sizes
 from hasteward.domain.records import known_damage
@@ -23,7 +23,7 @@ _AT_ONCE = 4
 
 
 @dataclass(frozen=True, slots=True)
-class SizeData(Shape):
+class SizeData(Result):
     """The size of a backup."""
 
     time: datetime
@@ -31,7 +31,7 @@ class SizeData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterStatsData(Shape):
+class ClusterStatsData(Result):
     """The backups of a cluster: their number, and the time (`newest`) and `size` of the last one.
 
     `total` is the size of all dumps, and `stored` the space that they need in the repository. `growth` is how
@@ -52,7 +52,7 @@ class ClusterStatsData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class StatsData(Shape):
+class StatsData(Result):
     """The clusters by namespace and name. `total` and `stored` always apply to the whole repository.
 
     So do `damageFound`, the time when a check found damage that is still there, else null, and `damaged`, the
@@ -67,6 +67,16 @@ class StatsData(Shape):
     clusters: tuple[ClusterStatsData, ...]
     damage_found: datetime | None = None
     damaged: int = 0
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        return {
+            "backups": self.backups,
+            "total": self.total,
+            "stored": self.stored,
+            "damageFound": stamp(self.damage_found) if self.damage_found else None,
+            "damaged": self.damaged,
+        }
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, signed, table
 from hasteward.domain.units import counted, size
 
@@ -64,3 +65,23 @@ def bars(counts: Sequence[int]) -> str:
     """A bar chart in one line. The highest bar is the largest value."""
     top = max(counts, default=0)
     return "".join(_BARS[count * (len(_BARS) - 1) // top] if top else _BARS[0] for count in counts)
+
+
+def metrics(data: StatsData) -> Iterator[str]:
+    """The space that the backups need."""
+    where = {"repository": data.location}
+    yield from gauge("repository_snapshot_count", "Proven backups.", [(where, data.backups)])
+    yield from gauge("repository_total_size_bytes", "Size of all backups.", [(where, data.total)])
+    yield from gauge(
+        "repository_deduplicated_size_bytes", "Size of all backups as stored.", [(where, data.stored)]
+    )
+    named = [(cluster_labels(one, data.location), one) for one in data.clusters]
+    yield from gauge("cluster_backup_count", "Proven backups.", [(name, one.backups) for name, one in named])
+    yield from gauge(
+        "cluster_total_size_bytes", "Size of its backups.", [(name, one.total) for name, one in named]
+    )
+    yield from gauge(
+        "cluster_deduplicated_size_bytes",
+        "Size of its backups as stored.",
+        [(name, one.stored) for name, one in named],
+    )

@@ -1,1 +1,19 @@
-"""The feature status."""
+"""Show the health of all clusters."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "get status",
+            "Show the health of all clusters.",
+            f"{__name__}.command:COMMAND",
+            section="Look around",
+            suggest_for=("status", "clusters", "get clusters"),
+        ),
+    )

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
 from hasteward.builtin.policies.cluster_policy import annotated_time
 from hasteward.builtin.policies.kinds import REPOSITORIES
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class BrokenData(Shape):
+class BrokenData(Result):
     """A broken promise of a policy. `cluster` is null if it is about `repository` alone.
 
     `promise` is backup, native, copy, verify, prune or check; policy if the policy does not apply any more,

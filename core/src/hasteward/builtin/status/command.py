@@ -6,37 +6,34 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, ENGINE, NAMESPACE, WATCH
-from hasteward.cli.verb import Answer, Verb
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.status.request import StatusRequest
     from hasteward.builtin.status.text import status
-    from hasteward.cli.watch import watched
 
     request = StatusRequest(
-        session.access,
-        engine=session.settings.text("engine"),
-        namespace=session.listed_namespace(),
-        options=session.engine_options(),
+        inputs.access,
+        engine=inputs.settings.text("engine"),
+        namespace=inputs.listed_namespace(),
+        options=inputs.engine_options(),
     )
-    begun = session.execution.begun
-    return watched(
-        session,
+    begun = inputs.execution.begun
+    return Work(
         request,
-        partial(status, wide=session.wide),
-        seconds=10,
+        partial(status, wide=inputs.wide),
         timeless=lambda data: replace(data, time=begun),
     )
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Finds the clusters of all installed engines, and triages them like `hasteward triage`. Changes nothing."
     " If a cluster cannot be read, the others are still shown. The engines' own options are taken from their"
     " variables and the configuration file. For clusters with a BackupPolicy, it also shows the last backup"
@@ -51,4 +48,5 @@ VERB = Verb(
     },
     notes={"engine": "Only clusters of this engine.", "namespace": "Only clusters of this namespace."},
     data="hasteward.builtin.status.request:StatusData",
+    examples=("hasteward get status -A", "hasteward get status -n db --watch"),
 )

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import Search, each
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterStatusData(Shape):
+class ClusterStatusData(Result):
     """A cluster. `state` is healthy, unhealthy or split-brain; unknown if triage could not tell, unread if it
     has failed, untriaged if the engine does not support it. `reason` is empty for a healthy cluster.
 
@@ -49,7 +49,7 @@ class ClusterStatusData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class UnlistedData(Shape):
+class UnlistedData(Result):
     """An engine whose clusters are not listed, and why. `asked` is false if it does not support discovery."""
 
     engine: str
@@ -59,7 +59,7 @@ class UnlistedData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class StatusData(Shape):
+class StatusData(Result):
     """All clusters, by namespace and name. `time` is the time of the triage.
 
     `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.cli.verb import CLUSTER, REPOSITORY, Answer, Kind, Setting, Verb
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import CLUSTER, REPOSITORY
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
     from hasteward.config.resolve import Settings
     from hasteward.ports.context import Depth
 
@@ -31,15 +33,15 @@ def depth_of(settings: Settings) -> Depth:
     return {"no": Depth.PLAIN, "yes": Depth.DEEP, "stop": Depth.STOP}[settings.text("deep")]
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.triage.request import TriageRequest
     from hasteward.builtin.triage.text import triage
 
-    return session.perform(TriageRequest(session.cluster(), depth_of(session.settings)), triage)
+    return Work(TriageRequest(inputs.cluster(), depth_of(inputs.settings)), triage)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Reads through the API and changes nothing. What could not be read is reported as not known, never as"
     " unhealthy. Missing rights cause a warning. With --deep, it may create read-only helper pods on volumes"
     " that no pod uses. With --deep=stop, it also stops servers that run but do not answer (never the"
@@ -47,6 +49,7 @@ VERB = Verb(
     " needs the rights of a repair. If the run dies in between, `hasteward undo` starts the server again.",
     settings=(DEEP, *CLUSTER, *REPOSITORY),
     needs_repository=False,
+    bare_cluster=True,
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the cluster does not exist",
         ExitCode.DEPENDENCY: "the API cannot be reached, or rejects your credentials",
@@ -60,4 +63,5 @@ VERB = Verb(
         "dry_run": "With --deep=stop: show which servers it would stop.",
     },
     data="hasteward.builtin.triage.request:TriageData",
+    examples=("hasteward triage -c shop -n db", "hasteward triage -c shop -n db --deep"),
 )

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class BranchData(Shape):
+class BranchData(Result):
     """The data that only this member has. `commits` is null if they could not be counted."""
 
     text: str
@@ -29,7 +29,7 @@ class BranchData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class MemberData(Shape):
+class MemberData(Result):
     """A member: its `health`, the `evidence` for it, and what is `missing` to know more.
 
     `ordinal` is its number for ``-i``. `remediation` (none, restart, wait, rewind, reseed) is the least that
@@ -49,7 +49,7 @@ class MemberData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class DiagnosisData(Shape):
+class DiagnosisData(Result):
     """A finding with its evidence, and the commands that help."""
 
     id: str
@@ -61,7 +61,7 @@ class DiagnosisData(Shape):
 
 
 @dataclass(frozen=True, slots=True)
-class TriageData(Shape):
+class TriageData(Result):
     """The report. `authority`: provable, leader_not_primary, diverged, majority_lost or undeterminable.
 
     `newest` are the members that are proven to have the latest data, `donors` are those that others can be

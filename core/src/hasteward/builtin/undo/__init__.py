@@ -1,1 +1,20 @@
-"""The feature undo."""
+"""Undo an unfinished repair, or a restore."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "undo",
+            "Undo an unfinished repair, or the last restore.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="When something is wrong",
+            suggest_for=("rollback", "revert"),
+        ),
+    )

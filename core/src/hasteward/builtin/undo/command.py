@@ -5,25 +5,25 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward.cli.shared import YES
-from hasteward.cli.verb import CLUSTER, Answer, Argument, Verb
+from hasteward.cli.command import Argument, Command, Work
+from hasteward.cli.shared import CLUSTER, YES
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.cli.session import Session
+    from hasteward.cli.inputs import Inputs
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.undo.request import UndoRequest
     from hasteward.builtin.undo.text import undo
 
-    cluster = session.cluster()
-    request = UndoRequest(cluster, session.word("run"))
-    return session.perform(request, partial(undo, looks=session.has_triage(cluster)))
+    cluster = inputs.cluster()
+    request = UndoRequest(cluster, inputs.word("run"))
+    return Work(request, partial(undo, looks=inputs.has_triage(cluster)))
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Undoes the steps of a repair that was killed or has failed: fences, helper pods, paused reconciliation."
     " After a step that cannot be undone, it refuses and names the command that finishes the repair. If no"
     " repair is unfinished, it undoes the last restore: the replaced data becomes live again, and the"
@@ -40,4 +40,5 @@ VERB = Verb(
         "force": "Accepted; undo has nothing to override.",
     },
     data="hasteward.builtin.undo.request:UndoData",
+    examples=("hasteward undo -c shop -n db --dry-run", "hasteward undo -c shop -n db --yes"),
 )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import rights
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.pipelines.repair.undo import capabilities, needed, undo
 from hasteward.ports.request import ClusterRequest
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class UndoData(Shape):
+class UndoData(Result):
     """What was undone. `run` is the run that was undone, empty if there was none. `kept` says where the data
     is that was live until then.
     """

@@ -1,1 +1,19 @@
-"""The feature verify."""
+"""Restore a backup into a scratch server, and compare."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "verify",
+            "Test a snapshot: restore it into a scratch server, and compare.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Backup and restore",
+        ),
+    )

@@ -7,14 +7,15 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.restore.command import AS_SUPERUSER
-from hasteward.cli.shared import SNAPSHOT
-from hasteward.cli.verb import CLUSTER, REPOSITORY, WORK_CODES, Answer, Kind, Setting, Verb
+from hasteward.cli.command import WORK_CODES, Command, Work
+from hasteward.cli.shared import CLUSTER, REPOSITORY, SNAPSHOT
+from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.verify.request import VerifyData
+    from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
-    from hasteward.cli.session import Session
 
 SCRATCH_NAMESPACE = Setting(
     "scratch_namespace",
@@ -88,11 +89,11 @@ def _pair(text: str) -> tuple[str, str]:
     return found[1], found[2]
 
 
-def _run(session: Session) -> Answer:
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.verify.request import VerifyRequest
     from hasteward.ports.drill import DrillOptions
 
-    chosen = session.settings
+    chosen = inputs.settings
     options = DrillOptions(
         namespace=chosen.text("scratch_namespace"),
         image=chosen.text("scratch_image"),
@@ -103,12 +104,12 @@ def _run(session: Session) -> Answer:
         user=chosen.integer("scratch_user"),
     )
     snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
-    request = VerifyRequest(session.cluster(), session.repository(), snapshot, instance, options)
-    return session.perform(request, _text)
+    request = VerifyRequest(inputs.cluster(), inputs.repository(), snapshot, instance, options)
+    return Work(request, _text)
 
 
-VERB = Verb(
-    _run,
+COMMAND = Command(
+    _work,
     "Restores the snapshot into an isolated scratch server, dumps it again, and compares. The source is not"
     " touched. The verdict is stored next to the snapshot.",
     settings=(
@@ -130,4 +131,9 @@ VERB = Verb(
     },
     notes={"instance": "Verify the diverged dump of this member."},
     data="hasteward.builtin.verify.request:VerifyData",
+    examples=(
+        "hasteward verify -c shop -n db --backups-path /backups",
+        "hasteward verify -c shop -n db --backups-path /backups --scratch-namespace drills",
+    ),
+    job=True,
 )

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
-from hasteward.app.document import Shape
+from hasteward.app.document import Result
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class VerifyData(Shape):
+class VerifyData(Result):
     """`verdict` is ``verified``, ``sealed`` or ``differs``, and null in a dry run. `differences` lists what
     differs from the stored dump. `restoreSeconds` is the duration of the restore alone.
     """
@@ -50,6 +50,16 @@ class VerifyData(Shape):
             )
             for first in self.differences[:1]
         )
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        return {
+            "snapshot": self.snapshot,
+            "verdict": self.verdict,
+            "differences": self.differences,
+            "restoreSeconds": self.restore_seconds,
+            "seconds": self.seconds,
+        }
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,10 +6,12 @@ Hints and remedies are sentences that contain commands. Each command is printed 
 
 from __future__ import annotations
 
+import contextlib
 import re
 import shlex
 
-from hasteward.cli.verbs import GROUPS, VERBS
+from hasteward.cli.catalog import installed
+from hasteward.domain.errors import InvalidInput
 
 #: programs in our hints, each with a pattern for its first argument
 _PROGRAMS = {
@@ -50,7 +52,7 @@ def is_command(text: str) -> bool:
     if words[0] != "hasteward":
         return words[0] in _PROGRAMS and bool(re.match(_PROGRAMS[words[0]], words[1]))
     verb, rest = verb_of(words)
-    if verb and VERBS[verb].load().arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
+    if verb and installed()[verb].arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
         rest = rest[1:]  # the positional argument
     if not verb or not rest:
         return bool(verb) or rest == ["--help"]
@@ -58,16 +60,19 @@ def is_command(text: str) -> bool:
 
 
 def _lacks_value(verb: str, last: str) -> bool:
-    return any(one.flag == last and one.metavar and not one.choices for one in VERBS[verb].load().settings)
+    return any(one.flag == last and one.metavar and not one.choices for one in installed()[verb].settings)
 
 
 def verb_of(words: list[str]) -> tuple[str, list[str]]:
     """The verb of a hasteward command, "" if there is none, and the words after it."""
-    for count in (2, 1):
-        verb = " ".join(words[1 : 1 + count])
-        if verb in VERBS:
-            return verb, words[1 + count :]
-    return "", words[2:] if words[1] in GROUPS else words[1:]
+    if words[1].startswith("-"):
+        return "", words[1:]
+    catalog = installed()
+    verb = catalog.named_by(words[1:])
+    with contextlib.suppress(InvalidInput):
+        if verb and catalog.find(verb):
+            return verb, words[1 + len(verb.split()) :]
+    return "", words[2:] if catalog.is_group(words[1]) else words[1:]
 
 
 def hint_lines(text: str) -> list[tuple[str, str]]:

@@ -2,20 +2,19 @@
 
 from __future__ import annotations
 
-from pkgutil import resolve_name
 from typing import Any
 
-from hasteward.app.document import Shape
 from hasteward.app.lines import Line
 from hasteward.app.results import Envelope, Report
-from hasteward.cli.verbs import VERBS
-
-#: the type of `data`, by command
-DATA: dict[str, type[Shape]] = {
-    command: resolve_name(verb.data) for command, entry in VERBS.items() if (verb := entry.load()).data
-}
+from hasteward.cli.catalog import Catalog, installed
+from hasteward.cli.command import imported
 
 _DIALECT = "https://json-schema.org/draft/2020-12/schema"
+
+
+def with_schema(catalog: Catalog) -> list[str]:
+    """The commands whose answers have a type."""
+    return [name for name, command in catalog.commands().items() if command.data]
 
 
 def events_schema() -> dict[str, Any]:
@@ -44,12 +43,14 @@ def report_schema() -> dict[str, Any]:
     return document | {"$schema": _DIALECT, "title": "hasteward run report"}
 
 
-def schema(command: str) -> dict[str, Any]:
+def schema(command: str, catalog: Catalog | None = None) -> dict[str, Any]:
     """The schema of the envelope of `command`, including its `data`."""
     from pydantic import TypeAdapter
 
     envelope: dict[str, Any] = TypeAdapter(Envelope).json_schema(mode="serialization")
-    data: dict[str, Any] = TypeAdapter(DATA[command]).json_schema(mode="serialization")
+    data: dict[str, Any] = TypeAdapter(imported((catalog or installed())[command].data or Any)).json_schema(
+        mode="serialization"
+    )
     definitions = {**envelope.pop("$defs", {}), **data.pop("$defs", {})}
     definitions["Data"] = data
     envelope["properties"]["data"] = {"anyOf": [{"$ref": "#/$defs/Data"}, {"type": "null"}]}

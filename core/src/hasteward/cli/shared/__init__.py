@@ -1,10 +1,12 @@
 """Settings that several commands share, by subject. A setting of one command is in that command's module.
 
-A setting's name is its long flag with underscores, and also its key in the configuration file. Secrets are
-always defined here, because every run removes them from its output and from the environment of hooks.
+A setting's name is its long flag with underscores, and also its key in the configuration file.
 """
 
 from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
 
 from hasteward.cli.shared.cluster import (
     ACCESS,
@@ -16,12 +18,16 @@ from hasteward.cli.shared.cluster import (
     INSTANCE,
     NAME,
     NAMESPACE,
+    VIA,
     WATCH,
     YES,
 )
-from hasteward.cli.shared.machine import OBSERVING
 from hasteward.cli.shared.output import BASIC
 from hasteward.cli.shared.repository import REPOSITORY, SNAPSHOT
+from hasteward.deprecated import moved_name
+
+if TYPE_CHECKING:
+    from hasteward.plugins import Plugins
 
 __all__ = [
     "ACCESS",
@@ -35,10 +41,10 @@ __all__ = [
     "INSTANCE",
     "NAME",
     "NAMESPACE",
-    "OBSERVING",
     "REPOSITORY",
     "SHARED",
     "SNAPSHOT",
+    "VIA",
     "WATCH",
     "YES",
 ]
@@ -46,4 +52,14 @@ __all__ = [
 #: settings whose flags may also precede the command
 COMMON = tuple(dict.fromkeys((*CLUSTER, *REPOSITORY, *BASIC)))
 #: all shared settings by name
-SHARED = {one.name: one for one in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH, *OBSERVING)}
+SHARED = {one.name: one for one in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH)}
+
+
+def secret_variables(plugins: Plugins) -> set[str]:
+    """The environment variables that hold a secret: ours, and those of the plugins."""
+    ours = {variable for one in SHARED.values() if one.secret for variable in one.env}
+    return ours | {one.env for plugin in plugins.loaded for one in plugin.options if one.secret}
+
+
+if not TYPE_CHECKING:
+    __getattr__ = partial(moved_name, __name__)

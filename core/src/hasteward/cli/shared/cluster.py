@@ -7,7 +7,7 @@ from hasteward.config.setting import Kind, Setting
 ENGINE = Setting(
     "engine",
     Kind.TEXT,
-    "Engine that owns the cluster; see `hasteward engines`.",
+    "Engine that owns the cluster; see `hasteward engines`. In Kubernetes it is found if it is not given.",
     short="-e",
     env=("HASTEWARD_ENGINE",),
     metavar="ENGINE",
@@ -15,7 +15,7 @@ ENGINE = Setting(
 NAME = Setting(
     "cluster",
     Kind.TEXT,
-    "Name of the database cluster's custom resource.",
+    "Name of the cluster: of its custom resource, or of a [clusters.NAME] in the configuration file.",
     short="-c",
     env=("HASTEWARD_CLUSTER",),
     metavar="NAME",
@@ -23,7 +23,7 @@ NAME = Setting(
 NAMESPACE = Setting(
     "namespace",
     Kind.TEXT,
-    "Kubernetes namespace of the cluster.",
+    "Namespace of the cluster. Default: that of the kubeconfig's context; with --via, the host's name.",
     short="-n",
     env=("HASTEWARD_NAMESPACE",),
     metavar="NAME",

@@ -49,7 +49,7 @@ BASIC = (
     Setting(
         "config",
         Kind.TEXT,
-        "Configuration file (TOML). Default: hasteward/config.toml below XDG_CONFIG_HOME.",
+        "Configuration file (TOML). Default: hasteward/config.toml below XDG_CONFIG_HOME, else below /etc.",
         env=("HASTEWARD_CONFIG",),
         metavar="FILE",
         in_file=False,

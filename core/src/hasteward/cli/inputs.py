@@ -1,27 +1,27 @@
-"""Convert settings to the typed parts of requests."""
+"""What a command makes its request from: settings, converted to the typed parts of requests."""
 
 from __future__ import annotations
 
 import os
+import platform
+import re
 import shlex
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
-from hasteward.builtin.policies.kinds import name_in
 from hasteward.cli.flags import flags
-from hasteward.cli.render.console import Console
-from hasteward.cli.render.journal import Journal
-from hasteward.cli.shared import SHARED
+from hasteward.cli.shared import secret_variables
 from hasteward.config import password, variables
 from hasteward.config.resolve import Origin, Settings, without_flags
 from hasteward.config.setting import engine_settings
+from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.prefix import place_name
+from hasteward.domain.prefix import host_name, place_name
 from hasteward.domain.saved import others_may_read
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
@@ -39,6 +39,7 @@ from hasteward.ports.request import (
 if TYPE_CHECKING:
     from hasteward.domain.capability import EngineInfo
     from hasteward.domain.option import Value
+    from hasteward.plugins import Lookup
 
 #: settings that lead to a cluster, in addition to the engine's own options
 _PLACE = ("via", "kubeconfig", "context")
@@ -51,12 +52,6 @@ _TUNING = (
 )
 
 
-def without_secrets(environ: Mapping[str, str]) -> dict[str, str]:
-    """The environment for a program that the user has configured: ours without secrets."""
-    taken = {variable for setting in SHARED.values() if setting.secret for variable in setting.env}
-    return {name: value for name, value in environ.items() if name not in taken}
-
-
 def _access(chosen: Settings) -> Access:
     """KUBECONFIG may list several files, so the client reads it itself."""
     path = chosen.text("kubeconfig")
@@ -64,22 +59,53 @@ def _access(chosen: Settings) -> Access:
     return Access(Path(path).expanduser() if path and ours else None, chosen.text("context"))
 
 
-class Requests:
-    """Converts `settings`. Warnings and secrets go to the current run and its console."""
+@dataclass
+class Inputs:
+    """The settings and arguments of a command, from flags, a job's tables or a task of the operator.
+
+    `settings.text(name)`, `flag`, `integer`, `seconds` and `items` return the value of one of its options.
+    Warnings and secrets go to the run, `execution`.
+    """
 
     settings: Settings
     execution: Execution
-    console: Console
-    journal: Journal
+    arguments: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     #: the clusters of a job for a command on a repository; flags can select only one
     limits: tuple[ClusterRef, ...] = ()
+    #: the zone of the cluster's policy; by default this machine's
+    time_zone: str = ""
+    #: the values for `engine_options`, if they do not come from the environment and the file
+    options: Mapping[str, Mapping[str, Value]] | None = None
+
+    def words(self, argument: str) -> tuple[str, ...]:
+        """The words of a positional argument."""
+        return self.arguments.get(argument, ())
+
+    def word(self, argument: str) -> str:
+        """The first word of a positional argument, "" if it was not given."""
+        return next(iter(self.words(argument)), "")
+
+    @property
+    def wide(self) -> bool:
+        """Whether tables show all columns (``--output wide``)."""
+        return self.settings.text("output") == "wide"
+
+    def has_triage(self, request: ClusterRequest) -> bool:
+        """Whether the cluster's engine supports triage."""
+        engine = self.execution.plugins.engine(request.cluster.engine)
+        return isinstance(engine.info.capability(Capability.TRIAGE), Supported)
+
+    def environment(self) -> dict[str, str]:
+        """The environment for a program that the user has configured: ours without secrets."""
+        secrets = secret_variables(self.execution.plugins)
+        return {name: value for name, value in os.environ.items() if name not in secrets}
 
     @property
     def access(self) -> Access:
         """How to reach the API server."""
         return _access(self.settings)
 
-    @cached_property
+    @property
     def via(self) -> HostRef | None:
         """The host that ``--via`` leads to; None when the run goes through Kubernetes."""
         prefix = self.settings.resolved("via").value if "via" in self.settings else None
@@ -95,14 +121,16 @@ class Requests:
 
     @cached_property
     def namespace(self) -> str:
-        """The namespace that was given, else that of the kubeconfig's context, else ""."""
+        """The namespace that was given; else that of the kubeconfig's context, or the host's name."""
         chosen = self.settings
         given = chosen.text("namespace") if "namespace" in chosen else ""
-        if given or "kubeconfig" not in chosen or ("via" in chosen and chosen.text("via")):
+        if given or "kubeconfig" not in chosen:
             return given
-        if found := self.execution.world.namespace_of(self.access):
-            self.journal.detail(f"namespace = {found}   (from the context of the kubeconfig)")
-        return found
+        via = self.via
+        if not (via and via.prefix) and (found := self.execution.world.namespace_of(self.access)):
+            self.execution.recorder.detail(f"namespace = {found}   (from the context of the kubeconfig)")
+            return found
+        return host_name(via.prefix, platform.node()) if via else ""
 
     def cluster(self) -> ClusterRequest:
         """The cluster that the settings select."""
@@ -119,8 +147,8 @@ class Requests:
         namespace = self.namespace or chosen.required("namespace")
         for one in chosen.all():
             if one.setting.engine and one.setting.secret and one.value:
-                self.console.hide(str(one.value))
-        seconds = {field: chosen.seconds(setting) for field, setting in _TUNING if setting in chosen}
+                self.execution.recorder.hide(str(one.value))
+        seconds = {key: chosen.seconds(setting) for key, setting in _TUNING if setting in chosen}
         return ClusterRequest(
             ClusterRef(name, namespace, chosen.required("cluster")),
             self.access,
@@ -128,6 +156,7 @@ class Requests:
             chosen.options(),
             Tuning(**seconds),
             self.flags(),
+            self.time_zone,
         )
 
     def _refuse_ignored(self, info: EngineInfo) -> None:
@@ -165,23 +194,24 @@ class Requests:
 
     def engine_options(self) -> dict[str, dict[str, Value]]:
         """The values of all engines' options, for a command that has no flags for them."""
+        if self.options is not None:
+            return {engine: dict(values) for engine, values in self.options.items()}
         found = {}
         for engine, settings in engine_settings(self.execution.plugins.options).items():
             found[engine] = without_flags(settings, os.environ, self.settings.file)
             for one in settings:
                 if one.secret and (value := found[engine][one.name]):
-                    self.console.hide(str(value))
+                    self.execution.recorder.hide(str(value))
         return found
 
     def repository(self) -> RepositoryRequest:
         """The repository that the settings select."""
-        chosen = self.settings
-        location = chosen.required("backups_path")
-        name, access = name_in(location), _access(chosen.of_repository)
-        if name is None:
+        chosen = self.settings.of_repository
+        location, access = chosen.required("backups_path"), _access(chosen)
+        if (lookup := self.lookup(location)) is None:
             found = RepositoryRequest(location, self._password(), self._credentials(), access=access)
         else:
-            found = self._declared(name, access)
+            found = self._declared(lookup, access)
         place = chosen.resolved("backups_path")
         typed = [one for one in chosen.all() if one.origin is Origin.FLAG and one.setting.name in _OPENING]
         return replace(
@@ -192,18 +222,25 @@ class Requests:
             stall_seconds=chosen.seconds("stall_timeout"),
         )
 
-    def _declared(self, name: str, access: Access) -> RepositoryRequest:
-        """The request for a BackupRepository. Flags and tables override its password and credentials."""
-        from hasteward.builtin.policies.repository import repository_request
+    def lookup(self, location: str) -> Lookup | None:
+        """The plugin's function for a location such as ``kubernetes:NAME``; None for a path or a URL."""
+        from hasteward.adapters.restic.location import backend_of
 
-        found = repository_request(self.execution.kubernetes(access), name, access)
-        given = {one.setting.name for one in self.settings.all() if one.origin.is_particular and one.value}
+        if not re.match(r"[a-z][a-z0-9+.-]*:", location) or backend_of(location):
+            return None
+        return next(filter(None, (one.repository(location) for one in self.execution.plugins.loaded)), None)
+
+    def _declared(self, lookup: Lookup, access: Access) -> RepositoryRequest:
+        """The request for a plugin's repository. Flags and tables override its password and credentials."""
+        found = lookup(self.execution.kubernetes(access), access)
+        chosen = self.settings.of_repository
+        given = {one.setting.name for one in chosen.all() if one.origin.is_particular and one.value}
         if given.intersection(password.WAYS):
             found = replace(found, password=self._password())
         return replace(found, credentials=self._credentials()) if "credentials_file" in given else found
 
     def _credentials(self) -> dict[str, str] | None:
-        found = self.settings.resolved("credentials_file")
+        found = self.settings.of_repository.resolved("credentials_file")
         if not found.value:
             return None
         name = str(found.value)
@@ -213,17 +250,18 @@ class Requests:
         return variables.read(name, found.place)
 
     def _password(self) -> Password:
-        found = password.chosen(self.settings)
-        value, place = self.settings.text(found.setting.name), found.place
+        chosen = self.settings.of_repository
+        found = password.chosen(chosen)
+        value, place = chosen.text(found.setting.name), found.place
         name = found.setting.name
         if name == password.FILE:
             return PasswordFile(value, place)
         if name == password.COMMAND:
-            argv = self.settings.items(password.COMMAND)
-            return PasswordCommand(argv, place, without_secrets(os.environ))
+            argv = chosen.items(password.COMMAND)
+            return PasswordCommand(argv, place, self.environment())
         if name == password.SECRET:
             return PasswordSecret(value, place)
-        self.console.hide(value.strip())
+        self.execution.recorder.hide(value.strip())
         if found.origin is Origin.FLAG:
             text = "the password was given as a flag, which other users of this machine can read"
             self.execution.warn("password.argv", f"{text}; use --restic-password-file")

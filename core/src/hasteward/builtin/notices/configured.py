@@ -1,0 +1,47 @@
+"""Make the observers from the options."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+from hasteward.cli.catalog import installed
+from hasteward.domain.errors import InvalidInput
+from hasteward.hookspecs import ObserverSpec
+
+
+def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterator[tuple[str, ObserverSpec]]:
+    """The hook programs, the ping and the notice. A run that was started by a hook has none."""
+    programs = {name: argv for name in ("pre", "post", "error") if (argv := options.get(f"{name}_hook"))}
+    ping, notice = options.get("ping_url"), options.get("notice_url")
+    if "HASTEWARD_HOOK" in os.environ or not (programs or ping or notice):
+        return
+    commands = _observed(options["hook_verbs"])
+    if programs:
+        from hasteward.builtin.notices.programs import HookPrograms, Moment
+
+        by_moment = {Moment(name): argv for name, argv in programs.items()}
+        yield "hooks", HookPrograms(by_moment, commands, options["hook_timeout"], os.environ, log)
+    if ping or notice:
+        # only now, because importing urllib takes 30 ms
+        from hasteward.builtin.notices.http import Notice, Ping, checked_url
+
+        seconds, always = options["notice_timeout"], options["notice_when"] == "always"
+        if ping:
+            yield "ping", Ping(checked_url(ping, "ping_url (HASTEWARD_PING_URL)"), seconds)
+        if notice:
+            url = checked_url(notice, "notice_url (HASTEWARD_NOTICE_URL)")
+            yield "notice", Notice(url, commands, always, seconds)
+
+
+def _observed(names: Iterable[str]) -> list[str]:
+    """The commands in lower case. A misspelt one is an error, since its hooks would never run."""
+    known = [name for name, spec in installed().specs().items() if spec.observed]
+    for name in names:
+        if name.lower() not in known:
+            raise InvalidInput(
+                f"hook_verbs (HASTEWARD_HOOK_VERBS): {name!r} is not one of {', '.join(known)}",
+                code="setting.invalid",
+            )
+    return [name.lower() for name in names]

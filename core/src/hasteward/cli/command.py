@@ -1,0 +1,139 @@
+"""What a command declares. The command line, jobs and the operator all make their requests from it."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from hasteward.cli.shared import ENGINE, NAME, VIA
+from hasteward.config.setting import Setting
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.app.document import Result
+    from hasteward.app.run import Request
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.render.console import Paint
+    from hasteward.config.resolve import Settings
+
+#: formats a result for people, one line at a time
+Text = Callable[[Any, "Paint"], Iterable[str]]
+
+#: the exit codes of every command that opens the repository
+STORE_CODES: Mapping[ExitCode, str] = {
+    ExitCode.INVALID: "a value is invalid, or what it names does not exist",
+    ExitCode.DEPENDENCY: "restic is missing, or the repository cannot be reached",
+    ExitCode.NO_REPOSITORY: "no repository",
+    ExitCode.WRONG_PASSWORD: "wrong password",
+    ExitCode.REFUSED: "refused, nothing was changed (--output json has the code of the reason)",
+}
+#: the exit codes of every command that opens the repository and works on a cluster
+WORK_CODES: Mapping[ExitCode, str] = {
+    **STORE_CODES,
+    ExitCode.DEPENDENCY: "restic or a right is missing, or the repository or the API cannot be reached",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Argument:
+    """A positional argument. `several` allows more than one word; without `choices` any word is valid."""
+
+    name: str
+    choices: tuple[str, ...] = ()
+    required: bool = True
+    several: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """A request, and the function that formats its result for people.
+
+    `to_stderr` prints that text on standard error, because the request uses standard output. With
+    ``--watch``, the request is repeated `every` so many seconds; `timeless` removes the parts of its result
+    that always change.
+    """
+
+    request: Request
+    text: Text
+    to_stderr: bool = False
+    every: float = 10.0
+    timeless: Callable[[Any], Any] = lambda data: data
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The result of a command: `data` for scripts, and `human` to format it as text."""
+
+    data: Any
+    human: Text
+    exit_code: ExitCode = ExitCode.OK
+    to_stderr: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A command. Keep its module quick to import: ``--help`` and the configuration file need it.
+
+    `run` takes the `Inputs` and returns the `Work` to do; it changes nothing itself. A command that only the
+    command line has may return its `Answer` at once.
+
+    `settings` are its own options and the shared ones, such as `CLUSTER` and `REPOSITORY`. `notes` replaces
+    the help text of an option that means something more specific here. `data` is the class of its result, and
+    `metrics` the function that converts it for ``--output prometheus``; both can be given as ``module:name``.
+    With `job`, it can be a job of the configuration file. `help`, `observed` and `engine` are set from the
+    `CommandSpec` and the plugin.
+    """
+
+    run: Callable[[Inputs], Work | Answer]
+    details: str
+    settings: tuple[Setting, ...] = ()
+    exit_codes: Mapping[ExitCode, str] = field(default_factory=dict)
+    notes: Mapping[str, str] = field(default_factory=dict)
+    arguments: tuple[Argument, ...] = ()
+    data: type[Result] | str = ""
+    #: it accepts the options of all commands
+    every_setting: bool = False
+    #: False, or a test of the settings, if it also works without a repository
+    needs_repository: bool | Callable[[Settings], bool] = True
+    metrics: Callable[[Any], Iterable[str]] | str = ""
+    #: the engine that adds the command; it then accepts only clusters of this engine
+    engine: str = ""
+    help: str = ""
+    observed: bool = False
+    #: it finds out only during the run whether it needs a repository
+    repository_on_demand: bool = False
+    examples: tuple[str, ...] = ()
+    job: bool = False
+    #: False if it also works without a cluster, although it accepts one
+    needs_cluster: bool = True
+    #: the cluster's name may be given without ``-c``
+    bare_cluster: bool = False
+    #: where no user can be asked, a suggested command with ``--force`` also gets ``--yes``
+    confirm_forced: bool = False
+
+    @property
+    def about_cluster(self) -> bool:
+        """Whether it works on one cluster, and so accepts the options of engines."""
+        return self.every_setting or {ENGINE, NAME, VIA} <= set(self.settings)
+
+    def work(self, inputs: Inputs) -> Work:
+        """The work for a front that carries it out itself."""
+        made = self.run(inputs)
+        if not isinstance(made, Work):
+            raise InvalidInput("this command can only be run on the command line", code="command.no_request")
+        return made
+
+    def opens_repository(self, settings: Settings) -> bool:
+        """Whether it needs a repository with these settings."""
+        needs = self.needs_repository
+        return "backups_path" in settings and (needs(settings) if callable(needs) else needs)
+
+
+def imported(target: Any) -> Any:
+    """The object that ``module:name`` stands for; anything but a text is the object itself."""
+    if not isinstance(target, str):
+        return target
+    module, _, name = target.partition(":")
+    return getattr(importlib.import_module(module), name)

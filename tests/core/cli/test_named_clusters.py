@@ -1,0 +1,188 @@
+"""``-c NAME`` alone finds a cluster: by its table in the configuration file, or in Kubernetes."""
+
+from __future__ import annotations
+
+import platform
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from toy_cli import Entry
+
+from hasteward import Check, ClusterRef, EngineInfo, FoundCluster, Known, Unread, hookimpl
+from hasteward.config import file
+from hasteward.domain.prefix import host_name
+from hasteward.hookspecs import ENGINE_GROUP
+from hasteward.testing import ToyEngine
+
+BOX = ClusterRef("toy", "db", "box")
+TABLES = """
+[clusters.shop]
+engine = "toy"
+namespace = "db"
+cluster = "box"
+context = "production"
+
+[clusters.box]
+engine = "toy"
+namespace = "db"
+context = "production"
+
+[clusters.wiki]
+engine = "toy"
+via = "ssh admin@DB1.example.org"
+
+[repositories.far]
+backups_path = "/far"
+
+[repositories.near]
+backups_path = "/near"
+
+[jobs.backup]
+clusters = ["shop"]
+repositories = ["near"]
+"""
+
+
+@pytest.fixture
+def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, clean_environment: None) -> Path:
+    path = tmp_path / "config.toml"
+    path.write_text(TABLES)
+    monkeypatch.setenv("HASTEWARD_CONFIG", str(path))
+    return path
+
+
+def settings(cli: Any, *flags: str) -> dict[str, Any]:
+    return {one["name"]: one["value"] for one in cli("config", "show", *flags, "-o", "json").data["settings"]}
+
+
+def test_a_name_is_all_that_a_command_needs(cli: Any, config: Path, tmp_path: Path) -> None:
+    commands = [("backup",), ("restore", "--yes"), ("export", "-o", str(tmp_path / "out")), ("triage",)]
+
+    assert [one for one in commands if cli(*one, "-c", "shop").code] == []
+    assert len(cli("get", "backups", "-c", "shop", "--output", "json").data["backups"]) >= 1
+    assert {one.location for one in cli.asked} == {"/near"}
+    assert {one.context for one in cli.accesses} == {"production"}
+    assert (
+        f"note: the cluster is [clusters.shop] of {config}" in cli("restore", "-c", "shop", "--dry-run").out
+    )
+
+
+def test_without_a_job_for_it_the_first_repository_is_meant(cli: Any, config: Path) -> None:
+    assert (cli("backup", "-c", "box").code, cli("backup", "-c", "box", "--backups-path", "/usb").code) == (
+        0,
+        0,
+    )
+    assert [one.location for one in cli.asked] == ["/far", "/usb"]
+
+
+def test_the_context_of_the_cluster_does_not_lead_to_the_secret_of_the_repository(
+    cli: Any, config: Path
+) -> None:
+    cli("backup", "-c", "shop")
+
+    assert cli.asked[0].access.context == ""
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [("-e", "other"), ("-n", "staging"), ("--context", "staging"), ("--via", ""), ("--kubeconfig", "/k")],
+)
+def test_a_flag_that_differs_means_another_cluster(cli: Any, config: Path, flags: tuple[str, str]) -> None:
+    done = cli("config", "show", "-c", "box", *flags, "--output", "json")
+
+    assert [one["name"] for one in done.data["settings"] if one["origin"] == "table"] == []
+    assert [one["code"] for one in done.envelope["warnings"]] == ["config.table_ignored"]
+
+
+def test_so_does_a_variable(cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HASTEWARD_NAMESPACE", "staging")
+
+    assert settings(cli, "-c", "box")["context"] is None
+
+
+def test_flags_that_agree_keep_the_table(cli: Any, config: Path) -> None:
+    assert settings(cli, "-c", "box", "-e", "TOY", "-n", "db")["context"] == "production"
+    assert settings(cli, "-c", "wiki", "-e", "toy", "-n", "db1")["via"] == "ssh admin@DB1.example.org"
+
+
+def test_a_cluster_that_is_given_in_full_is_never_renamed_by_a_table(cli: Any, config: Path) -> None:
+    assert settings(cli, "-c", "shop")["cluster"] == "box"
+    assert settings(cli, "-c", "shop", "-e", "toy", "-n", "db")["cluster"] == "shop"
+
+
+def test_a_command_on_the_repository_selects_the_backups_of_that_host_only(cli: Any, config: Path) -> None:
+    cli.machine.add(ClusterRef("toy", "db", "wiki"))
+    assert cli("backup", "-e", "toy", "-n", "db", "-c", "wiki", "--backups-path", "/far").code == 0
+
+    assert cli("get", "backups", "-c", "wiki", "--output", "json").data["backups"] == []
+
+
+@pytest.mark.parametrize(
+    ("prefix", "name"),
+    [
+        ("", "web-1"),
+        ("docker exec -i shop", "web-1"),
+        ("ssh -p 2222 admin@DB1.example.org docker exec -i shop", "db1"),
+        ("ssh ssh://admin@db_2:2222", "db-2"),
+        ("ssh 192.0.2.7", "192-0-2-7"),
+        ("ssh 2001:db8::7", "2001-db8-7"),
+        (f"ssh {'a' * 62}-b", "a" * 62),
+    ],
+)
+def test_without_kubernetes_the_namespace_is_the_name_of_the_host(prefix: str, name: str) -> None:
+    assert host_name(prefix.split(), "Web-1.example.org") == name
+
+
+def test_doctor_checks_the_clusters_of_plain_servers_without_kubernetes(cli: Any) -> None:
+    cli.toy.checked = (Check("database", "it answers"),)
+
+    checks = cli("doctor", "-e", "toy", "-c", "box", "--via", "", "--output", "json").data["checks"]
+
+    assert cli.connected == 0
+    assert {one["cluster"]["namespace"] for one in checks if one["cluster"]} == {
+        host_name((), platform.node())
+    }
+
+
+def test_the_file_of_the_machine_is_read_where_there_is_no_other(
+    cli: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(file, "SYSTEM_FILE", tmp_path / "etc.toml")
+    assert settings(cli)["engine"] is None
+    file.SYSTEM_FILE.write_text('engine = "of-the-machine"\n')
+    assert settings(cli)["engine"] == "of-the-machine"
+
+    own = tmp_path / "home" / ".config" / "hasteward" / "config.toml"
+    own.parent.mkdir(parents=True)
+    own.write_text("")
+    assert settings(cli)["engine"] is None
+
+
+class Second(ToyEngine):
+    @hookimpl
+    def info(self) -> EngineInfo:
+        return replace(super().info(), name="second")
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "refusal"),
+    [
+        (True, Known((), "a list"), ""),
+        (False, Known((), "a list"), "no engine lists a cluster 'box' in namespace db"),
+        (True, Unread("a timeout"), "the clusters of second cannot be listed: a timeout"),
+        (True, Known((FoundCluster(replace(BOX, engine="second")),), "a list"), "second and toy each have"),
+    ],
+)
+def test_the_engine_is_found_if_all_lists_were_read_and_one_has_the_cluster(
+    cli: Any, own: bool, other: Any, refusal: str
+) -> None:
+    second = Second()
+    cli.toy.clusters, second.clusters = Known((FoundCluster(BOX),) if own else (), "a list"), other
+    cli.entries.append(Entry("second", ENGINE_GROUP, second))
+
+    done = cli("triage", "-c", "box", "-n", "db")
+
+    assert (done.code, refusal in done.err) == (3 if refusal else 0, True)
+    assert refusal or "db/box (toy): healthy" in done.out
