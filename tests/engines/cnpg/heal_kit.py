@@ -90,7 +90,9 @@ class Truth:
     crashing: set[str] = field(default_factory=set)
     #: servers that run and answer nobody: no fence stops them, a new pod does
     hanging: set[str] = field(default_factory=set)
-    #: further fields in the status of a pod, as long as its server hangs
+    #: those that crash or hang in a new pod too
+    stubborn: set[str] = field(default_factory=set)
+    #: further fields in the status of a pod, as long as its server crashes or hangs
     more_status: dict[str, Json] = field(default_factory=dict)
     free: int = 4 * 1024 * 1024
     rewinds: bool = True
@@ -169,8 +171,8 @@ class Truth:
         if all(self.serves(api, name) for name in members):
             for name in self.volumes:
                 if (PODS.title, "db", name) not in api.objects:
-                    self.crashing.discard(name)
-                    self.hanging.discard(name)
+                    self.crashing -= {name} - self.stubborn
+                    self.hanging -= {name} - self.stubborn
                     self._pod(api, name)
 
     def _status(self, api: FakeKubernetes, name: str) -> Json:
@@ -180,7 +182,7 @@ class Truth:
         state: Json = {"waiting": {"reason": "CrashLoopBackOff"}} if looping else {"running": {}}
         ready = self.serves(api, name)
         row = {"name": "postgres", "ready": ready, "restartCount": 4 if looping else 0, "state": state}
-        more = self.more_status.get(name, {}) if name in self.hanging else {}
+        more = self.more_status.get(name, {}) if name in self.crashing | self.hanging else {}
         return {"phase": "Running", "podIP": f"10.0.0.{name[-1]}", "containerStatuses": [row], **more}
 
     def serves(self, api: FakeKubernetes, name: str) -> bool:

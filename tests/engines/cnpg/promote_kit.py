@@ -209,11 +209,18 @@ def _apart(truth: Truth) -> None:
     truth.volumes["pg-3"]["pgdata"] = DIVERGED
 
 
+def _named_down(truth: Truth) -> None:
+    """As above, but the container of pg-1, which the Cluster names, crashes."""
+    _apart(truth)
+    truth.crashing.add("pg-1")
+
+
 STATES: dict[str, Callable[[Truth], None]] = {
     "ahead": _ahead,
     "stopped": _stopped,
     "cut off": _cut_off,
     "diverged": _apart,
+    "named, but down": _named_down,
 }
 
 

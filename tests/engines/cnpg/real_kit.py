@@ -187,12 +187,19 @@ def everything_is_well(lab: Lab, ledger: list[int], primary: str = "pg-1") -> No
         assert files(lab, member) == ""
 
 
-def _returns(lab: Lab, over: threading.Event) -> None:
-    """The network heals and the operator comes back: when the treatment has begun, and it may do so."""
+def _returns(lab: Lab, over: threading.Event, *, after_helper: bool) -> None:
+    """The network heals and the operator comes back: when the treatment has begun, and it may do so.
+
+    `after_helper`: once the member's pod is gone. Until then a former primary rewinds itself, even if fenced.
+    """
     while not over.is_set():
         journal = [row for row in lab.get("configmaps") if row["metadata"]["name"] == "hasteward-cnpg-pg"]
         annotations = lab.cluster_object()["metadata"].get("annotations") or {}
-        if journal and ('"kind": "pause"' not in journal[0]["data"]["journal"] or annotations.get(PAUSE)):
+        acts = journal[0]["data"]["journal"] if journal else ""
+        if after_helper and '"kind": "helper"' in acts:
+            if any(row["metadata"]["name"].startswith("hasteward-heal-") for row in lab.get("pods")):
+                break
+        elif acts and ('"kind": "pause"' not in acts or annotations.get(PAUSE)):
             break
         time.sleep(0.1)
     lab.chaos.heal()
@@ -200,9 +207,9 @@ def _returns(lab: Lab, over: threading.Event) -> None:
 
 
 @contextmanager
-def returning(lab: Lab) -> Iterator[None]:
+def returning(lab: Lab, *, after_helper: bool = False) -> Iterator[None]:
     over = threading.Event()
-    back = threading.Thread(target=_returns, args=(lab, over))
+    back = threading.Thread(target=_returns, args=(lab, over), kwargs={"after_helper": after_helper})
     back.start()
     try:
         yield

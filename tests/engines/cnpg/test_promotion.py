@@ -12,12 +12,14 @@ from types import MappingProxyType
 
 import promote_kit
 import pytest
+from evidence_kit import UP, cluster_of, primary_at
 from heal_kit import PRIMARY, WithADump
 from promote_kit import STALE
 
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
+from hasteward.domain.reading import Known
 from hasteward.domain.repair import RepairRequest
 from hasteward.plugins import Engine
 from hasteward.repair.unfinished import with_unfinished_repair
@@ -25,6 +27,8 @@ from hasteward.testing import HEALTHY
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.faults import FailNth, Killed, KillNth
 from hasteward.testing.reporter import Approval
+from hasteward_cnpg.analyse.promotion import highest_timeline
+from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence
 
 PROMOTE = RepairRequest(promote=3)
 
@@ -68,6 +72,15 @@ def test_the_members_follow_whose_data_was_chosen_and_no_commit_is_lost(state: s
     # no member knows a timeline above 3, but the archive has one that nobody remembers
     assert data.timeline == 5
     assert truth.ran.index("tar") < truth.ran.index("branch") < truth.ran.index("rewind")
+
+
+def test_a_primary_that_accepts_writes_is_not_stopped_to_be_promoted(engine: Engine) -> None:
+    world = promote_kit.make("diverged")[1]
+
+    with pytest.raises(Refused, match="pg-1 is the primary and accepts writes"):
+        world.repair(engine, RepairRequest(promote=1, force=True))
+
+    assert world.approval.plans == []
 
 
 def test_whoever_is_given_up_is_captured_with_what_was_written_until_its_server_stopped(
@@ -164,6 +177,7 @@ STRIDE = 23
     [
         ("stopped", FailNth),
         ("cut off", KillNth),
+        ("named, but down", KillNth),
         *(pytest.param("diverged", fault, marks=pytest.mark.long) for fault in (FailNth, KillNth)),
     ],
 )
@@ -172,7 +186,8 @@ def test_a_former_primary_keeps_its_commits_wherever_its_promotion_ends(
 ) -> None:
     """Its operator would rewind it as soon as its pod is recreated; what remains is a fence."""
     content = promote_kit.make(state)[0].content()
-    request = replace(PROMOTE, force=state == "diverged")
+    number = 1 if state == "named, but down" else 3
+    request = RepairRequest(promote=number, force=state not in {"stopped", "cut off"})
     for nth in itertools.count(1, STRIDE):
         truth, world = promote_kit.make(state)
         world.on_call = struck = fault(nth)
@@ -185,7 +200,7 @@ def test_a_former_primary_keeps_its_commits_wherever_its_promotion_ends(
             world.undo(engine)
         assert truth.content() == content, struck.struck
         world.repair(engine, request)
-        assert (truth.named(), truth.content()) == ("pg-3", content), struck.struck
+        assert (truth.named(), truth.content()) == (f"pg-{number}", content), struck.struck
         assert world.triage(engine).healthy, struck.struck
         assert (world.unfinished, world.helpers) == (False, []), struck.struck
     assert nth > 5 * STRIDE
@@ -221,3 +236,10 @@ def test_the_plan_says_how_far_the_archive_was_checked_for_the_new_timeline(
 
     (step,) = [one.text for one in world.approval.plans[-1].steps if "start timeline" in one.text]
     assert step.partition("start timeline ")[2] == told
+
+
+def test_the_timeline_of_a_server_that_has_lost_its_history_is_not_started_again() -> None:
+    server = replace(primary_at(Lsn(9)), timeline=2, ancestors=None)
+    member = MemberEvidence("pg-1", named=True, pod=Known(UP, "pods"), server=Known(server, "psql"))
+
+    assert highest_timeline(Evidence(Known(cluster_of("pg-1"), "api"), Known(1, "api"), (member,))) == 2

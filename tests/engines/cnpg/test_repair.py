@@ -345,6 +345,15 @@ def test_what_others_write_into_the_annotation_meanwhile_stays() -> None:
     assert json.loads(truth.annotations(world.kubernetes)[FENCED_INSTANCES]) == ["pg-8", "pg-9"]
 
 
+def test_it_is_said_if_the_operator_has_rewound_a_branch_before_it_was_stopped() -> None:
+    truth, world = make("diverged")
+    truth.on_stop = lambda t: t.volumes["pg-3"].update(pgdata=REPLICA)
+
+    repair(world, instance=3, force=True, discard_branch=3)
+
+    assert world.reporter.warnings() == ["escrow.none", "heal.branch_gone"]
+
+
 def test_a_branch_that_is_given_up_by_name_is_overwritten_without_a_capture() -> None:
     truth, world = make("diverged")
 

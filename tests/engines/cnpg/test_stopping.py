@@ -14,19 +14,28 @@ from evidence_kit import UP, cluster_of, primary_at
 from heal_kit import BEHIND, DIVERGED, make
 
 from hasteward import testing
-from hasteward.domain.errors import HastewardError
+from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
-from hasteward.domain.report import Authority, TriageReport
+from hasteward.domain.report import Authority, Remediation, TriageReport
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
+from hasteward.repair.advice import advised
 from hasteward.repair.run import repair, undo
-from hasteward.repair.stopped import triage
+from hasteward.repair.stopped import triage, with_hanging
 from hasteward.testing.faults import FailNth, Killed, KillNth
 from hasteward_cnpg.analyse.members import readable_when_stopped
 from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import ClaimState, ClusterFacts, ContainerState, Evidence, Lsn, MemberEvidence
+from hasteward_cnpg.evidence import (
+    ClaimState,
+    ClusterFacts,
+    ContainerState,
+    Evidence,
+    Lsn,
+    MemberEvidence,
+    Trouble,
+)
 from hasteward_cnpg.plugin import plugin
 
 HOOKS = frozenset({"triage", "plan", "plan_stop", "heal"})
@@ -92,12 +101,7 @@ def test_a_repair_goes_on_with_what_it_has_read() -> None:
 
 def test_a_server_that_was_never_ready_is_stopped_after_the_heal_timeout_as_triage_advises() -> None:
     truth, world = make("hanging")
-    since = (world.clock.now() - timedelta(seconds=120)).isoformat()
-    never = {
-        "startTime": since,
-        "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": since}],
-    }
-    truth.more_status["pg-3"] = never
+    truth.more_status["pg-3"] = never_ready(world)
     truth.tick(world.kubernetes)
     context = world.context()
     context = replace(context, tuning=replace(context.tuning, heal_seconds=60))
@@ -106,6 +110,83 @@ def test_a_server_that_was_never_ready_is_stopped_after_the_heal_timeout_as_tria
     triage(ENGINE, replace(context, depth=Depth.STOP), world.cluster)
 
     assert "delete pods pg-3" in changes(world)
+
+
+def never_ready(world: testing.World) -> dict[str, Any]:
+    """The status of a pod that was created two minutes ago."""
+    since = (world.clock.now() - timedelta(seconds=120)).isoformat()
+    unready = {"type": "Ready", "status": "False", "lastTransitionTime": since}
+    return {"startTime": since, "conditions": [unready]}
+
+
+def test_if_it_hangs_again_a_person_may_decide_to_overwrite_it() -> None:
+    truth, world = make("hanging")
+    truth.stubborn.add("pg-3")
+
+    found = advised(ENGINE, replace(world.context(), depth=Depth.STOP), look(world))
+
+    (remedy,) = filter(None, (one.remedy for one in found.diagnoses))
+    assert "(captured first): hasteward repair -e cnpg -c pg -n db -i 3 --force --deep=stop" in remedy
+
+
+def test_force_stops_it_in_a_new_pod_too_but_never_overwrites_it_without_a_capture() -> None:
+    truth, world = make("hanging")
+    truth.stubborn.add("pg-3")
+    truth.more_status["pg-3"] = never_ready(world)
+    truth.tick(world.kubernetes)
+    context = replace(world.context(), depth=Depth.STOP)
+
+    with pytest.raises(Refused, match="nothing is overwritten without a capture"):
+        repair(ENGINE, context, world.cluster, None, RepairRequest(3, force=True, escrow=False))
+
+
+@pytest.mark.parametrize(
+    ("then", "now"),
+    [
+        pytest.param({"authority": Authority.UNDETERMINABLE}, {}, id="a read failed"),
+        pytest.param({"authority": Authority.LEADER_NOT_PRIMARY}, {}, id="it has the latest data"),
+        pytest.param({}, {"primaries": ("pg-2",)}, id="the primary has changed"),
+        pytest.param({}, {"donors": ("pg-1",)}, id="another member has gone down"),
+    ],
+)
+def test_nobody_may_decide_if_more_is_unknown(then: dict[str, Any], now: dict[str, Any]) -> None:
+    again = look(make("hanging")[1], Depth.DEEP)
+    read = replace(again, authority=Authority.PROVABLE)
+
+    assert with_hanging(again, read, {"pg-3"}).illegible == ("pg-3",)
+    assert with_hanging(replace(again, **now), replace(read, **then), {"pg-3"}).illegible == ()
+
+
+def test_a_restart_that_ends_in_a_crash_loop_is_not_waited_for() -> None:
+    truth, world = make("down")
+    truth.stubborn.add("pg-3")
+
+    def once_restarted(_call: str) -> None:
+        if "delete pods pg-3" in world.kubernetes.writes:
+            truth.more_status.setdefault("pg-3", never_ready(world))
+
+    world.on_call = once_restarted
+    started = world.clock.monotonic()
+
+    result = repair(ENGINE, world.context(), world.cluster, None, RepairRequest(escrow=False))
+
+    assert result.after is not None
+    assert [one.remediation for one in result.treated] == [Remediation.RESTART]
+    assert "cnpg-restart-in-vain" in [one.id for one in result.after.diagnoses]
+    assert world.clock.monotonic() - started < world.context().tuning.heal_seconds
+
+
+def test_without_a_primary_no_advice_leads_to_a_repair_or_back_to_triage() -> None:
+    truth, world = make("down")
+    truth.crashing |= {"pg-1", "pg-2"}
+    truth.tick(world.kubernetes)
+    describe = "kubectl describe pod pg-{} -n db".format
+
+    assert {one.remedy for one in look(world, Depth.PLAIN).diagnoses} == {STOP.removesuffix("=stop")}
+    assert {one.remedy for one in look(world, Depth.DEEP).diagnoses} == set(map(describe, (1, 2, 3)))
+    with pytest.raises(Refused) as refused:
+        repair(ENGINE, world.context(), world.cluster, None, RepairRequest(escrow=False))
+    assert refused.value.hint == describe(1)
 
 
 def test_the_primary_is_never_stopped() -> None:
@@ -200,6 +281,12 @@ def test_who_must_not_be_stopped_is_not(member: MemberEvidence, cluster: dict[st
 def test_one_that_was_to_start_long_ago_may_be_stopped() -> None:
     late = third(pod=Known(replace(HUNG, fresh=True, unready=601.0), "pods"))
     assert [one.name for one in readable_when_stopped(evidence(late))] == ["pg-3"]
+
+
+def test_one_whose_log_says_why_it_does_not_start_may_be_stopped_at_once() -> None:
+    pod = Known(replace(HUNG, fresh=True, unready=40.0), "pods")
+    stuck = third(pod=pod, troubles=frozenset({Trouble.WAL_REMOVED}))
+    assert [one.name for one in readable_when_stopped(evidence(stuck))] == ["pg-3"]
 
 
 def test_of_a_cluster_that_was_not_read_nobody_is_stopped() -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from real_kit import SETTLES_WITHIN, returning
 
+from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.scenarios.patient import patient_of
@@ -28,6 +29,10 @@ SPLIT = {
     "stopped-primary-ahead",
     "two-promoted-to-one-timeline",
 }
+#: containers that only the lab holds down, and no repair replaces: a kubelet would start them
+LIFTED = {"all-members-down": ("pg-1",)}
+#: who has been promoted by hand; the operator would fail over to this member or another one, by chance
+PROMOTED = {"missing-history-file": "pg-2"}
 #: with probes ten times as fast, a busy machine gets its servers killed
 TIME_SCALE = 0.4
 
@@ -42,14 +47,26 @@ def unhurried(scenario: Scenario) -> Scenario:
     return scenario.model_copy(update={"time_scale": TIME_SCALE, "steps": steps})
 
 
+def update_status(lab: Lab, scenario: Scenario) -> None:
+    """No repair begins while the status calls a member healthy that is down, and any may still go down."""
+    status: dict[str, object] = {"instancesStatus": {"healthy": []}}
+    if primary := PROMOTED.get(scenario.name):
+        status |= {"currentPrimary": primary, "targetPrimary": primary}
+    lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": status})
+
+
 @contextlib.contextmanager
 def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
     """The scenario, once the network, the nodes and the operator work again: no command mends those."""
     with patient_of(unhurried(scenario), folder) as (lab, patient), contextlib.ExitStack() as stack:
         lab.clear_faults()
+        if scenario.name in SPLIT | PROMOTED.keys():
+            update_status(lab, scenario)
         if scenario.name in SPLIT:
-            stack.enter_context(returning(lab))
+            stack.enter_context(returning(lab, after_helper=True))
         else:
+            for member in LIFTED.get(scenario.name, ()):
+                lab.start(member)
             lab.chaos.heal()
             lab.operator_up()
         patient.hasteward.patience = 900

@@ -147,7 +147,8 @@ class TriageReport:
     `illegible` are stopped members whose files could be read, but do not tell how their data relates to that
     of the others. It is set only if the verdict is undeterminable for no other reason: a read that failed is
     not illegible. Then a person may decide with ``--force``, and the files are captured first. All that
-    the report says of the other members holds as if the illegible ones did not exist.
+    the report says of the other members holds as if the illegible ones did not exist. After
+    ``--deep=stop``, core adds the members that were read then, and hang again.
     """
 
     cluster: ClusterRef

@@ -8,7 +8,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.report import TriageReport
 from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext
+from hasteward.ports.context import Depth, EngineContext
 from hasteward.repair.choices import offered
 from hasteward.repair.decision import Choice, Refusal
 
@@ -21,6 +21,8 @@ def feasible(engine: Engine, context: EngineContext, report: TriageReport, refus
         return refusal
     objections = [_objection(engine, context, report, one) for one in refusal.choices]
     left = tuple(one for one, why in zip(refusal.choices, objections, strict=True) if why is None)
+    if context.depth is Depth.STOP:  # the choice may rest on what only a stop shows
+        left = tuple(replace(one, command=f"{one.command} --deep=stop") for one in left)
     first = objections[0]
     if left or first is None:
         barred = [

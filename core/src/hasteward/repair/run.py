@@ -59,6 +59,7 @@ from hasteward.repair.stopped import (
     plan_harmless_stop,
     plan_stop,
     releases,
+    with_hanging,
 )
 
 #: how long a run waits for members that it has started or disconnected itself
@@ -176,7 +177,9 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
         return bool(quietly.treatments)
 
     before = _triage_started(run, harmless) if settled else _triage(run)
-    plan = (plan_stop if asked else plan_harmless_stop)(run.engine, context, run.cluster, before)
+    # after an earlier stop, a server that hangs again seems to be starting; --force does not wait for it
+    hasty = replace(context, tuning=replace(context.tuning, heal_seconds=0)) if run.request.force else context
+    plan = (plan_stop if asked else plan_harmless_stop)(run.engine, hasty, run.cluster, before)
     if not plan.treatments:
         return _plan_and_run(run, None, seen=before)
     try_needs(context, run.cluster, plan)
@@ -190,7 +193,7 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
         if result is not None:
             return result
     run.under(context)
-    return _plan_and_run(run, None, seen=_triage_started(run))
+    return _plan_and_run(run, None, seen=with_hanging(_triage_started(run), held.report, held.members))
 
 
 def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless: bool) -> RepairResult | None:
@@ -225,7 +228,7 @@ def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless:
 
 def _with_stop(hint: str, *, harmless: bool) -> str:
     """The command, for members that can be read only while they are stopped."""
-    if "hasteward " not in hint or (harmless and "hasteward repair " in hint):
+    if "hasteward " not in hint or hint.endswith("--deep=stop") or (harmless and "hasteward repair " in hint):
         return hint
     return f"{hint.removesuffix(' --deep')} --deep=stop"
 

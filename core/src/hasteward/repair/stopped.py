@@ -5,7 +5,7 @@ started again.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from hasteward.domain.cluster import ClusterRef
@@ -13,7 +13,7 @@ from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
-from hasteward.domain.report import Authority, TriageReport
+from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.kit.journal import StoredJournal, start
 from hasteward.operations.leased import leased_on_approval
 from hasteward.operations.triage import triage_once, triage_started
@@ -56,9 +56,27 @@ def triage_stopped(
         run.under(leased_on_approval(context, cluster, stack))
         if not run.context.approve(describe_stop(cluster, plan)):
             return OfflineTriage(before, agreed=False)
-        with members_stopped(run, plan):
+        with members_stopped(run, plan) as held:
             pass
-    return OfflineTriage(triage_started(engine, context, cluster))
+    return OfflineTriage(with_hanging(triage_started(engine, context, cluster), held.report, held.members))
+
+
+def with_hanging(now: TriageReport, then: TriageReport, stopped: Collection[str]) -> TriageReport:
+    """`now`, in which the members that were `stopped` and hang again are illegible, if nothing else was
+    unknown `then`, during the stop. Another stop would end the same way, so a person may decide.
+    """
+    hanging = [one.member for one in now.assessments if one.member in stopped and one.health is Health.DOWN]
+    unread = now.authority is Authority.UNDETERMINABLE and not now.illegible
+    read = bool(then.illegible) or then.authority in {Authority.PROVABLE, Authority.DIVERGED}
+    unchanged = now.primaries == then.primaries and set(then.donors) <= set(now.donors)
+    if not (hanging and unread and read and now.primaries and unchanged):
+        return now
+    return replace(
+        now,
+        illegible=tuple(dict.fromkeys((*then.illegible, *hanging))),
+        newest=tuple(name for name in then.newest if name not in hanging),
+        diagnoses=tuple(replace(one, remedy="") if one.member in hanging else one for one in now.diagnoses),
+    )
 
 
 def plan_harmless_stop(
@@ -128,6 +146,11 @@ class Stopped:
     journal: StoredJournal
     report: TriageReport
     continued: bool = False
+
+    @property
+    def members(self) -> set[str]:
+        """Their names."""
+        return {record.target.member for record in self.journal.records}
 
 
 @contextlib.contextmanager

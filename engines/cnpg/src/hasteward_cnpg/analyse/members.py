@@ -109,7 +109,7 @@ def _runs_unread(member: MemberEvidence, patience: float) -> bool:
     if not failed(member.position) or not isinstance(member.pod, Known):
         return False
     pod = member.pod.value
-    starting = pod.fresh and (pod.unready is None or pod.unready <= patience)
+    starting = pod.fresh and not member.troubles and (pod.unready is None or pod.unready <= patience)
     bound = isinstance(member.claim, Known) and member.claim.value is ClaimState.BOUND
     runs = pod.container is ContainerState.RUNNING and not pod.serving and not pod.terminating
     return runs and not starting and bound

@@ -36,6 +36,12 @@ def _not_captured(verdict: Verdict, member: str, captures: Collection[str]) -> s
     return lost and f"{lost} may have commits that would be lost: {verdict.reason}"
 
 
+def highest_timeline(evidence: Evidence) -> int:
+    """Of all members. A server knows its timeline even if it has lost the history, and so its position."""
+    readings = [reading for member in evidence.members for reading in (member.position, member.server)]
+    return max((one.value.timeline for one in readings if isinstance(one, Known)), default=1)
+
+
 def rewind_point(evidence: Evidence, member: MemberEvidence, promoted: MemberEvidence) -> Lsn | None:
     """Their fork, if the two are proven to have the same WAL up to it, and to still have what follows.
 

@@ -16,6 +16,7 @@ from hasteward_cnpg.evidence import (
     ClusterFacts,
     ContainerState,
     MemberEvidence,
+    PodFacts,
     ServerFacts,
     Trouble,
 )
@@ -266,12 +267,18 @@ def restart_useless(member: MemberEvidence, patience: float) -> str:
     if not isinstance(member.pod, Known) or not member.pod.value.fresh or member.troubles:
         return ""
     pod = member.pod.value
-    if pod.restarts >= _USELESS_RESTARTS:
-        last = f" (the last one ended with {pod.last})" if pod.last else ""
-        return f"its pod was never ready, and its container started {pod.restarts + 1} times{last}"
-    if pod.unready is not None and pod.unready > patience:
-        return f"its pod was not ready for {pod.unready:.0f} s, for no known reason"
-    return ""
+    late = pod.unready is not None and pod.unready > patience
+    return crash_loop(pod) or (
+        f"its pod was not ready for {pod.unready:.0f} s, for no known reason" if late else ""
+    )
+
+
+def crash_loop(pod: PodFacts) -> str:
+    """Evidence that the server in a new pod ends at every start; "" if there is none yet."""
+    if not pod.fresh or pod.restarts < _USELESS_RESTARTS:
+        return ""
+    last = f" (the last one ended with {pod.last})" if pod.last else ""
+    return f"its pod was never ready, and its container started {pod.restarts + 1} times{last}"
 
 
 def _wal_missing(member: MemberEvidence) -> str:

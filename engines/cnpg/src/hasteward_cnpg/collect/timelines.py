@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, EngineContext, Known, RunFailed, capture
+from hasteward_cnpg.analyse.promotion import highest_timeline
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.facts.timeline import PROBE, NextTimeline
@@ -19,9 +20,7 @@ def next_timeline(context: EngineContext, cluster: ClusterRef, evidence: Evidenc
     operators since 1.28 hide newer timelines from replicas. If no server runs, the archive is not asked; if
     restore_command fails, the file counts as missing. Raises RunFailed if the probe itself fails.
     """
-    positions = [member.position for member in evidence.members]
-    known = [position.value.timeline for position in positions if isinstance(position, Known)]
-    first = max(known, default=1) + 1
+    first = highest_timeline(evidence) + 1
     running = [member for member in evidence.members if isinstance(member.server, Known)]
     running.sort(key=lambda member: not member.writes)
     if not running:

@@ -13,6 +13,7 @@ from hasteward import (
     Forbidden,
     Health,
     Known,
+    Remediation,
     Severity,
     TriageReport,
     Unread,
@@ -127,9 +128,7 @@ def _of_member(
     if recovering:
         yield _recovering(cluster, member, recovering)
         return
-    heal = commands.repair_for(cluster, analysis.authority, assessed)
-    if member.name in analysis.illegible:
-        heal = commands.repair(cluster)
+    heal = _repair(cluster, analysis, assessed)
     primary = evidence.member(analysis.primary)
     reference = primary.server.value if primary is not None and isinstance(primary.server, Known) else None
     yield from log_findings(cluster, member, heal)
@@ -146,6 +145,15 @@ def _of_member(
         yield _fenced(cluster, facts, assessed, rewound_at_start(evidence, analysis.standing, member.name))
     else:
         yield from _state(cluster, evidence, assessed, heal, patience)
+
+
+def _repair(cluster: ClusterRef, analysis: Analysis, assessed: Assessment) -> str:
+    """The repair for a member; "" if none helps. Without a primary, no replica can be repaired."""
+    if assessed.member in analysis.illegible:
+        return commands.repair(cluster)
+    if not analysis.primary and assessed.remediation is not Remediation.RELIEF:
+        return ""
+    return commands.repair_for(cluster, analysis.authority, assessed)
 
 
 def _fenced(
@@ -275,11 +283,11 @@ def _down(
 
 def _read_more(cluster: ClusterRef, evidence: Evidence, name: str) -> str:
     """A repair reads files that a plain triage does not, and can then decide whether it may repair the
-    member.
+    member. Without a primary it may not, so a deep triage reads them.
     """
     member = evidence.member(name)
     if member is not None and isinstance(member.files, Unread) and BY_HELPER in member.files.reason:
-        return commands.repair(cluster)
+        return commands.repair(cluster) if accepting_writes(evidence) else commands.triage(cluster, "--deep")
     if member is not None and isinstance(member.pod, Absent):
         return commands.describe(cluster)
     return commands.describe_pod(cluster, name)

@@ -26,7 +26,7 @@ from hasteward import (
     download,
 )
 from hasteward_cnpg.analyse import Standing
-from hasteward_cnpg.analyse.authority import judge
+from hasteward_cnpg.analyse.authority import CONTAINED, judge
 from hasteward_cnpg.analyse.remedy import may_be_overwritten
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import reread
@@ -180,6 +180,11 @@ class Verify(_VolumeStep):
             if standing is not Standing.UNKNOWN or verdict.illegible:
                 break
             context.clock.sleep(POLL_SECONDS)
+        if standing in CONTAINED and record.preconditions.get("diverged") == "yes":
+            text = f"{act.member} has lost its own commits since the plan was made, so no capture has them"
+            context.reporter.emit(
+                Warned("heal.branch_gone", f"{text}; the operator rewinds a former primary")
+            )
         agreed = record.target.capture or bool(record.target.gives_up)
         blind = record.target.capture and act.member in verdict.illegible
         if may_be_overwritten(

@@ -12,15 +12,16 @@ from hasteward import (
     EngineContext,
     Memo,
     Record,
+    Remediation,
     StepDone,
     Warned,
     end_helper,
     start_helper,
 )
 from hasteward_cnpg.analyse import Standing, analyse
-from hasteward_cnpg.analyse.remedy import is_lost
+from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect import collect, read_cluster
-from hasteward_cnpg.facts.objects import mapping
+from hasteward_cnpg.facts.objects import mapping, parse_pod
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient
 from hasteward_cnpg.resources import UNRECOVERABLE
 
@@ -148,7 +149,7 @@ class Rejoin:
         The operator creates a pod only if all others are ready, so a member may have to wait until another
         one is repaired too.
         """
-        del record, memo
+        del memo
         started = reported = context.clock.monotonic()
         while True:
             why = self._missing(context, act)
@@ -161,6 +162,10 @@ class Rejoin:
                 context.reporter.emit(StepDone("heal", text))
             if waited > PATIENCE_SECONDS and self.client.blocked(context, act.member):
                 return f"the operator does not create pod {act.member} while another member is down"
+            if loop := self._restarted_in_vain(context, record):
+                text = f"the restart of {act.member} has not helped: {loop}"
+                context.reporter.emit(Warned("heal.not_streaming", text))
+                return None
             if waited > context.tuning.heal_seconds:
                 text = (
                     f"{act.member} does not stream after {waited:.0f} s (--heal-timeout): {why}; check again"
@@ -169,6 +174,13 @@ class Rejoin:
                 context.reporter.emit(Warned("heal.not_streaming", text))
                 return None
             context.clock.sleep(POLL_SECONDS)
+
+    def _restarted_in_vain(self, context: EngineContext, record: Record) -> str:
+        """Triage advises the next stronger repair by the same evidence, so more waiting only delays that."""
+        if record.target.remediation is not Remediation.RESTART:
+            return ""
+        body = self.client.pod(context, record.target.member)
+        return "" if body is None else crash_loop(parse_pod(body))
 
     def _missing(self, context: EngineContext, act: Act) -> str:
         if "members" not in act.args:

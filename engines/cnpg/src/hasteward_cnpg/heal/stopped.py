@@ -79,13 +79,13 @@ class Client(ClusterClient):
         return False
 
     def promoted(self, context: EngineContext, record: Record) -> bool:
-        """Whether the Cluster names the member already. Refused if it names neither this one nor the old
-        primary.
+        """Whether the Cluster has come to name the member; a primary that is down may be named from the
+        start. Refused if it names neither this one nor the old primary.
         """
         named = self.check_not_primary(context, record.target.member).current_primary
         if named not in {record.preconditions["old"], record.preconditions["primary"]}:
             raise self.refused("primary_changed", f"{named} has become the primary since the plan was made")
-        return named == record.preconditions["primary"]
+        return named != record.preconditions["old"]
 
 
 def of_member(record: Record, member: str) -> Record:

@@ -27,6 +27,7 @@ from hasteward import (
     Treatment,
     why_not,
 )
+from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.promotion import rewind_point
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClaimState, ContainerState, Evidence, MemberEvidence, Trouble
@@ -64,6 +65,9 @@ class _Promotion(Checked):
         if self._facts.source:
             text = f"{cluster} is a replica cluster of {self._facts.source}, which has the primary"
             raise self._refuse("replica_cluster", text)
+        if target.member == analyse(evidence).primary:
+            text = f"{target.member} is the primary and accepts writes; to keep its data, repair the others"
+            raise self._refuse("is_primary", text, commands.repair(cluster))
         self._inputs = inputs
         self._target = target
         self._timeline = timeline.number

@@ -101,7 +101,7 @@ class _Planner(Checked):
         return member.server.value
 
     def _no_primary(self) -> Refused:
-        """If its volume is full, the hint enlarges it."""
+        """The hint shows why it does not run; if its volume is full, it enlarges it."""
         name = self._facts.current_primary
         named, assessed = self._evidence.member(name), self._analysis.assessment(name)
         why = f" ({assessed.reason})" if assessed is not None and assessed.reason else ""
@@ -109,11 +109,13 @@ class _Planner(Checked):
         enlarge = "\n".join(
             commands.enlarge_stopped(self._cluster, self._facts, field, name) for field in full
         )
+        has_pod = named is not None and isinstance(named.pod, Known)
+        show = commands.describe_pod(self._cluster, name) if has_pod else commands.describe(self._cluster)
         return self._refuse(
             "no_primary",
             f"the primary {name or 'that is named'} does not accept writes{why}, so there is nothing to"
             " clone or stream from",
-            enlarge or f"hasteward triage {self._cluster.flags} --deep",
+            enlarge or show,
         )
 
     # -- one member --------------------------------------------------------------------------------------
@@ -172,6 +174,7 @@ class _Planner(Checked):
             "timeline": str(self._primary.timeline),
             "position": "" if position is None else str(position),
             "follows": "yes" if self._follows(member) else "no",
+            "diverged": "yes" if self._analysis.standing.get(member.name) is Standing.DIVERGED else "no",
         }
 
     def _follows(self, member: MemberEvidence) -> bool:
