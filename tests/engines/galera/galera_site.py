@@ -160,3 +160,14 @@ def broken(scenario: Scenario, folder: Path) -> Iterator[Site]:
         run.reach(lab, scenario)
         with site.tool:
             yield site
+
+
+def old_password(lab: Lab) -> None:
+    """Give root the password of the Secret again, through the socket."""
+    change = "ALTER USER root@'%' IDENTIFIED BY '$MARIADB_ROOT_PASSWORD'"
+    lab.exec("db-0", ["sh", "-c", f'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -uroot -e "{change}"'])
+
+
+def await_applied(lab: Lab) -> None:
+    """Wait until no member has write-sets left to apply."""
+    lab.wait(lambda: all(hand.wsrep(lab, pod)["local_recv_queue"] == "0" for pod in MEMBERS), 400)

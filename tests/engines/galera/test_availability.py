@@ -254,3 +254,12 @@ def test_a_volume_that_was_enlarged_is_not_called_full_for_its_old_log(stage: St
     fill(stage, others_free=GIB // 2, free=GIB // 2, log="No space left on device\n")
 
     assert ids(stage.triage(deep=True)) == ["galera-member-down"]
+
+
+def test_servers_that_no_probe_can_log_in_to_are_an_outage(stage: Stage) -> None:
+    for server in stage.world.servers.values():
+        server.unprobed = True
+
+    assert "root@'%'" in found(stage.triage(), "galera-none-ready").evidence[0]
+    stage.world.servers["db-1"].unprobed = False
+    assert stage.triage().healthy

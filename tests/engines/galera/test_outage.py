@@ -85,7 +85,7 @@ def test_a_recovery_by_the_operator_that_goes_well_is_left_alone(stage: Stage) -
     assert stage.approval.plans == []
     assert result.waiting[0] == "waiting for db-0: mariadb-operator is recovering the cluster"
     assert (
-        found(stage.triage(), "galera-operator-recovery").remedy
+        found(stage.triage(deep=True), "galera-operator-recovery").remedy
         == "kubectl wait mariadb db -n db --for=condition=Ready --timeout=5m"
     )
 
@@ -354,6 +354,7 @@ def test_members_that_only_do_not_reach_each_other_are_waited_for(stage: Stage) 
 
     assert remedies(report) == ["wait"] * 3
     assert found(report, "galera-not-primary").remedy.startswith("kubectl logs db-0")
+    assert "do not reach each other" in found(report, "galera-not-primary").summary
 
 
 def test_one_server_that_runs_without_the_others_is_started_with_them(stage: Stage) -> None:

@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 from galera_real import as_this_user
-from galera_site import MEMBERS, Site, broken
+from galera_site import MEMBERS, Site, await_applied, broken, old_password
 
 from hasteward_lab.conformance.ledger import Ledger
 from hasteward_lab.lab import Lab
@@ -50,15 +50,6 @@ def _sql(pod: str, text: str) -> Callable[[Lab], object]:
     return lambda lab: lab.mariadb(pod, text)
 
 
-def _old_password(lab: Lab) -> None:
-    change = "ALTER USER root@'%' IDENTIFIED BY '$MARIADB_ROOT_PASSWORD'"
-    lab.exec("db-0", ["sh", "-c", f'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -uroot -e "{change}"'])
-
-
-def _applied(lab: Lab) -> None:
-    lab.wait(lambda: all(hand.wsrep(lab, pod)["local_recv_queue"] == "0" for pod in MEMBERS), 400)
-
-
 def _allowed_again(lab: Lab) -> None:
     lab.clear_faults()
     lab.start("db-2")
@@ -78,7 +69,7 @@ ENDS = {
     "disk-full": End("reseed", "galera-disk"),
     "empty-volume-with-flag": STARTED,
     "exec-forbidden": End("permission.missing", lift=_allowed_again),
-    "flow-control-stall": End("wait", "galera-commits-hang", lift=_applied),
+    "flow-control-stall": End("wait", "galera-commits-hang", lift=await_applied),
     "force-left-set": End("wait", "galera-forced-left", lift=lambda lab: lab.start("db-0"), unattended=True),
     "frozen": End(BLIND, lift=lambda lab: lab.kill("db-1")),
     "hangs-on-full-volume": End("reseed", "galera-disk"),
@@ -94,7 +85,7 @@ ENDS = {
     "recovery-deadlock": End("bootstrap", lift=Lab.clear_faults),
     "recovery-job-fails": End("promote", "galera-operator-stuck", ("--promote", "0", "--force")),
     "retention-deletes": End("nothing", "galera-scale-down-deletes"),
-    "root-password-differs": End("nothing", lift=_old_password, unattended=True),
+    "root-password-differs": End("nothing", "galera-none-ready", lift=old_password, unattended=True),
     "same-uuid-split": SPLIT,
     "second-cluster": End("reseed", "galera-second-cluster"),
     "stale-bootstrap-file": End("restart", "galera-stale-bootstrap", by_ist="db-1"),

@@ -9,7 +9,7 @@ from typing import ClassVar
 import galera_start
 import pytest
 from galera_heal import SHOP, WithADump
-from galera_kit import OTHER, U
+from galera_kit import OTHER, U, found
 from galera_start import Dead
 
 from hasteward import testing
@@ -186,7 +186,7 @@ def repair_now(
 @pytest.mark.parametrize("depth", [Depth.PLAIN, Depth.STOP])
 def test_servers_that_wait_for_each_other_are_stopped_read_and_started_in_one_go(depth: Depth) -> None:
     truth, world = galera_start.make("waiting")
-    finding = next(one for one in world.triage(_Addressed().addressed()).diagnoses if one.remedy)
+    finding = found(world.triage(_Addressed().addressed()), "galera-not-primary")
 
     result = repair_now(world, depth=depth)
 
@@ -235,6 +235,27 @@ def test_a_set_that_the_operator_had_just_scaled_to_zero_is_not_scaled_back_once
 
     assert repair_now(world).well
     assert truth.api.writes.count("patch statefulsets db") == 1
+
+
+def test_a_recovery_from_the_wrong_member_is_halted_and_not_waited_out() -> None:
+    """The operator confirms a suspension only after its pass, which would have overwritten the others."""
+    truth, world = galera_start.make("killed")
+    status = truth.api.objects[MARIADBS.title, "db", "db"]["status"]
+    next(row for row in status["conditions"] if row["type"] == "GaleraReady")["status"] = "False"
+    flagged = {"db-2": {"uuid": U, "seqno": 1, "safeToBootstrap": True}}
+    status["galeraRecovery"] = {"state": flagged, "bootstrap": {"pod": "db-2"}}
+    truth.busy, busy_when_down, tick = 20, [], truth.tick
+
+    def watch() -> None:
+        tick()
+        if not truth.has_pod("db-2"):
+            busy_when_down.append(truth.busy > 0)
+
+    truth.tick = watch  # type: ignore[method-assign]
+
+    assert repair_now(world).well
+    assert busy_when_down[0]
+    assert set(truth.rows.values()) == {SHOP | {"pot"}}
 
 
 def test_a_server_that_ends_while_it_is_queried_does_not_count_as_one_that_may_serve() -> None:

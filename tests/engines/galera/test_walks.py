@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from galera_site import await_applied, old_password
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load
@@ -18,46 +19,44 @@ from hasteward_lab.walker import Patient, every_choice
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(1500)]
 
 Change = Callable[[Lab], object]
-#: their cause lies outside the cluster, or passes by itself, so triage gives nothing to run
-NO_COMMAND_HELPS = {
-    "exec-forbidden",
-    "flow-control-stall",
-    "frozen",
-    "partition-each-alone",
-    "root-password-differs",
+#: No command of ours ends their cause: what triage must say of it, and how a person or time ends it.
+OBSTACLES: dict[str, tuple[str, Change]] = {
+    "exec-forbidden": ("pods/exec", Lab.clear_faults),
+    "flow-control-stall": ("commits hang on all members: flow control waits for db-", await_applied),
+    "frozen": ("db-1 is unknown: its container runs, but its server does not", lambda lab: lab.kill("db-1")),
+    "partition-each-alone": ("the members do not reach each other", lambda lab: lab.chaos.heal()),
+    "root-password-differs": ("the probes log in as root@'%' with the password in Secret", old_password),
 }
 #: ends what only the lab does: no kubelet holds a container down, or finds no node for ever
 LIFTED: dict[str, Change] = {
     "aborted-transfer": lambda lab: lab.start("db-2"),
     "disk-full": lambda lab: lab.start("db-2"),
+    "exec-forbidden": lambda lab: lab.start("db-2"),
     "force-left-set": lambda lab: lab.start("db-0"),
     "lost-gcache": lambda lab: lab.start("db-1"),
     "recovery-deadlock": Lab.clear_faults,
     "stale-bootstrap-file": lambda lab: lab.start("db-1"),
 }
-NAMES = sorted({one.name.removeprefix("galera-") for one in load.all_scenarios("galera")} - NO_COMMAND_HELPS)
+NAMES = sorted({one.name.removeprefix("galera-") for one in load.all_scenarios("galera")})
 #: the least number of choices; servers that were killed together may add those of the zero UUID
 CHOICES = {"zero-uuid": 3, "lineage-split": 2, "same-uuid-split": 2}
+#: the operator would start the cluster from db-2, which lacks rows
+WRONG_FLAG = ("stale-safe-flag", "empty-volume-with-flag")
 QUICK = "damaged-after-clean-stop"
 
 
 @contextlib.contextmanager
-def partition_of_one_pod(lab: Lab) -> Iterator[None]:
-    """A partition of db-2 ends with its pod. Sooner, Galera itself would end a split, by an overwrite."""
+def once(holds: Callable[[], bool], act: Callable[[], object]) -> Iterator[None]:
+    """Act in the background as soon as something holds."""
 
-    def uid() -> str:
-        return next(
-            (row["metadata"]["uid"] for row in lab.get("pods") if row["metadata"]["name"] == "db-2"), ""
-        )
-
-    def heal(first: str) -> None:
+    def watch() -> None:
         while not over.wait(0.5):
-            if uid() != first:
-                lab.chaos.heal()
+            if holds():
+                act()
                 return
 
     over = threading.Event()
-    watcher = threading.Thread(target=heal, args=(uid(),))
+    watcher = threading.Thread(target=watch)
     watcher.start()
     try:
         yield
@@ -66,13 +65,40 @@ def partition_of_one_pod(lab: Lab) -> Iterator[None]:
         watcher.join()
 
 
+def partition_of_one_pod(lab: Lab) -> contextlib.AbstractContextManager[None]:
+    """A partition of db-2 ends with its pod. Sooner, Galera itself would end a split, by an overwrite."""
+
+    def uid() -> str:
+        return next(
+            (row["metadata"]["uid"] for row in lab.get("pods") if row["metadata"]["name"] == "db-2"), ""
+        )
+
+    first = uid()
+    return once(lambda: uid() != first, lab.chaos.heal)
+
+
+def time_to_read(lab: Lab) -> contextlib.AbstractContextManager[None]:
+    """The operator needs half a minute to restart db-2 as the source, and a loaded machine as long for a
+    triage. So a new pod of db-2 finds no node until the StatefulSet is scaled down.
+    """
+    lab.add_fault("unschedulable", name="db-2")
+    return once(lambda: not lab.get("statefulsets")[0]["spec"]["replicas"], lab.clear_faults)
+
+
 @contextlib.contextmanager
 def patient(name: str, folder: Path, *changes: Change) -> Iterator[Patient]:
     with patient_of(load.scenario(f"galera-{name}"), folder) as (lab, sick), partition_of_one_pod(lab):
-        for change in (*changes, LIFTED.get(name, id), Lab.operator_up):
-            change(lab)
-        sick.hasteward.patience = 600
-        yield replace(sick, patience=180)
+        if name in OBSTACLES:
+            words, lift = OBSTACLES[name]
+            done = sick.hasteward("triage", *sick.where, "--context", "repair")
+            assert done.returncode, done.stdout
+            assert words in done.stdout + done.stderr
+            lift(lab)
+        with time_to_read(lab) if name in WRONG_FLAG else contextlib.nullcontext():
+            for change in (*changes, LIFTED.get(name, id), Lab.operator_up):
+                change(lab)
+            sick.hasteward.patience = 600
+            yield replace(sick, patience=180)
 
 
 @pytest.mark.parametrize(
@@ -82,6 +108,20 @@ def test_the_advice_leads_to_health(name: str, tmp_path: Path) -> None:
     walks = every_choice(lambda: patient(name, tmp_path))
 
     assert len(walks) >= CHOICES.get(name, 1)
+
+
+def _chooses_wrongly(lab: Lab) -> None:
+    lab.operator_up()
+    lab.wait(lambda: lab.cluster_object()["status"].get("galeraRecovery", {}).get("bootstrap"), 120)
+    assert lab.cluster_object()["status"]["galeraRecovery"]["bootstrap"]["pod"] == "db-2"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", WRONG_FLAG)
+def test_a_recovery_that_has_chosen_the_wrong_member_is_stopped(name: str, tmp_path: Path) -> None:
+    (walk,) = every_choice(lambda: patient(name, tmp_path, _chooses_wrongly))
+
+    assert walk.commands[1].startswith("kubectl scale statefulset db"), walk.transcript
 
 
 def _too_small(lab: Lab) -> None:

@@ -17,6 +17,7 @@ from hasteward_galera.analyse.components import (
     unasked,
 )
 from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
+from hasteward_galera.analyse.hazard import can_halt, hazard_of, unread_flags
 from hasteward_galera.analyse.members import LAG_SETS, assess, cause_of, find_conflict
 from hasteward_galera.analyse.outage import Course, Outage, Recovery, outage_of, threat
 from hasteward_galera.analyse.questions import OpenQuestion, Uncertainty
@@ -41,6 +42,7 @@ __all__ = [
     "Verdict",
     "Work",
     "analyse",
+    "can_halt",
     "cannot_accept_writes",
     "cause_of",
     "choose",
@@ -59,6 +61,7 @@ __all__ = [
     "serves_by_probe",
     "serves_without_history",
     "unasked",
+    "unread_flags",
     "work_of",
     "would_fit",
 ]
@@ -66,11 +69,15 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class Analysis:
-    """The verdict, and the assessment of every member. `outage` is set if no server is Primary."""
+    """The verdict, and the assessment of every member. `outage` is set if no server is Primary.
+
+    `hazard` says why the operator's recovery, which has begun or is about to, may lose data.
+    """
 
     verdict: Verdict
     assessments: tuple[Assessment, ...]
     outage: Outage | None = None
+    hazard: str = ""
 
     @property
     def authority(self) -> Authority:
@@ -93,7 +100,7 @@ def analyse(evidence: Evidence) -> Analysis:
     verdict = judge(evidence)
     conflict, outage = find_conflict(evidence, verdict), outage_of(evidence, verdict)
     assessments = tuple(assess(member, evidence, verdict, conflict, outage) for member in evidence.members)
-    found = Analysis(verdict, assessments, outage)
+    found = Analysis(verdict, assessments, outage, hazard_of(evidence, verdict, down=outage is not None))
     why = threat(evidence) if found.well else ""
     if not why:
         return found

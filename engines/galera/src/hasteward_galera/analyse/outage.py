@@ -1,8 +1,7 @@
 """Judges a cluster without a Primary component: from which member it can be started, and whether
 mariadb-operator can be left to do so. Pure.
 
-The operator's recovery bootstraps the first member with `safe_to_bootstrap`, else the one with the highest
-seqno. It never compares histories, and it waits for every member, whether its pod can run or not.
+The operator's recovery waits for every member, whether its pod can run or not.
 """
 
 from __future__ import annotations
@@ -11,10 +10,11 @@ import math
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Authority, Known
+from hasteward import Known
 from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose
 from hasteward_galera.analyse.components import server_of, serves_by_probe
 from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
+from hasteward_galera.analyse.hazard import reads_states, wrong_start
 from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
@@ -108,7 +108,7 @@ def _stuck(evidence: Evidence) -> str:
     if pending:
         return f"it waits for {listed(pending)}, whose pod cannot be scheduled"
     seconds = facts.conditions["GaleraReady"].seconds
-    if seconds > _STATE_SECONDS and _reads_states(evidence):
+    if seconds > _STATE_SECONDS and reads_states(evidence):
         return f"it has not read grastate.dat of all members in {seconds // 60:.0f} minutes"
     return f"it has been recovering for {seconds // 60:.0f} minutes" if seconds > _PATIENCE_SECONDS else ""
 
@@ -135,35 +135,10 @@ def _does_not_start(member: MemberEvidence) -> bool:
     return stays and server_of(member) is None and bool(member.cause) and not member.found_nobody
 
 
-def _reads_states(evidence: Evidence) -> bool:
-    """Whether the recovery is still at its first step. The operator reports an error there only after five
-    minutes, and then tries for another five, during which it cannot be suspended.
-    """
-    facts, stateful_set = evidence.cluster, evidence.stateful_set
-    scaled_up = isinstance(stateful_set, Known) and stateful_set.value.replicas > 0
-    return scaled_up and len(facts.state) < facts.replicas and not (facts.recovered or facts.bootstrap_pod)
-
-
 def _unsafe(evidence: Evidence, verdict: Verdict) -> str:
-    """Why the member that the operator would start from may lack data; "" if no reason is known."""
-    forced = evidence.cluster.forced_pod
-    if forced and forced not in verdict.newest:
-        return f"it would start from {forced} without a check (forceClusterBootstrapInPod)"
+    """Why the recovery would lose data; "" if no reason is known."""
     if verdict.illegible:
         return (
             f"it would wait for {listed(verdict.illegible)} for ever, or overwrite its files without a copy"
         )
-    if verdict.authority is Authority.DIVERGED:
-        return "it would compare the seqnos of different histories"
-    flagged = next((member.name for member in evidence.members if _is_flagged(evidence, member.name)), "")
-    if not forced and flagged and verdict.newest and flagged not in verdict.newest:
-        return f"it would start from {flagged}, which has safe_to_bootstrap but lacks data"
-    return ""
-
-
-def _is_flagged(evidence: Evidence, name: str) -> bool:
-    """Whether the operator finds the member safe to bootstrap, in its file or in what it noted before."""
-    member, noted = evidence.member(name), evidence.cluster.state.get(name)
-    files = member.files.value if member is not None and isinstance(member.files, Known) else None
-    saved = files.grastate if files is not None else None
-    return (saved is not None and saved.safe) or (noted is not None and noted.safe)
+    return wrong_start(evidence, verdict)

@@ -9,7 +9,7 @@ from hasteward_galera.analyse import Analysis, Choice, analyse, choose, server_o
 from hasteward_galera.diagnose.availability import about_availability
 from hasteward_galera.diagnose.cluster import about_cluster
 from hasteward_galera.diagnose.member import about_member
-from hasteward_galera.diagnose.operator import about_operator
+from hasteward_galera.diagnose.operator import about_hazard, about_operator
 from hasteward_galera.diagnose.outage import about_outage
 from hasteward_galera.evidence import Evidence
 
@@ -61,6 +61,7 @@ def _switchable(evidence: Evidence, synced: list[str]) -> tuple[str, ...]:
 def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tuple[Diagnosis, ...]:
     """All findings, those about the cluster first."""
     found = [
+        *about_hazard(cluster, evidence, analysis),
         *about_availability(cluster, evidence, analysis),
         *about_outage(cluster, evidence, analysis),
         *about_cluster(cluster, evidence, analysis),

@@ -1,11 +1,11 @@
-"""Findings that triage names first, because they are the cause of others: full volumes, and commits that
-hang or are slowed down. Pure.
+"""Findings that triage names first, because they are the cause of others: full volumes, Services without
+endpoints, and commits that hang or are slowed down. Pure.
 """
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Severity
-from hasteward_galera.analyse import LAG_SETS, Analysis, server_of
+from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward_galera.analyse import LAG_SETS, Analysis, server_of, work_of
 from hasteward_galera.diagnose.commands import repair_for, sql_on
 from hasteward_galera.diagnose.space import about_volume
 from hasteward_galera.evidence import Evidence, ServerFacts
@@ -20,12 +20,29 @@ def about_availability(cluster: ClusterRef, evidence: Evidence, analysis: Analys
     volumes = [
         one for member in evidence.members for one in about_volume(cluster, evidence, analysis, member)
     ]
-    return [*volumes, *_stall(cluster, evidence, analysis), *_paused(cluster, evidence)]
+    unready = _none_ready(cluster, evidence, analysis)
+    return [*volumes, *unready, *_stall(cluster, evidence, analysis), *_paused(cluster, evidence)]
 
 
 def is_slow(server: ServerFacts) -> bool:
     """Whether it holds back the others. The paused time alone does not tell: it rises on all members."""
     return server.queue > LAG_SETS or (server.throttling and server.paused > _PAUSED)
+
+
+def _none_ready(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
+    """We log in through the socket and the probes over the network, so only theirs may fail."""
+    ready = any(isinstance(one.pod, Known) and one.pod.value.ready for one in evidence.members)
+    if ready or not analysis.well or work_of(evidence) is not None or evidence.cluster.latched:
+        return []
+    summary = "all servers are Synced, but no pod is ready: the Services lead clients nowhere"
+    words = (
+        f"the probes log in as root@'%' with the password in Secret {evidence.cluster.secret[0]}"
+        if evidence.cluster.secret[0]
+        else "the probes log in as root@'%' without a password",
+        "unless the servers have just started, check that; the operator stops all members if it lasts",
+    )
+    remedy = f"kubectl describe pod {evidence.members[0].name} -n {cluster.namespace}"
+    return [Diagnosis("galera-none-ready", Severity.CRITICAL, summary, words, remedy)]
 
 
 def _paused(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:

@@ -6,7 +6,7 @@ from hasteward import Check, ClusterRef, Known, Severity, Verdict, why_not
 from hasteward_galera.analyse import analyse
 from hasteward_galera.diagnose.cluster import retention
 from hasteward_galera.diagnose.commands import patch_of
-from hasteward_galera.diagnose.operator import about_operator
+from hasteward_galera.diagnose.operator import about_hazard, about_operator
 from hasteward_galera.evidence import Evidence
 
 _BY_SEVERITY = (Severity.CRITICAL, Severity.WARNING, Severity.INFO)
@@ -14,7 +14,8 @@ _BY_SEVERITY = (Severity.CRITICAL, Severity.WARNING, Severity.INFO)
 
 def operator(cluster: ClusterRef, evidence: Evidence) -> Check:
     """Whether the operator would recover the cluster, and is not about to stop it."""
-    found = about_operator(cluster, evidence, analyse(evidence))
+    analysis = analyse(evidence)
+    found = about_hazard(cluster, evidence, analysis) or about_operator(cluster, evidence, analysis)
     if found:
         worst = min(found, key=lambda one: _BY_SEVERITY.index(one.severity))
         return Check.diagnosed("operator", worst)

@@ -18,6 +18,7 @@ from hasteward_galera.analyse import (
     Analysis,
     Standing,
     cause_of,
+    has_no_socket,
     is_full,
     loops_in_transfer,
     server_of,
@@ -113,6 +114,8 @@ def _health(
             return [(finding, Severity.CRITICAL, summary, remedy)]
         case Health.UNDETERMINABLE:
             summary = f"the state of {name} is unknown"
+            if isinstance(member.pod, Known) and server_of(member) is None and not has_no_socket(member):
+                summary += ": its container runs, but its server does not answer"
             split = analysis.authority is Authority.DIVERGED and server_of(member) is not None
             remedy = repair_of(cluster) if split else logs_of(cluster, member.name)
             return [("galera-member-unread", Severity.WARNING, summary, remedy)]

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity
-from hasteward_galera.analyse import Analysis, Course, Work, failed_recovery, server_of, work_of
+from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_recovery, server_of, work_of
 from hasteward_galera.diagnose.commands import patch_of, repair_of, watch
-from hasteward_galera.diagnose.outage import next_command
+from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.resources import CONFIG, CONTAINER
 
@@ -18,10 +18,26 @@ _WORKS = {
 }
 
 
+def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
+    """A recovery that may lose data. It comes first, because a repair takes longer than the operator."""
+    if not analysis.hazard:
+        return []
+    facts = evidence.cluster
+    commands = [] if facts.suspended else [patch_of(cluster, '{"spec":{"suspend":true}}')]
+    words = ("it begins half a minute after the last pod was ready, or once the operator runs again",)
+    if facts.latched:
+        words = ("it has begun, and goes on when suspended: only a member that is stopped keeps its data",)
+        if can_halt(evidence):
+            commands.append(f"kubectl scale statefulset {cluster.name} -n {cluster.namespace} --replicas=0")
+    summary = f"stop the operator's recovery before anything else, or data may be lost: {analysis.hazard}"
+    return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, words, "\n".join(commands))]
+
+
 def about_operator(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """A recovery that is pending or stuck, suspension, and settings that were left on."""
-    work = work_of(evidence)
-    found = _recovery(cluster, evidence, analysis) if work is None else [_at_work(cluster, evidence, work)]
+    work, found = work_of(evidence), []
+    if not analysis.hazard:
+        found = [_at_work(cluster, evidence, work)] if work else _recovery(cluster, evidence, analysis)
     return [*found, *_settings(cluster, evidence, analysis)]
 
 
@@ -66,7 +82,7 @@ def _recovery(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> li
     else:
         # Suspending it now would not end the recovery, only postpone it.
         summary = "the operator is recovering the cluster, which takes some minutes"
-        remedy = watch(cluster)
+        remedy = await_recovery(cluster, evidence)
     return [Diagnosis("galera-operator-recovery", Severity.WARNING, summary, words, remedy)]
 
 

@@ -21,9 +21,10 @@ from hasteward_galera.analyse import (
     Work,
     cannot_accept_writes,
     server_of,
+    unread_flags,
     work_of,
 )
-from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, watch
+from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, triage_of, watch
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.resources import claim_of
 from hasteward_sql.mysql.client import release
@@ -48,6 +49,8 @@ def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
         return [Diagnosis("galera-all-down", Severity.CRITICAL, "no server runs", words, remedy)]
     if any(server_of(member) for member in running.values()):
         summary = "servers run but none is Primary: clients cannot read or write"
+        if outage.partitioned:
+            summary += "; the members do not reach each other, so check the network between their pods"
         return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, words, remedy)]
     words = tuple(
         f"{name}: {why_not(member.server).removeprefix(f'{name}: ')}" for name, member in running.items()
@@ -66,12 +69,18 @@ def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
     if outage is None:
         return repair_of(cluster)
     if outage.recovery.course is Course.UNDER_WAY:
-        return watch(cluster)
+        return await_recovery(cluster, evidence)
     if outage.partitioned:
         return logs_of(cluster, evidence.members[0].name)
     if isinstance(outage.start, Choice) and all(server_of(member) for member in evidence.members):
         return _bootstrap(cluster, evidence, outage.start.member)
     return _repair(cluster, evidence, analysis, outage.start)
+
+
+def await_recovery(cluster: ClusterRef, evidence: Evidence) -> str:
+    """Nobody is told to wait for a recovery before it is known which member that would choose."""
+    unknown = unread_flags(evidence) and not evidence.cluster.creating
+    return triage_of(cluster) if unknown else watch(cluster)
 
 
 def _repair(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: Choice | NoChoice) -> str:

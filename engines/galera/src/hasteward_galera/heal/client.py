@@ -75,9 +75,10 @@ class ClusterClient:
             else:
                 return
 
-    def suspend(self, context: EngineContext, run: str) -> None:
+    def suspend(self, context: EngineContext, run: str, meanwhile: Callable[[], None]) -> None:
         """Suspend the MariaDB for `run`, and wait until the operator has ended what it was doing.
 
+        `meanwhile` is called as long as it has not.
         Refused if somebody else has suspended it: only they know when it may be resumed.
         """
 
@@ -92,23 +93,28 @@ class ClusterClient:
 
         self._change(context, _forget_suspension, _STATUS)
         self._change(context, change)
-        if why := self._await_idle(context):
+        if why := self._await_idle(context, meanwhile):
             raise RunFailed(
                 f"the operator has not confirmed that the MariaDB is suspended: {why}",
                 hint="kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator",
                 code="heal.not_suspended",
             )
 
-    def await_end_of_recovery(self, context: EngineContext) -> None:
+    def await_end_of_recovery(self, context: EngineContext, meanwhile: Callable[[], None]) -> None:
         """Wait for a recovery that goes on although somebody has suspended the MariaDB. An operator that is
         down never confirms that, so the timeout is no error.
         """
         if self.is_latched(context):
-            self._await_idle(context)
+            self._await_idle(context, meanwhile)
 
-    def _await_idle(self, context: EngineContext) -> str:
+    def _await_idle(self, context: EngineContext, meanwhile: Callable[[], None]) -> str:
+        def busy() -> str:
+            if why := self._busy(context):
+                meanwhile()
+            return why
+
         seconds, what = context.tuning.heal_seconds, "the operator is not idle yet"
-        return wait_until_nothing(context, lambda: self._busy(context), seconds, what=what)
+        return wait_until_nothing(context, busy, seconds, what=what)
 
     def _busy(self, context: EngineContext) -> str:
         """What the operator still does; "" once it has seen `spec.suspend`.

@@ -103,7 +103,7 @@ class StopAll(Step):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record the number of pods. Refused if one of the members serves, or if volumes would be deleted."""
         del record
-        self.client.await_end_of_recovery(context)
+        self.client.await_end_of_recovery(context, partial(self.halt_unsafe_recovery, context))
         why = wait_until_nothing(
             context,
             lambda: "" if act.kind == Kind.HOLD else self._may_serve(context),

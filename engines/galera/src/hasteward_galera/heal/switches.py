@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
+from functools import partial
 
 from hasteward import (
     Act,
     EngineContext,
     Memo,
     Record,
+    Warned,
 )
+from hasteward_galera.analyse import analyse, can_halt, unasked
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping
 from hasteward_galera.heal.client import ClusterClient, manifest_of
@@ -34,6 +37,20 @@ class Step:
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Nothing to undo."""
+
+    def halt_unsafe_recovery(self, context: EngineContext) -> None:
+        """Keep all servers down if the recovery whose end we wait for has chosen a member that may lack data.
+
+        A server that may accept writes is never stopped. Once resumed, the operator scales up by itself.
+        """
+        if not self.client.is_latched(context):
+            return
+        evidence = read_now(context, self.client.cluster)
+        analysis = analyse(evidence)
+        if analysis.hazard and analysis.outage is not None and can_halt(evidence) and not unasked(evidence):
+            self.client.scale(context, 0)
+            text = f"the StatefulSet is scaled to 0 to stop the operator's recovery: {analysis.hazard}"
+            context.reporter.emit(Warned("heal.halted", text))
 
     def check_others(self, context: EngineContext, record: Record) -> None:
         """Refused unless another member serves: it is the source of the data, and keeps the cluster up."""
@@ -71,7 +88,7 @@ class Suspend(Step):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Wait until the operator is idle: a recovery that is under way goes on until then."""
         del act, memo
-        self.client.suspend(context, record.run)
+        self.client.suspend(context, record.run, partial(self.halt_unsafe_recovery, context))
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Resume it, unless the suspension is somebody else's."""

@@ -35,7 +35,8 @@ from hasteward_galera.analyse import (
     serves_without_history,
     unasked,
 )
-from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, watch
+from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of
+from hasteward_galera.diagnose.outage import await_recovery
 from hasteward_galera.diagnose.space import more_space
 from hasteward_galera.evidence import BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
@@ -140,7 +141,7 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
     if outage.recovery.course is Course.UNDER_WAY:
         raise Refused(
             f"mariadb-operator is recovering {cluster}",
-            hint=watch(cluster),
+            hint=await_recovery(cluster, evidence),
             code="plan.recovering",
         )
     _check_answers(cluster, evidence)
