@@ -82,7 +82,8 @@ def time_to_read(lab: Lab) -> contextlib.AbstractContextManager[None]:
     triage. So a new pod of db-2 finds no node until the StatefulSet is scaled down.
     """
     lab.add_fault("unschedulable", name="db-2")
-    return once(lambda: not lab.get("statefulsets")[0]["spec"]["replicas"], lab.clear_faults)
+    path = f"/apis/apps/v1/namespaces/{lab.namespace}/statefulsets/db"
+    return once(lambda: not lab.client.call("GET", path)["spec"]["replicas"], lab.clear_faults)
 
 
 @contextlib.contextmanager
@@ -108,6 +109,7 @@ def test_the_advice_leads_to_health(name: str, tmp_path: Path) -> None:
     walks = every_choice(lambda: patient(name, tmp_path))
 
     assert len(walks) >= CHOICES.get(name, 1)
+    assert name not in WRONG_FLAG or not walks[0].choices, "nothing may have to be given up"
 
 
 def _chooses_wrongly(lab: Lab) -> None:
@@ -122,6 +124,7 @@ def test_a_recovery_that_has_chosen_the_wrong_member_is_stopped(name: str, tmp_p
     (walk,) = every_choice(lambda: patient(name, tmp_path, _chooses_wrongly))
 
     assert walk.commands[1].startswith("kubectl scale statefulset db"), walk.transcript
+    assert not walk.choices, walk.transcript
 
 
 def _too_small(lab: Lab) -> None:
