@@ -10,7 +10,7 @@ from hasteward.domain.report import TriageReport
 from hasteward.pipelines.repair.choices import offered
 from hasteward.pipelines.repair.decision import Choice, Refusal
 from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext
+from hasteward.ports.context import Depth, EngineContext
 
 
 def feasible(engine: Engine, context: EngineContext, report: TriageReport, refusal: Refusal) -> Refusal:
@@ -21,6 +21,8 @@ def feasible(engine: Engine, context: EngineContext, report: TriageReport, refus
         return refusal
     objections = [_objection(engine, context, report, one) for one in refusal.choices]
     left = tuple(one for one, why in zip(refusal.choices, objections, strict=True) if why is None)
+    if context.depth is Depth.STOP:  # the choice may rest on what only a stop shows
+        left = tuple(replace(one, command=f"{one.command} --deep=stop") for one in left)
     first = objections[0]
     if left or first is None:
         barred = [
