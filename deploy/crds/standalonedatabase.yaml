@@ -72,6 +72,24 @@ spec:
                 dbUser:
                   description: Database user; postgres or root if not given.
                   type: string
+                host:
+                  description: Host of a database elsewhere; target is then a pod with its client programs.
+                  type: string
+                port:
+                  description: Port of the database.
+                  type: integer
+                  maximum: 65535
+                  minimum: 1
+                tls:
+                  description: 'TLS to the host: require encrypts, verify also checks the certificate.'
+                  type: string
+                  enum:
+                    - disable
+                    - require
+                    - verify
+                caFile:
+                  description: File in that pod with the CA of the server's certificate.
+                  type: string
                 paths:
                   description: Directories to save, for files.
                   type: array

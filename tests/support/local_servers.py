@@ -3,6 +3,15 @@
 from __future__ import annotations
 
 import socket
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from cryptography.x509.oid import NameOID
 
 #: the system schemas of MariaDB and MySQL
 _OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys"}
@@ -18,3 +27,23 @@ def free_port() -> int:
 def of_users(schemas: str) -> list[str]:
     """The output of SHOW DATABASES without the system schemas."""
     return [name for name in schemas.splitlines() if name not in _OWN_SCHEMAS]
+
+
+def make_certificate(folder: Path, name: str) -> Path:
+    """A self-signed certificate for 127.0.0.2, in NAME.crt; its key is in NAME.key, and both in NAME.pem."""
+    key = ec.generate_private_key(ec.SECP256R1())
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "127.0.0.2")])
+    now, day = datetime.now(UTC), timedelta(days=1)
+    certificate = (
+        x509.CertificateBuilder(subject, subject, key.public_key(), x509.random_serial_number())
+        .not_valid_before(now - day)
+        .not_valid_after(now + day)
+        .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.2"))]), critical=False)
+        .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+        .sign(key, hashes.SHA256())
+        .public_bytes(Encoding.PEM)
+    )
+    secret = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    for suffix, content in (("crt", certificate), ("key", secret), ("pem", certificate + secret)):
+        (folder / f"{name}.{suffix}").write_bytes(content)
+    return folder / f"{name}.crt"

@@ -14,6 +14,7 @@ from hasteward.app.world import World
 from hasteward.domain.errors import InvalidInput
 from hasteward.ports.request import Access, Confirmation
 from hasteward.testing.kubernetes import FakeKubernetes
+from hasteward_sql.address import Address, Tls
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.clusters import DATABASES, discover
 from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, read
@@ -90,3 +91,44 @@ def test_two_objects_with_one_target_are_two_clusters() -> None:
     assert named == [("uploads", "files"), ("wiki", "postgres")]
     places = {place(context, one.cluster, choice(one.options)) for one in found.value}
     assert places == {PodRef("web", "wiki-0", "main")}
+
+
+def test_databases_on_other_hosts_keep_their_names_and_share_a_pod_of_their_namespace() -> None:
+    api = FakeKubernetes()
+    for name in ("billing", "shop"):
+        spec = {"dbType": "postgres", "target": "clients", "host": f"{name}.example", "caFile": "/ca.crt"}
+        api.add(DATABASES, {"metadata": {"name": name, "namespace": "web"}, "spec": spec})
+    for namespace in ("hasteward", "web"):
+        pod = {"metadata": {"name": "clients", "namespace": namespace}, "status": {"phase": "Running"}}
+        api.add(PODS, pod | {"spec": {"containers": [{"name": "main"}]}})
+    context = Execution("discover", World(kubernetes=lambda _: api), Confirmation()).reading(Access(), {})
+
+    found = discover(context, "")
+
+    assert isinstance(found, Known)
+    assert {one.cluster.name: choice(one.options).address for one in found.value} == {
+        name: Address(f"{name}.example", 0, Tls.VERIFY, "/ca.crt") for name in ("billing", "shop")
+    }
+    places = {place(context, one.cluster, choice(one.options)) for one in found.value}
+    assert places == {PodRef("web", "clients", "main")}
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"db_host": "postgres://me:secret@db/shop"}, "no URL, user or port$"),
+        ({"db_host": "db:5432"}, "no URL, user or port$"),
+        ({"db_host": "-db"}, "no URL, user or port$"),
+        ({"db_host": "db;init-command={}"}, "no URL, user or port$"),
+        ({"db_port": 0}, "not between 1 and 65535"),
+        ({"db_host": "/run/s", "db_port": 1}, "does not apply to a socket"),
+        ({"db_host": "/run/s", "db_tls": "require"}, "need a --db-host that is not a socket"),
+        ({"db_ca": "/ca"}, "need a --db-host"),
+        ({"db_host": "db", "db_ca": "/ca", "db_tls": "disable"}, "exclude each other"),
+        ({"db_host": "db", "db_type": "files", "path": ("/x",)}, "not for --db-type files"),
+    ],
+)
+def test_an_address_that_is_none_is_refused(options: dict[str, Any], message: str) -> None:
+    with pytest.raises(InvalidInput, match=message) as caught:
+        choice({"db_type": "mariadb", **options})
+    assert "secret" not in caught.value.message

@@ -97,9 +97,11 @@ def in_a_pod(
     *,
     helper: Helper,
     pods: Sequence[Json],
+    hosts: Sequence[str] = (),
 ) -> Iterator[ScratchServer | None]:
     """Start the server in an isolated pod that `helper` describes. `pods` are those of the source cluster,
-    which must not be reachable. Yields None if the plan was not approved.
+    and `hosts` its servers elsewhere, each as HOST:PORT; none must be reachable. Yields None if the plan was
+    not approved.
     """
     kind.check(options)
     namespace, image = scratch_namespace(options), options.image or helper.image
@@ -118,7 +120,7 @@ def in_a_pod(
         helper = replace(helper, user=options.user)
     addresses = [(pod.get("status") or {}).get("podIP") for pod in pods]
     sources = [f"{address}:{kind.port}" for address in addresses if address and kind.port]
-    with scratch_pod(context, options, helper, kind.room(manifest), sources) as quarters:
+    with scratch_pod(context, options, helper, kind.room(manifest), [*sources, *hosts]) as quarters:
         yield kind.start(context, cluster, manifest, options, quarters)
 
 

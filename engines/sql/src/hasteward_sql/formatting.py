@@ -23,6 +23,13 @@ def _sized(size: float, unit: str) -> str:
     return f"{size:.0f} {unit}" if unit == "B" or size >= _WHOLE_FROM else f"{size:.1f} {unit}"
 
 
+def unseen_space(needed: int) -> str:
+    """The note in the plan of a restore over the network."""
+    return (
+        f"free space cannot be read over the network: the server needs {human(needed)} beside the live data"
+    )
+
+
 def counted(number: int, noun: str) -> str:
     """``1 schema``, ``2 schemas``."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -1,8 +1,20 @@
-"""What to do when a server refuses the login. Pure."""
+"""What to do when a server cannot be reached, or refuses the login. Pure."""
 
 from __future__ import annotations
 
+import re
+
 from hasteward import HostRef, Place
+
+#: in the words of libpq, of the MariaDB and MySQL clients, and of MongoDB's tools
+_NO_LOGIN = re.compile(
+    r"ERROR (?:1045|1698) |[Aa]uthentication ?[Ff]ailed|no password supplied|requires authentication"
+)
+_NO_TLS = re.compile(r"ERROR (?:2026|3159) |certificate|x509|support SSL|no encryption|can't load CA")
+_NO_SERVER = re.compile(
+    r"ERROR 200[235] |translate host name|[Cc]onnection refused|timeout expired|Is the server running"
+    r"|server selection"
+)
 
 
 def login_hint(place: Place, *, given: bool) -> str:
@@ -10,3 +22,14 @@ def login_hint(place: Place, *, given: bool) -> str:
     option = "--secret-file FILE" if isinstance(place, HostRef) else "--secret-name SECRET --secret-key KEY"
     remedy = "check the password in" if given else "give the password with"
     return f"{remedy} {option}; --db-user NAME is its user"
+
+
+def connection_hint(said: str, place: Place, *, given: bool) -> str:
+    """The options to check after a client program has `said` this; "" if it is not about the connection."""
+    if _NO_LOGIN.search(said):
+        return login_hint(place, given=given)
+    if _NO_TLS.search(said):
+        return f"check --db-tls and --db-ca (a file in {place}); the certificate must name --db-host"
+    if _NO_SERVER.search(said):
+        return f"check --db-host and --db-port, and that the server accepts connections from {place}"
+    return ""

@@ -7,6 +7,7 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from hasteward import InvalidInput, Value
+from hasteward_sql.address import Tls
 from hasteward_standalone.resources import DbType
 
 
@@ -38,6 +39,16 @@ class StandaloneDatabaseSpec(BaseModel):
     db_user: str = Field(
         default="", alias="dbUser", description="Database user; postgres or root if not given."
     )
+    host: str = Field(
+        "", description="Host of a database elsewhere; target is then a pod with its client programs."
+    )
+    port: int | None = Field(default=None, ge=1, le=65535, description="Port of the database.")
+    tls: Tls | None = Field(
+        default=None, description="TLS to the host: require encrypts, verify also checks the certificate."
+    )
+    ca_file: str = Field(
+        default="", alias="caFile", description="File in that pod with the CA of the server's certificate."
+    )
     paths: tuple[str, ...] = Field((), description="Directories to save, for files.")
 
     def options(self) -> dict[str, Value]:
@@ -51,6 +62,10 @@ class StandaloneDatabaseSpec(BaseModel):
             "secret_key": secret.key if secret else "password",
             "secret_file": None,
             "db_user": self.db_user or None,
+            "db_host": self.host or None,
+            "db_port": self.port,
+            "db_tls": self.tls.value if self.tls else None,
+            "db_ca": self.ca_file or None,
             "path": self.paths,
         }
 

@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Mapping
 from typing import Self
 
 from pydantic import BaseModel, ConfigDict, ValidationError, field_validator, model_validator
 
 from hasteward import InvalidInput, Value
+from hasteward_sql.address import Address, Tls
 from hasteward_standalone.resources import USERS, DbType, db_type, folder
+
+#: a name, an IPv6 address, or the path of a socket
+_HOST = re.compile(r"\w[\w.-]*|(?=.*:.*:)[0-9a-fA-F:.]+|/[^\0\n,]*", re.ASCII)
+_PORTS = range(1, 65536)
 
 
 class Choice(BaseModel):
@@ -24,6 +30,10 @@ class Choice(BaseModel):
     secret_key: str = "password"  # noqa: S105 - the name of a key
     secret_file: str = ""
     db_user: str = ""
+    db_host: str = ""
+    db_port: int | None = None
+    db_tls: Tls | None = None
+    db_ca: str = ""
     path: tuple[str, ...] = ()
 
     @field_validator("path")
@@ -35,11 +45,28 @@ class Choice(BaseModel):
     def _fits(self) -> Self:
         if self.secret_name and self.secret_file:
             raise ValueError("--secret-name and --secret-file exclude each other")
+        self._check_address()
         if self.db_type is DbType.FILES:
             self._check_paths()
         elif self.path:
             raise ValueError("--path is for --db-type files")
         return self
+
+    def _check_address(self) -> None:
+        address = self.address
+        if self.db_type is DbType.FILES and address != Address():
+            raise ValueError("--db-host, --db-port, --db-tls and --db-ca are not for --db-type files")
+        if self.db_host and not _HOST.fullmatch(self.db_host):
+            # the value is not repeated: a URL may hold a password
+            raise ValueError("--db-host takes a name, an IP address or a socket's path: no URL, user or port")
+        if self.db_port is not None and self.db_port not in _PORTS:
+            raise ValueError(f"--db-port {self.db_port} is not between 1 and 65535")
+        if address.socket and self.db_port and self.db_type is not DbType.POSTGRES:
+            raise ValueError("--db-port does not apply to a socket")
+        if self.db_ca and address.tls is not Tls.VERIFY:
+            raise ValueError(f"--db-ca and --db-tls {self.db_tls} exclude each other")
+        if address.tls and (not address.host or address.socket):
+            raise ValueError("--db-tls and --db-ca need a --db-host that is not a socket")
 
     def _check_paths(self) -> None:
         if not self.path:
@@ -52,6 +79,12 @@ class Choice(BaseModel):
         for outer, inner in itertools.pairwise(folders):
             if inner.startswith(outer):
                 raise ValueError(f"--path {inner!r} is inside {outer!r}")
+
+    @property
+    def address(self) -> Address:
+        """Where the client programs find the server."""
+        tls = self.db_tls or (Tls.VERIFY if self.db_ca else None)
+        return Address(self.db_host, self.db_port or 0, tls, self.db_ca)
 
     @property
     def user(self) -> str:

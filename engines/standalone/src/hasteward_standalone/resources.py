@@ -85,5 +85,22 @@ OPTIONS = (
     OptionSpec("secret_key", "Key of the password in the Secret.", default="password", metavar="KEY"),
     OptionSpec("secret_file", "File on this machine that holds the database password.", metavar="FILE"),
     OptionSpec("db_user", "Database user; postgres or root if not given.", metavar="NAME"),
+    OptionSpec(
+        "db_host",
+        "Host or socket of the database, if it does not run where its client programs do.",
+        metavar="HOST",
+    ),
+    OptionSpec("db_port", "Port of the database.", Kind.INTEGER, metavar="PORT"),
+    OptionSpec(
+        "db_tls",
+        "TLS to --db-host: require encrypts, verify also checks the certificate.",
+        Kind.CHOICE,
+        choices=("disable", "require", "verify"),
+    ),
+    OptionSpec(
+        "db_ca",
+        "CA of the server's certificate, a file where the client programs run; implies --db-tls verify.",
+        metavar="FILE",
+    ),
     OptionSpec("path", "Directory to save, for files; may be given several times.", Kind.LIST, metavar="DIR"),
 )

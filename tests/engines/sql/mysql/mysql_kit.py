@@ -38,7 +38,7 @@ class MySQL:
     def prefix(self) -> tuple[str, ...]:
         return ("env", f"HOME={self.folder}", f"PATH={self.path}:/usr/bin:/bin")
 
-    def start(self) -> None:
+    def start(self, *options: str) -> None:
         root = TOOLS / "root" / "usr"
         words = [str(PROGRAMS / "mysqld"), "--no-defaults", f"--datadir={self.folder / 'data'}"]
         if PROGRAMS.is_relative_to(TOOLS):
@@ -58,7 +58,7 @@ class MySQL:
                 "--sync-binlog=0",
             ]
             more += [f"--pid-file={self.folder / 'pid'}"]
-            self.process = subprocess.Popen([*words, *more], stdout=log, stderr=log)
+            self.process = subprocess.Popen([*words, *more, *options], stdout=log, stderr=log)
         deadline = time.monotonic() + 120
         while not self.socket.exists() and time.monotonic() < deadline:
             assert self.process.poll() is None, (self.folder / "log").read_text()

@@ -25,7 +25,8 @@ from hasteward import (
     capture_each,
     upload,
 )
-from hasteward_sql.login import login_hint
+from hasteward_sql.address import Address, Tls
+from hasteward_sql.login import connection_hint
 from hasteward_sql.mysql.quoting import encoded, option_file
 from hasteward_sql.mysql.settings import FIRST, FOUND, LIMIT, NAMES, For, statement
 
@@ -94,8 +95,18 @@ _HEARTBEATS = 4
 
 #: MariaDB's client repeats a failed statement before its error: it is long, and may hold rows or passwords
 _ECHO = re.compile(r"\A.*\n-{14}\n\n(?=ERROR )", re.DOTALL)
-#: a wrong or missing password; 1698 is that for an account that logs in by its system user
-_NO_LOGIN = re.compile(r"ERROR (?:1045|1698) ")
+#: what a client says of the other family's option, which was marked as --loose
+_UNKNOWN = re.compile(r"^.*unknown (?:option|variable) '(?:--)?loose-.*\n", re.MULTILINE)
+_TLS_OF_MYSQL = {
+    Tls.DISABLE: ("ssl-mode=DISABLED",),
+    Tls.REQUIRE: ("ssl-mode=REQUIRED",),
+    Tls.VERIFY: ("ssl-mode=VERIFY_IDENTITY",),
+}
+_TLS_OF_MARIADB = {
+    Tls.DISABLE: ("ssl-verify-server-cert=0", "ssl=0"),
+    Tls.REQUIRE: ("ssl-verify-server-cert=0", "ssl=1"),
+    Tls.VERIFY: ("ssl-verify-server-cert=1", "ssl=1"),
+}
 _ESCAPED = re.compile(r"\\(.)")
 Row = tuple[str | None, ...]
 
@@ -138,6 +149,12 @@ class Server:
     zone: str = ""
     #: the user's grants, as SHOW GRANTS prints them
     grants: tuple[str, ...] = ()
+    address: Address = field(default_factory=Address)
+
+    @property
+    def where(self) -> str:
+        """Its name in messages."""
+        return self.address.seen_from(self.place)
 
     @property
     def feed(self) -> str:
@@ -153,7 +170,27 @@ class Server:
         """A command line for one of the client programs. The option file must be the first option."""
         first = [f"--defaults-extra-file={password_file}"] if self.password else []
         common = [f"--user={self.user}", "--default-character-set=utf8mb4", _PACKET]
-        return [program, *first, *common, *options]
+        return [program, *first, *common, *self._reaching(), *self._tls(), *options]
+
+    def _reaching(self) -> list[str]:
+        """The options for `address`. Without --protocol, "localhost" means the socket, whatever the port."""
+        host, port = self.address.host, self.address.port
+        if self.address.socket:
+            return ["--protocol=socket", "--host=localhost", f"--socket={host}"]
+        if not self.address:
+            return []
+        return ["--protocol=tcp", f"--host={host or 'localhost'}", *([f"--port={port}"] if port else [])]
+
+    def _tls(self) -> list[str]:
+        """MariaDB's and MySQL's options differ. The first query gets both: its client is not known yet."""
+        tls, ca = self.address.tls, self.address.ca
+        if tls is None:
+            return []
+        if not self.dumper_help:
+            names = [f"loose-{one}" for one in (*_TLS_OF_MARIADB[tls], *_TLS_OF_MYSQL[tls])]
+        else:
+            names = [*(_TLS_OF_MYSQL if b"--ssl-mode" in self.dumper_help else _TLS_OF_MARIADB)[tls]]
+        return [*([f"--ssl-ca={ca}"] if ca else []), *(f"--{one}" for one in names)]
 
     def asking(self, purpose: For = For.ASKING) -> list[str]:
         """The options that give the client the behaviour and the session variables for `purpose`."""
@@ -175,8 +212,8 @@ class Server:
         if b"init-command" in self.dumper_help:
             return [f"--init-command={begin}"]
         if self.flavour is Flavour.MARIADB:
-            if host := _HOST.search(self.dumper_help):
-                return [f"--host=host={host[1].decode()};init-command={{{begin}}}"]
+            if host := self._host():
+                return [f"--host=host={host};init-command={{{begin}}}"]
             # without a host it uses the socket; clients since 11.4 verify certificates when a host is named
             return [f"--host=init-command={{{begin}}}", "--skip-ssl-verify-server-cert"]
         raise Refused(
@@ -185,6 +222,13 @@ class Server:
             hint="set them with SET GLOBAL while the backup runs, or install a newer mysqldump",
             code="dump.settings",
         )
+
+    def _host(self) -> str:
+        """The host that the dump program connects to; "" for the socket."""
+        if self.address:
+            return "" if self.address.socket else self.address.host or "localhost"
+        found = _HOST.search(self.dumper_help)
+        return found[1].decode() if found else ""
 
     def rows(self, context: EngineContext, sql: str) -> list[Row]:
         """Rows of a query whose columns were all built with `shown`. Raises RunFailed if the query fails."""
@@ -218,10 +262,10 @@ class Server:
 
     def _checked(self, answer: Captured) -> str:
         if answer.exit_status != 0:
-            said = one_line(_ECHO.sub("", answer.stderr))
+            said = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
             raise RunFailed(
-                f"{self.client} in {self.place} exited with {answer.exit_status}: {said}",
-                hint=login_hint(self.place, given=bool(self.password)) if _NO_LOGIN.search(said) else "",
+                f"{self.client} in {self.where} exited with {answer.exit_status}: {said}",
+                hint=connection_hint(said, self.place, given=bool(self.password)),
                 code="sql.failed",
             )
         # a literal in a definition may be in another character set, or binary
@@ -312,20 +356,27 @@ def one_line(text: str) -> str:
     return " ".join(text.split())[-500:]
 
 
-def connect(context: EngineContext, place: Place, *, user: str, password: str) -> Server:
+def connect(
+    context: EngineContext, place: Place, *, user: str, password: str, address: Address | None = None
+) -> Server:
     """Find the client programs in `place` and connect to the server. Raises DependencyError or RunFailed."""
     blank = Server(place, user, "sh", "", b"", Flavour.MYSQL, "", 0, Algorithm.SHA256, password=password)
+    blank = replace(blank, address=address or Address())
     wanted = ", ".join(f"'{name}'" for name in NAMES)
     about = ("VERSION()", "@@lower_case_table_names", FOUND, "@@global.time_zone")
     asked = _SERVER_FACTS.format(*map(shown, about), wanted)
+    if encrypted := blank.address.tls in {Tls.REQUIRE, Tls.VERIFY}:
+        asked += "; SHOW SESSION STATUS LIKE 'Ssl_cipher'"
     question = blank._question(asked)  # noqa: SLF001  its own
-    answer = capture(context, place, ["sh", "-c", FIND_PROGRAMS, *question.argv], feed=question.feed)
+    # a host that drops packets would otherwise be waited for for minutes
+    argv = [*question.argv, *(["--connect-timeout=10"] if address else [])]
+    answer = capture(context, place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=question.feed)
     names, _, rest = answer.stdout.partition(b"\n")
     client, _, dumper = names.decode().partition(" ")
     if "-" in {client, dumper}:
         raise DependencyError(
             f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
-            hint="mariadb or mysql, and mariadb-dump or mysqldump, must be where the server is",
+            hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
             code="sql.no_client",
         )
     blank = replace(blank, client=client, dumper=dumper, algorithm=answer.algorithm)
@@ -334,6 +385,13 @@ def connect(context: EngineContext, place: Place, *, user: str, password: str) -
     first, *more = facts.decode().split("\n")
     version, lower_case, limit, zone = _row(first)
     variables = dict(line.split("\t", 1) for line in more if re.match(r"\w+\t", line)) | {LIMIT: str(limit)}
+    # MariaDB's client continues without TLS if it need not verify a certificate
+    if encrypted and not variables.pop("Ssl_cipher", ""):
+        raise RunFailed(
+            f"the server in {blank.where} does not offer TLS",
+            hint="give it a certificate, or connect with --db-tls disable",
+            code="sql.failed",
+        )
     return replace(
         blank,
         dumper_help=usage,

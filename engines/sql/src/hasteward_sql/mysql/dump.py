@@ -7,6 +7,7 @@ statements, so that a restore creates the missing ones and keeps the passwords o
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Mapping
 from heapq import nlargest
 from operator import itemgetter
@@ -21,6 +22,7 @@ from hasteward import (
     Plan,
     Progress,
     Refused,
+    RunFailed,
     SectionWriter,
     Step,
     Unproven,
@@ -65,6 +67,8 @@ from hasteward_sql.mysql.tablespaces import read_tablespaces
 from hasteward_sql.mysql.views import read_views, views_sql
 
 #: the format that `dump` writes
+#: hosts of accounts that need no name resolution
+_NO_HOST_NAME = re.compile(r"localhost|[\d.]+|.*[%_:/].*")
 FORMAT = "mysql-sections-1"
 END_MARKER = b"-- Dump completed"
 _HEADER = b"""--
@@ -92,13 +96,13 @@ def _dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dum
     excluded = [name for name in found if is_ours(name)]
     if not schemas:
         raise Refused(
-            f"the server in {server.place} has no schema of a user: a backup of it would hide a data loss",
+            f"the server in {server.where} has no schema of a user: a backup of it would hide a data loss",
             hint="check that this is the right server and that its volume is mounted",
             code="dump.empty",
         )
     check_ignored(server, schemas)
     if not context.approve(_plan(cluster, server, schemas, excluded)):
-        return DumpProof(str(server.place), server.version, (), planned_only=True)
+        return DumpProof(server.where, server.version, (), planned_only=True)
     context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(schemas), 'schema')}"))
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in schemas)))
     # started early: the repository opens while the server is still being queried
@@ -107,7 +111,7 @@ def _dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dum
     end_orphans(context, server.place)
     whole = with_history(context, server, schemas)
     _warn(context, server, schemas, excluded, whole=whole)
-    accounts = read_accounts(context, server)
+    accounts = _accounts(context, server)
     if public := read_public(context, server):
         accounts.append(Account(PUBLIC, None, "-- everybody", tuple(public)))
     for account in accounts:
@@ -133,7 +137,7 @@ def _dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dum
             )
             context.reporter.emit(Warned("dump.counts", text))
             catalog["schemas"][schema.name]["counts"] = None
-    return DumpProof(str(server.place), server.version, writer.sections, catalog)
+    return DumpProof(server.where, server.version, writer.sections, catalog)
 
 
 def _name_rounded(
@@ -180,11 +184,26 @@ def _plan(cluster: ClusterRef, server: Server, schemas: Iterable[Schema], exclud
     if excluded:
         notes.append(f"kept by earlier restores, not dumped: {', '.join(excluded)}")
     return Plan(
-        f"dump {cluster} from {server.flavour} {server.version} in {server.place}",
+        f"dump {cluster} from {server.flavour} {server.version} in {server.where}",
         tuple(steps),
         (),
         tuple(notes),
     )
+
+
+def _accounts(context: EngineContext, server: Server) -> list[Account]:
+    """With skip_name_resolve, MariaDB lists accounts with a host name, but neither loads nor shows them."""
+    names = read_names(context, server)
+    try:
+        return read_accounts(context, server, names)
+    except RunFailed as error:
+        named = [one for one in names if one[1] and not _NO_HOST_NAME.fullmatch(one[1])]
+        if "ERROR 1133 " not in error.message or not named:
+            raise
+    listed = ", ".join(f"{user}@{host}" for user, host in named)
+    text = f"the server ignores accounts with a host name (skip_name_resolve); not dumped: {listed}"
+    context.reporter.emit(Warned("dump.accounts", text))
+    return read_accounts(context, server, [one for one in names if one not in named])
 
 
 def _warn(

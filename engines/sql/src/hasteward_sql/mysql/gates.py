@@ -15,7 +15,7 @@ from hasteward import (
     RunFailed,
     capture,
 )
-from hasteward_sql.formatting import counted, human
+from hasteward_sql.formatting import counted, human, unseen_space
 from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.client import Flavour, Server, shown
 from hasteward_sql.mysql.quoting import batches, identifier, qualified
@@ -62,7 +62,7 @@ def check_server(
     flavour = Flavour(manifest.catalog.get("flavour", Flavour.MYSQL))
     if flavour is not server.flavour:
         raise Refused(
-            f"the snapshot is of {flavour}, and the server in {server.place} is {server.flavour}",
+            f"the snapshot is of {flavour}, and the server in {server.where} is {server.flavour}",
             hint=_EXPORT,
             code="restore.flavour",
         )
@@ -198,12 +198,16 @@ def check_space(
 ) -> list[str]:
     """The data directory must hold the restored schemas beside the live ones. Returns notes for the plan."""
     needed = round(sum(int(entry.get("bytes") or 0) for entry in entries.values()) * _SPACE_FACTOR)
+    if server.address.remote:
+        return [unseen_space(needed)]
     folder = server.rows(context, f"SELECT {shown('@@datadir')}")[0][0] or ""
     answer = capture(context, server.place, ["df", "-P", "-k", "--", folder])
     fields = answer.stdout.decode("utf-8", "replace").split("\n")[1:2]
     try:
         free = int(fields[0].split()[-3]) * 1024
     except (IndexError, ValueError):
+        if server.address:
+            return [unseen_space(needed)]
         if options.force:
             return [f"FORCED past: the free space in {folder} could not be read"]
         raise Refused(

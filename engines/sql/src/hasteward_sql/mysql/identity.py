@@ -19,12 +19,14 @@ _UUID_DIGITS = 32
 def read_identity(context: EngineContext, server: Server) -> Identity:
     """Query the server, and read its data directory if the client programs can reach it."""
     found = _identifiers(context, server)
-    return Identity(found, attempt(f"the tables in {server.place}", lambda: holds_data(context, server)))
+    return Identity(found, attempt(f"the tables in {server.where}", lambda: holds_data(context, server)))
 
 
 def _identifiers(context: EngineContext, server: Server) -> dict[str, str]:
     if server.flavour is Flavour.MYSQL:
         return {SERVER: str(server.rows(context, f"SELECT {shown('@@server_uuid')}")[0][0])}
+    if server.address:
+        return {}  # a data directory beside the client programs may be that of another server
     folder = server.rows(context, f"SELECT {shown('@@datadir')}")[0][0] or ""
     answer = capture(context, server.place, ["sh", "-c", _CONTROL, "sh", folder])
     digits = "".join(answer.stdout.decode("ascii", "replace").split())

@@ -58,7 +58,7 @@ def _explained(context: EngineContext, server: Server) -> HastewardError | None:
     locked = _locked_table(context, server)
     if locked is None:
         return None
-    waited = f"the dump waited in vain for a lock on table {'.'.join(locked)} in {server.place}"
+    waited = f"the dump waited in vain for a lock on table {'.'.join(locked)} in {server.where}"
     for query in _HOLDERS:
         with contextlib.suppress(RunFailed):
             ids = query.format(*map(text_literal, locked))

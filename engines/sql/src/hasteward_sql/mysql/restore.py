@@ -225,6 +225,7 @@ def _plan(
     if not options.keep_old:
         steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}"
+    title += f" in {server.where}" if server.address else ""
     return Plan(title, tuple(steps), tuple(gives_up), tuple(notes))
 
 

@@ -72,7 +72,8 @@ def undo_restore(
         *(f"finish or revert the swap of schema {o.live} that run {o.run} had started" for o in half),
     ]
     plan = _plan(context, server, found, chosen, left=left)
-    plan = replace(plan, title=f"undo the restore of run {wanted} in {cluster}")
+    there = f" in {server.where}" if server.address else ""
+    plan = replace(plan, title=f"undo the restore of run {wanted} in {cluster}{there}")
     if not context.approve(plan):
         return PutBack(wanted, planned_only=True)
     end_orphans(context, server.place)

@@ -201,7 +201,7 @@ class PostgresScratch:
         """The database with the definitions of `item`, under the name of `item`."""
         login, found = self.server.login, self.inventory()
         found.begin("database", item.name)
-        argv = [*content_argv(self.context, item.new_name, item.entry["encoding"]), *login.options]
+        argv = [*content_argv(self.context, item.new_name, item.entry["encoding"], login), *login.options]
         what, algorithm = f"the dump of the definitions of {item.name}", target.swap_context.algorithm
         download(self.context, login.place, argv, found.write, what=what, algorithm=algorithm)
         return found

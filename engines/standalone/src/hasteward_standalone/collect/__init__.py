@@ -29,7 +29,7 @@ _LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/name", "app")
 
 
 def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
-    """Where the database runs: the host given with ``--via``, or the one running pod that `cluster` names."""
+    """Where the client programs run: the host of ``--via``, or the running pod that `cluster` names."""
     if context.via is not None:
         if wanted.container or wanted.pod:
             raise InvalidInput(
@@ -39,6 +39,12 @@ def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
                 code="option.invalid",
             )
         return context.via
+    if wanted.db_host and not wanted.pod:
+        raise InvalidInput(
+            "--db-host needs a place with the client programs",
+            hint="--via '' for this machine, or --pod NAME",
+            code="option.invalid",
+        )
     name, flag = (wanted.pod, "--pod") if wanted.pod else (cluster.name, "-c")
     pods = context.kubernetes.list(PODS, cluster.namespace)
     named = [pod for pod in pods if pod["metadata"]["name"] in {name, f"{name}-0"}]

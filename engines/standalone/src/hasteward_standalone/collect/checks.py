@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Iterator
 
 from hasteward import (
@@ -13,11 +14,9 @@ from hasteward import (
     Verdict,
     check_programs,
 )
-from hasteward_sql import mysql
-from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.collect.server import connect
-from hasteward_standalone.collect import password, place
+from hasteward_standalone.collect import place
 from hasteward_standalone.collect.files import measure
+from hasteward_standalone.collect.servers import mysql_server, postgresql_server
 from hasteward_standalone.collect.tar import find_tar
 from hasteward_standalone.facts import Choice, choice
 from hasteward_standalone.resources import EXPERIMENTAL, DbType
@@ -44,14 +43,13 @@ def _until_failure(context: EngineContext, cluster: ClusterRef) -> Iterator[Chec
 def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
     wanted = choice(context.options)
     where = place(context, cluster, wanted)
-    secret = password(context, cluster, wanted)
     match wanted.db_type:
         case DbType.POSTGRES:
-            server = connect(context, Login(where, wanted.user, password=secret))
+            server = postgresql_server(context, cluster, wanted, where)
             yield Check("database", f"PostgreSQL {server.release.text} answers to {wanted.user}")
-            yield check_programs(context, where, "pg_dump")
+            yield check_programs(context, where, posixpath.join(server.login.programs, "pg_dump"))
         case DbType.MYSQL | DbType.MARIADB:
-            found = mysql.connect(context, where, user=wanted.user, password=secret)
+            found = mysql_server(context, cluster, wanted, where)
             yield Check("database", f"{found.flavour} {found.version} answers to {wanted.user}")
             yield Check("programs", f"{where} has {found.client} and {found.dumper}")
         case DbType.MONGO:

@@ -45,11 +45,15 @@ def _named_apart(found: tuple[FoundCluster, ...]) -> tuple[FoundCluster, ...]:
 
 
 def _found(body: Json) -> FoundCluster:
-    """The database, named after its pod, as on the command line."""
+    """The database, named after its pod, as on the command line. One on another host keeps the object's
+    name, because its pod only has the client programs.
+    """
     found = FoundCluster.of("standalone", DATABASES, body)
     try:
         spec = read(body)
         cluster = replace(found.cluster, name=spec.target or found.cluster.name)
     except InvalidInput as error:
         return replace(found, problem=error.message)
+    if spec.host:
+        return replace(found, options=spec.options() | {"pod": cluster.name})
     return replace(found, cluster=cluster, options=spec.options())

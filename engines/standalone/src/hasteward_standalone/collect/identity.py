@@ -13,11 +13,10 @@ from hasteward import (
     PodRef,
     short,
 )
-from hasteward_sql import mysql
 from hasteward_sql.mysql.identity import read_identity as read_mysql
-from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.collect.identity import read_identity as read_postgresql
-from hasteward_standalone.collect import password, place
+from hasteward_standalone.collect import place
+from hasteward_standalone.collect.servers import mysql_server, postgresql_server
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
 
@@ -31,11 +30,12 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     if wanted.db_type in {DbType.FILES, DbType.MONGO}:
         return None
     where, context = place(context, cluster, wanted), short(context)
-    secret = password(context, cluster, wanted)
     if wanted.db_type is DbType.POSTGRES:
-        found = read_postgresql(context, Login(where, wanted.user, password=secret))
+        found = read_postgresql(context, postgresql_server(context, cluster, wanted, where).login)
     else:
-        found = read_mysql(context, mysql.connect(context, where, user=wanted.user, password=secret))
+        found = read_mysql(context, mysql_server(context, cluster, wanted, where))
+    if wanted.db_host:
+        return found  # one pod with client programs may serve many servers
     return replace(found, identifiers={**found.identifiers, **_owner(context, where)})
 
 

@@ -54,4 +54,5 @@ def drill(
         pod for pod in context.kubernetes.list(PODS, where.namespace) if pod["metadata"]["name"] == where.name
     ]
     helper = helper_like(pods[0], where.container, options)
-    return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=pods)
+    hosts = [f"{wanted.db_host}:{wanted.db_port or kind.port}"] if wanted.address.remote else []
+    return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=pods, hosts=hosts)

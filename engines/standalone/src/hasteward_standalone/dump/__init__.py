@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, InvalidInput
 from hasteward_sql import mysql
-from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.collect.server import connect
 from hasteward_standalone.collect import password, place
+from hasteward_standalone.collect.servers import mysql_server, postgresql_server
 from hasteward_standalone.dump import files, mongo, postgres
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
@@ -20,15 +19,17 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             "-i selects a member of a cluster, and a standalone database has none", code="member.unknown"
         )
     where = place(context, cluster, wanted)
-    secret = password(context, cluster, wanted)
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
-            server = mysql.connect(context, where, user=wanted.user, password=secret)
+            server = mysql_server(context, cluster, wanted, where)
             return mysql.dump(context, cluster, server, sink)
         case DbType.FILES:
             return files.dump(context, cluster, where, sink, wanted.path)
         case DbType.MONGO:
+            if wanted.address:
+                raise InvalidInput("--db-host and --db-port are not for MongoDB", code="option.invalid")
+            secret = password(context, cluster, wanted)
             return mongo.dump(context, cluster, where, sink, user=wanted.user, password=secret)
         case DbType.POSTGRES:
-            found = connect(context, Login(where, wanted.user, password=secret))
+            found = postgresql_server(context, cluster, wanted, where)
             return postgres.dump(context, cluster, found, sink)

@@ -36,7 +36,7 @@ def dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dump
     _refuse_empty(context, server, databases)
     unlogged = unlogged_tables(context, login, databases.names) if server.in_recovery else []
     if not context.approve(_plan(cluster, server, databases)):
-        return DumpProof(str(login.place), server.release.text, (), planned_only=True)
+        return DumpProof(str(login), server.release.text, (), planned_only=True)
     free = free_memory(context, login.place, str(login.place))
     source = Source(
         login,
@@ -46,7 +46,7 @@ def dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dump
     )
     writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
     catalog |= {"standby": server.in_recovery}
-    return DumpProof(str(login.place), server.release.text, writer.sections, catalog)
+    return DumpProof(str(login), server.release.text, writer.sections, catalog)
 
 
 def _refuse_empty(context: EngineContext, server: Server, databases: Choice) -> None:

@@ -12,9 +12,8 @@ from hasteward import (
     Warned,
 )
 from hasteward_sql import mysql
-from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.collect.server import connect
-from hasteward_standalone.collect import password, place
+from hasteward_standalone.collect import place
+from hasteward_standalone.collect.servers import mysql_server, postgresql_server
 from hasteward_standalone.facts import check_superuser, choice
 from hasteward_standalone.resources import EXPERIMENTAL, DbType
 from hasteward_standalone.restore import files, postgres
@@ -34,13 +33,12 @@ def restore(
         )
     check_superuser(wanted, as_superuser=options.as_superuser)
     where = place(context, cluster, wanted)
-    secret = password(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
             return files.restore(context, cluster, where, source, options, folders=wanted.path)
         case DbType.POSTGRES:
-            found = connect(context, Login(where, wanted.user, password=secret))
+            found = postgresql_server(context, cluster, wanted, where)
             return postgres.restore(context, cluster, found, source, options)
         case DbType.MYSQL | DbType.MARIADB:
-            server = mysql.connect(context, where, user=wanted.user, password=secret)
+            server = mysql_server(context, cluster, wanted, where)
             return mysql.restore(context, cluster, server, source, options)

@@ -8,14 +8,13 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
-    PodRef,
     Refused,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
     RunFailed,
 )
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import human, unseen_space
 from hasteward_sql.postgresql.collect.capacity import volumes
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_sql.postgresql.restore import execute, prepare
@@ -56,6 +55,13 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
             hint="--db-user postgres, or the superuser of this server",
             code="restore.not_superuser",
         )
+    if login.pooled:
+        raise Refused(
+            f"{login} is a connection pooler, which knows neither the role nor the databases that a restore"
+            " creates",
+            hint="give --db-host and --db-port of the server itself",
+            code="restore.pooler",
+        )
     if server.in_recovery:
         raise Refused(
             f"the server in {login} is a read-only standby",
@@ -67,7 +73,7 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
         login=login,
         server=server.release,
         client=server.client,
-        login_hosts=_LOGIN_HOSTS,
+        login_hosts=_LOGIN_HOSTS if login.address.socket or not login.address.host else ("",),
         texts=_texts(cluster, server),
         check_unchanged=_unchanged_check(server),
     )
@@ -75,13 +81,8 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
 
 def _texts(cluster: ClusterRef, server: Server) -> Texts:
     login = server.login
-    psql = f"psql -U {login.user}"
-    match login.place:
-        case PodRef() as pod:
-            container = f" -c {pod.container}" if pod.container else ""
-            psql = f"kubectl exec -it -n {pod.namespace} {pod.name}{container} -- {psql}"
-        case host:
-            psql = " ".join([*host.prefix, psql])
+    psql = login.shell_command(terminal=True)
+    origin = f"from {login.place}" if login.address.remote else "through the socket or from 127.0.0.1"
     return Texts(
         place=f"{cluster}, PostgreSQL {server.release.text} in {login},",
         where=str(login),
@@ -91,7 +92,7 @@ def _texts(cluster: ClusterRef, server: Server) -> Texts:
         psql=psql,
         extension="install their packages on the server",
         tablespace=f"{psql} -c 'CREATE TABLESPACE ...'",
-        login="allow scram-sha-256 logins through the socket or from 127.0.0.1 in pg_hba.conf",
+        login=f"allow scram-sha-256 logins {origin} in pg_hba.conf",
         update="update psql there to the newest minor version",
     )
 
@@ -121,9 +122,13 @@ def _check_space(
 ) -> list[str]:
     """The restored databases must fit beside the live ones: a full volume stops the server."""
     data_needed, wal_needed = space_needed(items, wal_growth)
+    if server.login.address.remote:
+        return [unseen_space(data_needed + wal_needed)]
     try:
         data, wal = volumes(context, server.login.place, server.directory)
     except (HastewardError, ValueError) as error:
+        if server.networked:
+            return [unseen_space(data_needed + wal_needed)]
         if force:
             return [f"FORCED past: the free space could not be read ({error})"]
         raise Refused(

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, EngineContext, InvalidInput, PutBack
 from hasteward_sql import mysql
-from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.collect.server import connect
 from hasteward_sql.postgresql.restore import undo as postgresql
-from hasteward_standalone.collect import password, place
+from hasteward_standalone.collect import place
+from hasteward_standalone.collect.servers import mysql_server, postgresql_server
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
 from hasteward_standalone.restore import files_undo
@@ -22,15 +21,14 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
             "hasteward cannot restore MongoDB, so there is nothing to undo", code="engine.unsupported"
         )
     where = place(context, cluster, wanted)
-    secret = password(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
             return files_undo.undo_restore(context, cluster, where, run, folders=wanted.path)
         case DbType.POSTGRES:
-            found = connect(context, Login(where, wanted.user, password=secret))
+            found = postgresql_server(context, cluster, wanted, where)
             return postgresql.undo_restore(
                 context, destination_of(cluster, found), run, notes_for=lambda _names: []
             )
         case DbType.MYSQL | DbType.MARIADB:
-            server = mysql.connect(context, where, user=wanted.user, password=secret)
+            server = mysql_server(context, cluster, wanted, where)
             return mysql.undo_restore(context, cluster, server, run)

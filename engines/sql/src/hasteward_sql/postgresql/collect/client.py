@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
+import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, Generic, TypeVar
@@ -23,6 +24,7 @@ from hasteward import (
     EngineContext,
     HastewardError,
     Place,
+    PodRef,
     Question,
     RunFailed,
     Unproven,
@@ -30,8 +32,9 @@ from hasteward import (
     capture_each,
     upload,
 )
+from hasteward_sql.address import Address, Tls
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, encoded
-from hasteward_sql.postgresql.facts.quoting import connect, conninfo
+from hasteward_sql.postgresql.facts.quoting import connect, conninfo, set_clause
 
 T = TypeVar("T")
 U = TypeVar("U")
@@ -66,14 +69,19 @@ SETTINGS: Final = (
 NO_TRIGGERS: Final = "session_replication_role=replica"
 #: the password prompt of the client programs
 _PROMPT = re.compile(r"Password(?: for user [^\n]*)?: \n*")
+_SSL_MODES = {Tls.DISABLE: "disable", Tls.REQUIRE: "require", Tls.VERIFY: "verify-full"}
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
     """How to log in to a server: where its client programs are, and as which user.
 
-    With an empty `host` the programs use their default connection. `home` is the database for queries that
-    concern no other. `major` is the server's version, once it is known.
+    `address` is the one that the user has given, and `host` one of ours that replaces its host; without them
+    the programs use their default connection. `home` is the database for queries that concern no other.
+    `variables` are more of libpq's, as ``NAME=value``, and never a secret.
+
+    Known once connected: `major`, the server's version; `programs`, their folder if they are not those on the
+    PATH; and whether the connection is `pooled`. A pooler passes on no settings when a client connects.
     """
 
     place: Place
@@ -82,9 +90,13 @@ class Login:
     password: str = field(default="", repr=False)
     home: str = "postgres"
     major: int | None = None
+    address: Address = field(default_factory=Address)
+    variables: tuple[str, ...] = ()
+    programs: str = ""
+    pooled: bool = False
 
     def __str__(self) -> str:
-        return str(self.place)
+        return self.address.seen_from(self.place)
 
     @property
     def feed(self) -> str:
@@ -94,8 +106,27 @@ class Login:
     @property
     def options(self) -> list[str]:
         """The connection options of every client program."""
-        host = ["-h", self.host] if self.host else []
-        return ["-W" if self.password else "-w", "-U", self.user, *host]
+        host, port = self.host or self.address.host, self.address.port
+        where = [*(["-h", host] if host else []), *(["-p", str(port)] if port else [])]
+        return ["-W" if self.password else "-w", "-U", self.user, *where]
+
+    @property
+    def connection_variables(self) -> list[str]:
+        """`variables`, overridden by those for the TLS of `address`."""
+        tls, ca = self.address.tls, self.address.ca
+        mode = [f"PGSSLMODE={_SSL_MODES[tls]}"] if tls else []
+        return [*self.variables, *mode, *([f"PGSSLROOTCERT={ca}"] if ca else [])]
+
+    def shell_command(self, *more: str, terminal: bool = False) -> str:
+        """A psql command to paste into a shell; psql asks for the password if it needs one."""
+        match self.place:
+            case PodRef() as pod:
+                way = ["kubectl", "exec", *(["-it"] if terminal else []), "-n", pod.namespace, pod.name]
+                way += [*(["-c", pod.container] if pod.container else []), "--"]
+            case host:
+                way = list(host.prefix)
+        variables = ["env", *self.connection_variables] if self.connection_variables else []
+        return shlex.join([*way, *variables, "psql", *self.options[1:], *more])
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -115,9 +146,15 @@ def application_name(context: EngineContext, role: str = "") -> str:
 
 
 def environment(
-    context: EngineContext, *options: str, role: str = "", settings: Sequence[str] = SETTINGS
+    context: EngineContext,
+    *options: str,
+    role: str = "",
+    settings: Sequence[str] = SETTINGS,
+    login: Login | None = None,
 ) -> list[str]:
-    """``env`` with the variables that make a client program behave the same everywhere."""
+    """``env`` with the variables that make a client program behave the same everywhere, and with those of
+    `login`.
+    """
     argv = [
         "env",
         "LC_ALL=C",
@@ -125,6 +162,12 @@ def environment(
         f"PGAPPNAME={application_name(context, role)}",
         f"PGCONNECT_TIMEOUT={_CONNECT_SECONDS}",
     ]
+    if login:
+        path = ["sh", "-c", 'PATH=$0:$PATH exec "$@"', login.programs] if login.programs else []
+        argv = [*path, *argv, *login.connection_variables]
+        if login.pooled:
+            # the time zone is among the few settings that PgBouncer knows
+            return [*argv, "PGTZ=UTC", "PGOPTIONS="]
     return [*argv, "PGOPTIONS=" + " ".join(f"-c {setting}" for setting in (*settings, *options))]
 
 
@@ -135,7 +178,7 @@ def psql(
     # within one host TLS protects nothing and would cost a third of a load
     plain = ["PGSSLMODE=allow"] if login.host == _LOOPBACK else []
     return [
-        *environment(context, *login.settings, *options, settings=settings),
+        *environment(context, *login.settings, *options, settings=settings, login=login),
         *plain,
         *("psql", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", *login.options),
         *("-d", conninfo(database or login.home)),
@@ -199,17 +242,24 @@ def ask(context: EngineContext, login: Login, sql: str, *, database: str = "", s
 
 
 def _query(context: EngineContext, login: Login, sql: str, database: str, seconds: int) -> Query[Captured]:
-    argv = [*_psql_read_only(context, login, database, seconds), "-c", sql.strip()]
+    first = _set_in_session(login, seconds)
+    argv = [*psql(context, login, database, *_read_only(seconds)), *(["-c", first] if first else [])]
+    argv += ["-c", sql.strip()]
     return Query(Question(login.place, argv, login.feed), lambda answer: _checked(login, answer))
 
 
-def _psql_read_only(context: EngineContext, login: Login, database: str, seconds: int) -> list[str]:
-    options = (
+def _read_only(seconds: int) -> tuple[str, ...]:
+    return (
         f"statement_timeout={seconds or _STATEMENT_SECONDS}s",
         "jit=off",
         "default_transaction_read_only=on",
     )
-    return psql(context, login, database, *options)
+
+
+def _set_in_session(login: Login, seconds: int) -> str:
+    """Behind a pooler, statements take the place of the settings of a read-only connection."""
+    settings = (*SETTINGS, *login.settings, *_read_only(seconds)) if login.pooled else ()
+    return "".join(f"{set_clause(one)};\n" for one in settings)
 
 
 def _checked(login: Login, answer: Captured) -> Captured:
@@ -268,9 +318,10 @@ def json_queries(
     for database, statements in asked:
         if script:
             script += f"{connect(database)}\n{login.feed}"
+        script += _set_in_session(login, seconds)
         script += ANY_BYTES + "".join(f"{sql.strip()};\n" for sql in statements)
     total = sum(len(statements) for _, statements in asked)
-    argv = [*_psql_read_only(context, login, asked[0][0], seconds), "-0"]
+    argv = [*psql(context, login, asked[0][0], *_read_only(seconds)), "-0"]
 
     def parse(answer: Captured) -> list[list[Any]]:
         found = iter(_documents(login, _checked(login, answer), total))

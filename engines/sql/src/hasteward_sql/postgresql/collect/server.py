@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass, replace
+from typing import Any
 
-from hasteward import DependencyError, EngineContext, HastewardError, Refused, RunFailed, capture
+from hasteward import EngineContext, HastewardError, Refused, RunFailed
+from hasteward_sql.login import connection_hint
 from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.collect.pooler import check_session_pooling
+from hasteward_sql.postgresql.collect.programs import OLDEST, choose_programs
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
-_OLDEST = 14
-_VERSION = re.compile(r"(\d+)(?:\.(\d+))?")
+#: `pinned` is false behind a pooler that ignores the settings which a client sends when it connects
 _SQL = """
 SELECT json_build_object('version', current_setting('server_version'),
   'number', current_setting('server_version_num')::int, 'recovery', pg_is_in_recovery(),
   'system', (SELECT system_identifier::text FROM pg_control_system()), 'superuser', r.rolsuper,
-  'directory', CASE WHEN r.rolsuper THEN current_setting('data_directory') END)
+  'directory', CASE WHEN r.rolsuper THEN current_setting('data_directory') END,
+  'tcp', inet_server_addr() IS NOT NULL,
+  'pinned', (SELECT source = 'client' FROM pg_settings WHERE name = 'array_nulls'))
 FROM pg_roles r WHERE r.rolname = current_user
 """
+#: PgBouncer's answer to these settings, unless it is told to ignore them
+_POOLER = "unsupported startup parameter"
+_TOO_OLD = 'unrecognized configuration parameter "idle_session_timeout"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +33,8 @@ class Server:
     """A server that has answered. `client` is the version of its client programs, `directory` its data
     directory.
 
-    `directory` is empty if the user may not read it.
+    `directory` is empty if the user may not read it. If the server is `networked`, it need not be where its
+    client programs are.
     """
 
     login: Login
@@ -36,47 +44,53 @@ class Server:
     superuser: bool
     system_id: str
     directory: str
+    networked: bool = False
 
 
 def connect(context: EngineContext, login: Login) -> Server:
     """Connect to the server of `login`. Raises DependencyError, Refused or RunFailed."""
-    client = _client(context, login)
+    folder, client, dumps = choose_programs(context, login)
+    login = replace(login, programs=folder)
     try:
-        facts = query(context, login, _SQL)
+        login, facts = _log_in(context, login)
     except RunFailed as error:
-        # the database "postgres" may have been dropped; template1 always exists
-        login = replace(login, home=BUILTIN_DATABASES[1])
+        if _TOO_OLD in error.message:
+            raise Refused(
+                f"the server in {login} is older than PostgreSQL {OLDEST}; hasteward does not support it",
+                hint="pg_dumpall, piped into restic by hand, until the server is upgraded",
+                code="sql.too_old",
+            ) from error
+        if hint := connection_hint(error.message, login.place, given=bool(login.password)):
+            raise RunFailed(error.message, hint=hint, code=error.code) from error
         try:
-            facts = query(context, login, _SQL)
+            # the database "postgres" may have been dropped; template1 always exists
+            login, facts = _log_in(context, replace(login, home=BUILTIN_DATABASES[1]))
         except HastewardError:
             raise error from None
     release = Release(str(facts["version"]), int(facts["number"]))
+    if dumps < release.major:
+        folder, client, _ = choose_programs(context, login, release.major)
     return Server(
-        login=replace(login, major=release.major),
+        login=replace(login, major=release.major, programs=folder),
         release=release,
         client=client,
         in_recovery=bool(facts["recovery"]),
         superuser=bool(facts["superuser"]),
         system_id=str(facts["system"]),
         directory=str(facts["directory"] or ""),
+        networked=bool(facts["tcp"] or login.address),
     )
 
 
-def _client(context: EngineContext, login: Login) -> Release:
-    answer = capture(context, login.place, ["psql", "--version"])
-    version = answer.stdout.decode("utf-8", "replace").partition(")")[2].strip()
-    match = _VERSION.match(version)
-    if answer.exit_status != 0 or match is None:
-        raise DependencyError(
-            f"there is no psql in {login}",
-            hint="psql and pg_dump must be where the server is",
-            code="sql.no_client",
-        )
-    major, minor = int(match[1]), int(match[2] or 0)
-    if major < _OLDEST:
-        raise Refused(
-            f"psql in {login} is of PostgreSQL {version}; hasteward supports {_OLDEST} and newer",
-            hint="pg_dumpall of that version, piped into restic by hand, until the server is upgraded",
-            code="sql.too_old",
-        )
-    return Release(version, major * 10000 + minor)
+def _log_in(context: EngineContext, login: Login) -> tuple[Login, Any]:
+    """The login that works, and the answer to `_SQL`."""
+    try:
+        facts = query(context, login, _SQL)
+        if facts["pinned"] or login.pooled:
+            return login, facts
+    except RunFailed as error:
+        if _POOLER not in error.message:
+            raise
+    login = replace(login, pooled=True)
+    check_session_pooling(context, login)
+    return login, query(context, login, _SQL)

@@ -142,10 +142,11 @@ def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
                 code="dump.no_pg_dump",
             )
         lock = f"--lock-wait-timeout={round(context.tuning.lock_seconds * 1000)}"
-        options = [*login.options, lock]
+        # pg_dump sets most of what matters by itself, but not the role
+        options = [*login.options, lock, *(["--role=none"] if login.pooled else [])]
         key = "".join(letter for letter in context.run.id if letter.isascii() and letter.isalnum())
         if b"--restrict-key" in answer.stdout and key:
             options.append(f"--restrict-key={key}")  # fixed per run
         return options
 
-    return Query(Question(login.place, [*environment(context), "pg_dump", "--help"]), parse)
+    return Query(Question(login.place, [*environment(context, login=login), "pg_dump", "--help"]), parse)

@@ -225,7 +225,7 @@ class DatabaseWriter:
         only = ["--create", "--schema=pg_toast", "--exclude-schema=pg_toast"]
         if name in self._any_bytes:
             only.append("--encoding=SQL_ASCII")  # it reads the names of all objects nevertheless
-        argv = [*_environment(self._context), "pg_dump", *only, "-d", conninfo(name), *self._options]
+        argv = [*_pg_dump(self._context, source.login), *only, "-d", conninfo(name), *self._options]
         if source.memory_limit:
             argv = ["sh", "-c", _LIMITED, "sh", str(source.memory_limit // 1024), *argv]
         return Query(Question(source.login.place, argv, source.login.feed), parse)
@@ -241,7 +241,7 @@ class DatabaseWriter:
             "database",
             name,
             source.login.place,
-            [*content_argv(self._context, name, encoding), *self._options],
+            [*content_argv(self._context, name, encoding, source.login), *self._options],
             end_marker=_END_MARKER,
             memory_limit=source.memory_limit,
             feed=source.login.feed,
@@ -267,17 +267,19 @@ class DatabaseWriter:
         self._writer.text("sequences", name, sequences_sql(positions))
 
 
-def content_argv(context: EngineContext, database: str, encoding: str) -> list[str]:
+def content_argv(
+    context: EngineContext, database: str, encoding: str, login: Login | None = None
+) -> list[str]:
     """The command that dumps the content of a database, without the options of the login."""
     # Owners and privileges have their own section, so that an unprivileged role can load the content. The
     # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
     plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
-    return [*_environment(context), "pg_dump", *plain]
+    return [*_pg_dump(context, login), *plain]
 
 
-def _environment(context: EngineContext) -> list[str]:
+def _pg_dump(context: EngineContext, login: Login | None) -> list[str]:
     # server messages are parsed, so they must be in English
-    return environment(context, "lc_messages=C")
+    return [*environment(context, "lc_messages=C", login=login), "pg_dump"]
 
 
 def _result_or_none(asked: Query[Before]) -> Before | None:

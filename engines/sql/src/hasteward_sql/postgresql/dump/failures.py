@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import re
-import shlex
 
-from hasteward import HastewardError, PodRef, RunFailed
+from hasteward import HastewardError, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, one_line, without_prompt
 from hasteward_sql.postgresql.facts.quoting import conninfo
 
@@ -30,22 +29,11 @@ def explained(error: HastewardError, *, source: Login, database: str, where: str
         table, columns = copied[1], copied[2]
         sizes = " + ".join(f"pg_column_size({column})" for column in columns.split(", "))
         sql = f"SELECT ctid, {sizes} AS bytes FROM {table} ORDER BY 2 DESC LIMIT 5"  # noqa: S608  quoted by pg_dump
+        listing = source.shell_command("-d", conninfo(database), "-c", sql)
         return RunFailed(
             f"a row of table {table} in database {database} is longer than the 1 GB that PostgreSQL can write"
             f" as text (a bytea takes twice its size), so no dump can hold it: {one_line(error.message)}",
-            hint=f"{_shell_command(source, database, sql)}   (lists the rows; split them, or store them as"
-            " large objects)",
+            hint=f"{listing}   (lists the rows; split them, or store them as large objects)",
             code="dump.row_too_large",
         )
     return without_prompt(error)
-
-
-def _shell_command(login: Login, database: str, sql: str) -> str:
-    """The psql command to paste into a shell."""
-    match login.place:
-        case PodRef() as pod:
-            container = ["-c", pod.container] if pod.container else []
-            way = ["kubectl", "exec", "-n", pod.namespace, pod.name, *container, "--"]
-        case host:
-            way = list(host.prefix)
-    return shlex.join([*way, "psql", "-U", login.user, "-d", conninfo(database), "-c", sql])

@@ -180,7 +180,7 @@ def _try(
     login = swap_context.destination.login
     name = application_name(context, _ROLE)
     argv = [
-        *environment(context, *login.settings, "lock_timeout=30s", role=_ROLE),
+        *environment(context, *login.settings, "lock_timeout=30s", role=_ROLE, login=login),
         *("sh", "-c", _SCRIPT, "swap"),
         conninfo(swap_context.session_database),
         session_ender(name),

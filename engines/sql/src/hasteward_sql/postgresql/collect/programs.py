@@ -1,0 +1,63 @@
+"""Chooses among the installed versions of psql and pg_dump."""
+
+from __future__ import annotations
+
+import re
+
+from hasteward import DependencyError, EngineContext, Refused, capture
+from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.facts.release import Release
+
+OLDEST = 14
+#: Prints a folder and the versions of its psql and pg_dump on each line. The first folder is "", for the
+#: PATH; the others, where Debian, Red Hat, Alpine and `make install` put them, only if $1 is set.
+_LIST = r"""[ -z "$1" ] ||
+  set -- /usr/lib/postgresql/*/bin/ /usr/pgsql-*/bin/ /usr/libexec/postgresql*/ /usr/local/pgsql/bin/
+for d do
+  v=$("${d}psql" --version) && printf '%s\t%s\t%s\n' "${d%/}" "$v" "$("${d}pg_dump" --version)"
+done 2>/dev/null
+exit 0"""
+_VERSION = re.compile(r"\) ((\d+)(?:\.(\d+))?.*)")
+
+
+def choose_programs(context: EngineContext, login: Login, major: int = 0) -> tuple[str, Release, int]:
+    """The folder of programs that can dump a server of version `major`, the release of its psql, and the
+    major version of its pg_dump. Those on the PATH ("") are preferred, then the oldest that are new enough.
+    """
+    wanted = max(major, OLDEST)
+    found = _installed(context, login, "")
+    if not found or found[0][2] < wanted:
+        found += sorted(_installed(context, login, "all"), key=lambda one: one[2])
+    if fit := [one for one in found if one[2] >= wanted]:
+        return fit[0]
+    if not found:
+        raise DependencyError(
+            f"there is no psql in {login.place}",
+            hint="install psql and pg_dump there",
+            code="sql.no_client",
+        )
+    newest = max(found, key=lambda one: one[2])
+    if not major:
+        raise Refused(
+            f"psql in {login.place} is of PostgreSQL {newest[1].text}; hasteward supports {OLDEST} and newer",
+            hint="pg_dumpall of that version, piped into restic by hand, until the server is upgraded",
+            code="sql.too_old",
+        )
+    raise DependencyError(
+        f"the server in {login} is PostgreSQL {major}, and the newest pg_dump there is of {newest[2]}",
+        hint=f"install the client programs of PostgreSQL {major} in {login.place}",
+        code="sql.no_client",
+    )
+
+
+def _installed(context: EngineContext, login: Login, which: str) -> list[tuple[str, Release, int]]:
+    answer = capture(context, login.place, ["sh", "-c", _LIST, "sh", which])
+    found = []
+    for line in answer.stdout.decode("utf-8", "replace").splitlines():
+        folder, psql, pg_dump = line.split("\t")
+        if client := _VERSION.search(psql):
+            # a restore needs no pg_dump, and a backup says that it is missing
+            dumper = _VERSION.search(pg_dump) or client
+            release = Release(client[1], int(client[2]) * 10000 + int(client[3] or 0))
+            found.append((folder, release, int(dumper[2])))
+    return found
