@@ -61,6 +61,7 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 	@python bench/galera.py $(BENCH_ARGS)
 	@python bench/many.py
 	@python bench/copies.py $(BENCH_ARGS)
+	@python bench/files.py $(BENCH_ARGS)
 	@python bench/verify.py $(BENCH_ARGS)
 	@python bench/serve.py $(BENCH_ARGS)
 

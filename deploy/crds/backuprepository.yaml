@@ -116,6 +116,23 @@ spec:
                       maxLength: 253
                       minLength: 1
                       pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
+                    options:
+                      description: Extended options of restic, such as s3.storage-class=STANDARD_IA. Those that
+                        name a program or its arguments are refused.
+                      type: array
+                      items:
+                        type: string
+                        pattern: ^[a-z0-9]+\.[a-z0-9-]+=.*$
+                    limitUpload:
+                      description: Limit for uploads in KiB/s; 0 is none.
+                      type: integer
+                      default: 0
+                      minimum: 0
+                    limitDownload:
+                      description: Limit for downloads in KiB/s; 0 is none.
+                      type: integer
+                      default: 0
+                      minimum: 0
                   x-kubernetes-validations:
                     - message: volumeClaim requires a repository that is a path
                       rule: '!has(self.volumeClaim) || self.repository.startsWith(''/'')'

@@ -95,3 +95,8 @@ spec:
                   type: array
                   items:
                     type: string
+                excludePaths:
+                  description: Patterns of the files in them that are left out.
+                  type: array
+                  items:
+                    type: string

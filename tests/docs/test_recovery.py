@@ -229,17 +229,19 @@ def test_openbao_comes_back(bao: Bao, tool: Any, tmp_path: Path) -> None:
     assert bao("read", "-field=value", "kv/door", BAO_TOKEN=old["root-token"]) == "open"
 
 
-def test_directories_come_back(tool: Any, tmp_path: Path) -> None:
+@pytest.mark.parametrize("via", ["", "env"])
+def test_directories_come_back(tool: Any, tmp_path: Path, via: str) -> None:
     machine = Machine(tmp_path, tool(None))
     for name in ("wiki", "uploads"):
         folder = machine.tool.folder / "srv" / name
         folder.mkdir(parents=True)
         (folder / "page").write_text(f"of {name}")
     paths = [f"--path={machine.tool.folder}/srv/{name}" for name in ("wiki", "uploads")]
-    where = ["-e", "standalone", "-c", "wiki", "-n", "office", "--via", "", "--db-type", "files"]
+    where = ["-e", "standalone", "-c", "wiki", "-n", "office", "--via", via, "--db-type", "files"]
     machine.tool.said("backup", *where, *paths)
 
-    machine.follow("Directories")
+    machine.follow("Directories of other machines" if via else "Directories of this machine")
 
-    assert (tmp_path / "wiki" / "page").read_text() == "of wiki"
-    assert (tmp_path / "uploads" / "page").read_text() == "of uploads"
+    restored = tmp_path if via else Path(f"{tmp_path}/restored{machine.tool.folder}/srv")
+    assert (restored / "wiki" / "page").read_text() == "of wiki"
+    assert (restored / "uploads" / "page").read_text() == "of uploads"

@@ -93,6 +93,7 @@ if TYPE_CHECKING:
     from hasteward.domain.saved import NotText as NotText
     from hasteward.domain.saved import text_of as text_of
     from hasteward.domain.units import size as size
+    from hasteward.domain.units import some_of as some_of
     from hasteward.hookspecs import CommandSpec as CommandSpec
     from hasteward.hookspecs import EngineSpec as EngineSpec
     from hasteward.hookspecs import ObserverSpec as ObserverSpec
@@ -121,6 +122,7 @@ if TYPE_CHECKING:
     from hasteward.kit.reading import attempt as attempt
     from hasteward.kit.reading import short as short
     from hasteward.kit.scratch import ScratchLocation as ScratchLocation
+    from hasteward.kit.scratch import scratch_folder as scratch_folder
     from hasteward.kit.sections import SectionWriter as SectionWriter
     from hasteward.kit.sections import require_end as require_end
     from hasteward.kit.small_file import read_small as read_small
@@ -150,6 +152,7 @@ if TYPE_CHECKING:
     from hasteward.ports.context import RestoreOutcome as RestoreOutcome
     from hasteward.ports.context import RestoreSource as RestoreSource
     from hasteward.ports.context import SectionBytes as SectionBytes
+    from hasteward.ports.context import TreeSink as TreeSink
     from hasteward.ports.discovery import ClusterObject as ClusterObject
     from hasteward.ports.discovery import FoundCluster as FoundCluster
     from hasteward.ports.drill import DrillOptions as DrillOptions
@@ -170,6 +173,7 @@ if TYPE_CHECKING:
     from hasteward.ports.request import Access as Access
     from hasteward.ports.request import ClusterRequest as ClusterRequest
     from hasteward.ports.request import RepositoryRequest as RepositoryRequest
+    from hasteward.ports.tree import TreeSource as TreeSource
     from hasteward.streams.proof import TAIL_BYTES as TAIL_BYTES
     from hasteward.streams.proof import Algorithm as Algorithm
     from hasteward.streams.proof import StreamProof as StreamProof
@@ -202,8 +206,9 @@ _HOMES = {
     "domain.cluster": "ClusterRef",
     "ports.context": (
         "Captures Depth DumpOptions DumpProof DumpSink EngineContext NativeOutcome HealRequest PutBack "
-        "RestoreOptions RestoreOutcome RestoreSource SectionBytes"
+        "RestoreOptions RestoreOutcome RestoreSource SectionBytes TreeSink"
     ),
+    "ports.tree": "TreeSource",
     "ports.host": "HostRef Place",
     # the API server
     "ports.kubernetes": (
@@ -223,7 +228,7 @@ _HOMES = {
     "ports.drill": "DrillOptions Inventory Rewording ScratchServer",
     "domain.inventory": "DumpObject",
     "kit.drill": "ServerKind helper_like in_a_pod on_this_machine",
-    "kit.scratch": "ScratchLocation",
+    "kit.scratch": "ScratchLocation scratch_folder",
     # the answer of triage
     "domain.report": "Assessment Authority Branch Diagnosis Health Remediation Severity TriageReport",
     # plans, and the execution of a repair
@@ -253,7 +258,7 @@ _HOMES = {
     ),
     "kit.notes": "noted",
     "domain.saved": "NotText text_of",
-    "domain.units": "size",
+    "domain.units": "size some_of",
 }
 #: the same by name
 HOMES = {name: home for home, names in _HOMES.items() for name in names.split()}

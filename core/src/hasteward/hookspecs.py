@@ -361,6 +361,15 @@ class EngineSpec(PluginSpec):
         raise NotImplementedError
 
     @hookspec
+    def export(self, context: EngineContext, source: RestoreSource, sink: DumpSink) -> bool:
+        """Write the file that ``hasteward export`` gives, if that is not the stored bytes as they are.
+
+        Return False, with nothing written, for the stored bytes. MUST NOT connect to the cluster, and MUST
+        read every section that it uses to its end, which checks it. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
         """Undo a restore: make the data that it replaced live again, and keep the data that it loaded.
 

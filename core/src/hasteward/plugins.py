@@ -39,7 +39,7 @@ Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
 #: seconds that core waits for a hook of an observer
 OBSERVER_SECONDS = 10.0
 #: the hooks that an engine may lack
-OptionalHook = Capability | Literal["layout", "identify", "put_back", "plan_stop", "capture"]
+OptionalHook = Capability | Literal["layout", "export", "identify", "put_back", "plan_stop", "capture"]
 
 
 class EntryPoint(Protocol):

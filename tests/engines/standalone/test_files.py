@@ -298,19 +298,17 @@ def test_a_directory_that_cannot_be_listed_is_not_called_empty(keeper: Any, tmp_
         keeper.backup()
 
 
-def test_a_file_that_grows_while_it_is_read_fails_the_dump(keeper: Any, data: Path, tmp_path: Path) -> None:
-    """Simulated by a tar wrapper with GNU tar's message and exit status."""
-    tools = tmp_path / "tools"
-    tools.mkdir()
-    (tools / "tar").write_text(
-        '#!/bin/sh\nPATH=${PATH#*:}\ntar "$@"\necho "tar: ./plain: file changed as we read it" >&2\nexit 1\n'
-    )
-    (tools / "tar").chmod(0o755)
-    keeper.via = standalone_kit.HostRef(("sh", "-c", f'PATH={tools}:$PATH; exec "$@"', "sh"))
-    with pytest.raises(RunFailed, match="file changed as we read it") as caught:
-        keeper.backup()
-    assert caught.value.hint.startswith("stop the programs that write there")
-    assert [one for one in keeper.repository.listed if one.tags.type == "backup"] == []
+def test_a_file_that_grows_while_it_is_read_is_named(keeper: Any, data: Path, tmp_path: Path) -> None:
+    (data / "log").write_bytes(bytes(1 << 20))
+    grow = f"--checkpoint=20 --checkpoint-action=exec=\"echo >>'{data}/log'\""
+    keeper.via = with_tool(tmp_path, "tar", f'[ "$1" = --help ] || set -- {grow} "$@"')
+
+    keeper.backup()
+
+    assert keeper.reporter.warnings() == ["files.changed"]
+    keeper.approval.answer = False
+    keeper.restore()
+    assert f"changed during the backup: {data}/log" in keeper.approval.plans[-1].notes
 
 
 def test_files_that_come_and_go_are_no_error_and_named(keeper: Any, data: Path, tmp_path: Path) -> None:

@@ -122,6 +122,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         credentials=request.credentials,
         patience=request.stall_seconds,
         named=request.words,
+        options=request.options,
     )
     known = known_repositories()
     check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))

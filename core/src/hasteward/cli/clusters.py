@@ -56,7 +56,7 @@ def cluster_values(table: Table, engines: Mapping[str, Sequence[Setting]]) -> di
     engine = str(table.values.get("engine", "")).lower()
     # without an engine here, the one at the top of the file applies; accept the options of all engines
     owners = [one for one in engines if one.lower() == engine] or engines
-    options = {one.name: one for owner in owners for one in engines[owner]}
+    options = {one.name: one for owner in owners for one in engines[owner] if one.in_file}
     return {"cluster": named} | table.resolved(CLUSTER_SETTINGS | options)
 
 

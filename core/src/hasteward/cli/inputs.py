@@ -22,6 +22,7 @@ from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.prefix import host_name, place_name
+from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import others_may_read
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
@@ -44,12 +45,30 @@ if TYPE_CHECKING:
 #: settings that lead to a cluster, in addition to the engine's own options
 _PLACE = ("via", "kubeconfig", "context")
 #: settings that lead to a repository, in addition to its location, except secrets
-_OPENING = (password.FILE, password.COMMAND, password.SECRET, "credentials_file", "kubeconfig", "context")
+_OPENING = (
+    password.FILE,
+    password.COMMAND,
+    password.SECRET,
+    "credentials_file",
+    "restic_option",
+    "kubeconfig",
+    "context",
+)
 _TUNING = (
     ("stall_seconds", "stall_timeout"),
     ("heal_seconds", "heal_timeout"),
     ("delete_seconds", "delete_timeout"),
 )
+
+
+def _restic_options(chosen: Settings, declared: ResticOptions) -> ResticOptions:
+    """The options that were given, over those that a plugin's repository has `declared`."""
+    up, down = chosen.integer("limit_upload"), chosen.integer("limit_download")
+    return ResticOptions(
+        (*declared.extended, *chosen.items("restic_option")),
+        declared.limit_upload if up is None else up,
+        declared.limit_download if down is None else down,
+    )
 
 
 def _access(chosen: Settings) -> Access:
@@ -218,6 +237,7 @@ class Inputs:
             found,
             table=place.table if place.origin is Origin.TABLE else "",
             flags=tuple(word for one in typed for word in flags(one)),
+            options=_restic_options(chosen, found.options),
             require_mount=chosen.flag("require_mount"),
             stall_seconds=chosen.seconds("stall_timeout"),
         )

@@ -94,7 +94,7 @@ def setting_of(spec: OptionSpec, *, engine: str = "", plugin: str = "") -> Setti
         spec.name,
         spec.kind,
         spec.help,
-        env=(spec.env,),
+        env=(spec.env,) if spec.in_environment else (),
         default=() if spec.kind is Kind.LIST and spec.default is None else spec.default,
         choices=spec.choices,
         metavar=spec.metavar,

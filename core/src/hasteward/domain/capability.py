@@ -69,12 +69,19 @@ class DumpLayout:
 
     `selection` names what the dump holds if that is not the whole cluster, such as directories. One thing
     MUST always have the same name. Retention counts the backups of each selection separately, and ``latest``
-    is the newest backup that holds all that is selected.
+    is the newest backup that holds all that is selected. `excluded` names what the dump leaves out, and is
+    part of the selection. `tree_format` is the format if `dump` uses `DumpOptions.trees`.
     """
 
     file: str
     format: str
     selection: tuple[str, ...] = ()
+    excluded: tuple[str, ...] = ()
+    tree_format: str = ""
+
+    def reads(self, stored_format: str) -> bool:
+        """Whether a snapshot of this format can be restored."""
+        return stored_format in {self.format, self.tree_format or self.format}
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from hasteward.domain.tags import exclusions
+
 SCHEMA = 1
 
 
@@ -51,7 +53,8 @@ class Manifest:
 
     `size` is in bytes; times are RFC 3339 in UTC. The engine decides what `catalog` holds (names, counts),
     but never a secret. `identity` are the cluster's identifiers (see `domain.identity`); manifests of old
-    versions have none. `selection` and `zone` are as in the snapshot's tags.
+    versions have none. `selection` and `zone` are as in the snapshot's tags. `tree` is restic's id of the
+    tree, if restic read the files itself; there are no `sections` then.
     """
 
     run: str
@@ -74,6 +77,12 @@ class Manifest:
     identity: Mapping[str, str] = field(default_factory=dict)
     selection: tuple[str, ...] = ()
     zone: str = ""
+    tree: str = ""
+
+    @property
+    def excluded(self) -> tuple[str, ...]:
+        """What the backup leaves out; see `DumpLayout.excluded`."""
+        return exclusions(self.selection)
 
     def section(self, key: str) -> Section | None:
         """The section with this `key`, or None."""

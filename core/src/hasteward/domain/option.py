@@ -35,6 +35,7 @@ class OptionSpec:
     secret that was given by mistake. The engine checks how values combine. `verbs` limits the option to some
     commands; by default, every command about one cluster has it. `in_file` is False for options that must be
     given for each run, `has_flag` for those that belong to the machine or must not be in the process list.
+    `in_environment` is False for those that no variable may set.
 
     Several engines can declare the same option; the value is parsed for the engine that ``--engine`` selects.
     They must agree on whether it is a flag, a list or a single value.
@@ -51,6 +52,7 @@ class OptionSpec:
     in_file: bool = True
     verbs: tuple[str, ...] = ()
     has_flag: bool = True
+    in_environment: bool = True
 
     @property
     def env(self) -> str:

@@ -2,6 +2,7 @@
 
 A snapshot is proven if it has the tag ``proof=commit-1`` **and** a manifest of the same run and path exists.
 The manifest is saved before the data snapshot, so data without a manifest does not come from a completed run.
+A tree (``proof=tree-1``) is saved first, and gets its manifest only if it is complete.
 """
 
 from __future__ import annotations
@@ -63,7 +64,8 @@ class SnapshotEntry:
 class SnapshotFilter:
     """Selects data snapshots. An empty field matches everything; one of `clusters` must match.
 
-    A snapshot matches `selection` if it holds all of it.
+    A snapshot matches `selection` if it holds all of it. `excluded` is what need not be in it; that matters
+    only for ``latest``.
     """
 
     engine: str = ""
@@ -74,6 +76,7 @@ class SnapshotFilter:
     reason: str = ""
     clusters: tuple[ClusterRef, ...] = ()
     selection: tuple[str, ...] = ()
+    excluded: tuple[str, ...] = ()
 
     def matches(self, snapshot: Snapshot) -> bool:
         """Whether all given fields match."""
@@ -117,7 +120,7 @@ def entries(snapshots: Sequence[Snapshot]) -> list[SnapshotEntry]:
         if snapshot.tags.type in BESIDE or not snapshot.tags.engine:
             continue
         key = (snapshot.tags.run, manifest_path(snapshot.path))
-        manifest = manifests.get(key) if snapshot.tags.proof == PROOF else None
+        manifest = manifests.get(key) if snapshot.tags.proof == PROOF or snapshot.is_tree else None
         if manifest is None:
             found.append(SnapshotEntry(snapshot, proven=False))
             continue

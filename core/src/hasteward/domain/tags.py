@@ -13,6 +13,10 @@ from hasteward.domain.identity import from_tag
 
 #: the `data` tag of a backup of a server that held no user data
 NO_DATA = "none"
+#: the `proof` tag of a tree
+TREE_PROOF = "tree-1"
+#: in a selection, precedes what a backup leaves out
+EXCLUDED = "!"
 
 
 class SnapshotType(StrEnum):
@@ -36,6 +40,7 @@ class SnapshotTags:
     `identity` holds the cluster's identifiers, encoded by `domain.identity.to_tag`. Verdicts have `subject`,
     `verdict` and `seconds`: the snapshot it is about, the result, and how long the restore took. For
     `selection` see `domain.series`, for `zone` `domain.zone`, and for `packs` and `settles` `domain.records`.
+    A tree has `path`, because restic records the directories as its paths.
     """
 
     engine: str
@@ -56,6 +61,7 @@ class SnapshotTags:
     data: str = ""
     packs: str = ""
     settles: str = ""
+    path: str = ""
 
     def pairs(self) -> list[str]:
         """``key=value`` strings in a fixed order, without empty values."""
@@ -107,14 +113,30 @@ class Snapshot:
         return selection_of(self.tags.selection)
 
     @property
+    def excluded(self) -> tuple[str, ...]:
+        """What it leaves out."""
+        return exclusions(self.selection)
+
+    @property
+    def is_tree(self) -> bool:
+        """Whether it holds directories that restic read itself, instead of one file."""
+        return self.tags.proof == TREE_PROOF
+
+    @property
     def empty(self) -> bool:
         """Whether its server is known to have held no user data."""
         return self.tags.data == NO_DATA
 
 
-def selection_tag(selection: Iterable[str]) -> str:
+def selection_tag(selection: Iterable[str], excluded: Iterable[str] = ()) -> str:
     """Encode a selection as the value of a tag, which must not contain a comma. Its order does not matter."""
-    return "&".join(quote(one, safe="/:", errors="surrogateescape") for one in sorted(set(selection)))
+    names = {*selection, *(EXCLUDED + one for one in excluded)}
+    return "&".join(quote(one, safe="/:", errors="surrogateescape") for one in sorted(names))
+
+
+def exclusions(selection: Iterable[str]) -> tuple[str, ...]:
+    """What a selection leaves out."""
+    return tuple(one.removeprefix(EXCLUDED) for one in selection if one.startswith(EXCLUDED))
 
 
 def selection_of(value: str) -> tuple[str, ...]:

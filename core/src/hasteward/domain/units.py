@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+_NAMED = 5
 _STEP = 1024
 _SIXTY = 60
 
@@ -33,3 +36,9 @@ def duration(seconds: float) -> str:
     if minutes < _SIXTY:
         return f"{minutes} min {rest:02d} s"
     return f"{minutes // _SIXTY} h {minutes % _SIXTY:02d} min"
+
+
+def some_of(names: Sequence[str], separator: str = ", ") -> str:
+    """The first five of a list that may be long, and the number of the others."""
+    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
+    return separator.join(names[:_NAMED]) + more

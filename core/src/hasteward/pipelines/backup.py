@@ -2,6 +2,7 @@
 
 Order: open the repository, approve the plan and take the Lease, prove every section, save the manifest, and
 only then let restic save the data snapshot. If the process is killed earlier, there is no data snapshot.
+For a tree the order is the other way round; see `hasteward.ports.tree`.
 """
 
 from __future__ import annotations
@@ -10,6 +11,8 @@ import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import cached_property
+from typing import cast
 
 from hasteward import __version__
 from hasteward.domain.capability import Capability
@@ -31,13 +34,14 @@ from hasteward.domain.snapshot import (
     entries,
     manifest_path,
 )
-from hasteward.domain.tags import NO_DATA, selection_of, selection_tag
+from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_tag
 from hasteward.pipelines.catalog import encode
 from hasteward.pipelines.leased import leased_on_approval
 from hasteward.pipelines.owner import identifiers, identify
 from hasteward.plugins import Engine
-from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext
+from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
 from hasteward.ports.repository import Repository, Saved, SaveStream
+from hasteward.ports.tree import TreeRepository, Walk
 
 _PROGRESS_SECONDS = 0.2
 #: how often a dump begins again because its member has left the cluster
@@ -85,28 +89,102 @@ class _Sink:
     snapshot exists before its commit.
     """
 
-    def __init__(self, context: EngineContext, begin: Callable[[], tuple[SaveStream, SaveStream]]) -> None:
-        self._context = context
-        self._begin = begin
+    def __init__(
+        self,
+        context: EngineContext,
+        repository: Repository,
+        stack: contextlib.ExitStack,
+        *,
+        path: str,
+        tags: SnapshotTags,
+        time: datetime,
+    ) -> None:
+        self._context, self._repository, self._stack = context, repository, stack
+        self._path, self._tags, self._time = path, tags, time
         self._shown = 0.0
-        self._streams: tuple[SaveStream, SaveStream] | None = None
+        self._tree: Saved | None = None
         self.position = 0
 
-    @property
-    def streams(self) -> tuple[SaveStream, SaveStream]:
-        """The stream of the data and that of the manifest."""
-        if self._streams is None:
-            self._streams = self._begin()
-        return self._streams
+    def _begin(self, path: str, tags: SnapshotTags) -> SaveStream:
+        stall = self._context.tuning.stall_seconds
+        return self._stack.enter_context(self._repository.save(path, tags, self._time, stall_seconds=stall))
+
+    @cached_property
+    def _data(self) -> SaveStream:
+        return self._begin(self._path, self._tags)
+
+    @cached_property
+    def _proving(self) -> SaveStream:
+        return self._begin(manifest_path(self._path), replace(self._tags, type=SnapshotType.MANIFEST))
 
     def write(self, data: bytes | memoryview) -> None:
-        self.streams[0].write(data)
+        stream, proving = self._data, self._proving
+        stream.write(data)
         self.position += len(data)
         now = self._context.clock.monotonic()
         if now - self._shown >= _PROGRESS_SECONDS:
             self._shown = now
-            self.streams[1].write(b"")
+            proving.write(b"")
             self._context.reporter.emit(Progress("dump", self.position))
+
+    def save_tree(self, tree_format: str, paths: Sequence[str], exclude: Sequence[str]) -> None:
+        """Let restic read the files, instead of `write`."""
+        self._tags = replace(self._tags, format=tree_format)
+        tags, proving = replace(self._tags, proof=TREE_PROOF, path=self._path), self._proving
+
+        def tell(done: int) -> None:
+            proving.write(b"")
+            self._context.reporter.emit(Progress("dump", done))
+
+        walk = Walk(paths, exclude, _parent(self._repository.snapshots(), tags))
+        self._tree = cast("TreeRepository", self._repository).save_tree(
+            walk, tags, self._time, stall_seconds=self._context.tuning.stall_seconds, tell=tell
+        )
+        # only the listing has the id of the tree
+        self._repository.prefetch("snapshots")
+
+    def commit(self, proof: DumpProof) -> tuple[Saved, Saved, Sequence[Snapshot]]:
+        """Make it a backup. Returns the data, the manifest, and the snapshots of the repository."""
+        context, manifest = self._context, _manifest(self._context, self._tags, self._path, proof)
+        if self._tree is not None:
+            saved, listed = self._tree, self._repository.snapshots()
+            tree = next((one.tree for one in listed if one.id == saved.snapshot_id), "")
+            if not tree:
+                raise Unproven(f"snapshot {saved.snapshot_id[:8]} is not listed", code="proof.no_snapshot")
+            context.reporter.emit(Progress("dump", saved.size, saved.size))
+            context.reporter.emit(PhaseStarted("proof", "every file was read; writing the manifest"))
+            return saved, self._prove(replace(manifest, size=saved.size, tree=tree)), listed
+        if self.position == 0 or not covers(proof.sections, self.position):
+            raise Unproven("the sections that were proven do not cover what was written", code="proof.gap")
+        self._data.end()
+        context.reporter.emit(Progress("dump", self.position, self.position))
+        context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
+        proven = self._prove(manifest)
+        return self._data.commit(), proven, _listed(context, self._repository)
+
+    def _prove(self, manifest: Manifest) -> Saved:
+        self._proving.write(encode(manifest))
+        self._proving.end()
+        return self._proving.commit()
+
+
+@dataclass(frozen=True, slots=True)
+class _Trees:
+    """Implements `TreeSink`."""
+
+    sink: _Sink
+    format: str
+
+    def save(self, paths: Sequence[str], exclude: Sequence[str] = ()) -> None:
+        self.sink.save_tree(self.format, paths, exclude)
+
+
+def _parent(listed: Sequence[Snapshot], tags: SnapshotTags) -> str:
+    """The newest tree of the same series, else of the same cluster; it need not be proven."""
+    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, tags.path)
+    sound = (one.snapshot for one in entries(listed) if not one.damaged)
+    trees = [one for one in sound if one.is_tree and wanted.matches(one)]
+    return max(trees, key=lambda one: (one.tags.selection == tags.selection, one.time)).id if trees else ""
 
 
 def backup(
@@ -160,14 +238,16 @@ def save_dump(
         proof=PROOF,
         reason=options.reason,
         identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
-        selection=selection_tag(layout.selection),
+        selection=selection_tag(layout.selection, layout.excluded),
         data=NO_DATA if empty else "",
     )
     spec = engine.require(Capability.DUMP)
     member = options.source if options.instance is None else options.instance
 
-    def produce(sink: DumpSink) -> DumpProof:
-        return spec.dump(context=context, cluster=cluster, sink=sink, options=DumpOptions(member))
+    def produce(sink: _Sink) -> DumpProof:
+        able = layout.tree_format and hasattr(repository, "save_tree")
+        trees = _Trees(sink, layout.tree_format) if able else None
+        return spec.dump(context=context, cluster=cluster, sink=sink, options=DumpOptions(member, trees))
 
     for _ in range(_RESTARTS if member is None else 0):
         try:
@@ -182,7 +262,7 @@ def save(
     repository: Repository,
     path: str,
     tags: SnapshotTags,
-    produce: Callable[[DumpSink], DumpProof],
+    produce: Callable[[_Sink], DumpProof],
     *,
     time: datetime | None = None,
 ) -> BackupResult:
@@ -194,32 +274,14 @@ def save(
     tags = replace(tags, zone=tags.zone or context.run.zone)
     begun = context.clock.monotonic()
     with contextlib.ExitStack() as stack:
-        stall = context.tuning.stall_seconds
-
-        def begin() -> tuple[SaveStream, SaveStream]:
-            other = replace(tags, type=SnapshotType.MANIFEST)
-            data = repository.save(path, tags, time, stall_seconds=stall)
-            proving = repository.save(manifest_path(path), other, time, stall_seconds=stall)
-            return stack.enter_context(data), stack.enter_context(proving)
-
         repository.prefetch("snapshots")
-        sink = _Sink(context, begin)
+        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time)
         proof = produce(sink)
         if proof.planned_only:
             return BackupResult("", "", path, proof.member, 0, 0, 0, 0.0, dry_run=True)
-        if sink.position == 0 or not covers(proof.sections, sink.position):
-            raise Unproven("the sections that were proven do not cover what was written", code="proof.gap")
-        data, proving = sink.streams
-        data.end()
-        context.reporter.emit(Progress("dump", sink.position, sink.position))
-        context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
-        proving.write(encode(_manifest(context, tags, path, proof)))
-        proving.end()
-        manifest = proving.commit()
-        saved = data.commit()
+        saved, manifest, listed = sink.commit(proof)
         context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
         seconds = context.clock.monotonic() - begun
-        listed = _listed(context, repository)
         shrunk_from = _shrunk_from(context, listed, tags, path, saved)
         _warn_of_damage(context, listed)
     return BackupResult(

@@ -74,6 +74,7 @@ def find(
                 # before selections were recorded only the name counted, and scripts may rely on that
                 text = f"there is no backup of {what}; {old.snapshot.short_id} is used because of its name"
                 tell(Warned("snapshot.other_selection", text))
+        found = _most_complete(found, wanted, tell)
         entry = chosen(found, wanted) if chosen else newest_proven(found, *wanted)
         if entry is None:
             raise InvalidInput(
@@ -100,6 +101,23 @@ def find(
     if entry.damaged:
         tell(Warned("snapshot.damaged", f"a check has found snapshot {have.short_id} to be damaged"))
     return entry
+
+
+def _most_complete(
+    found: list[SnapshotEntry], wanted: Sequence[SnapshotFilter], tell: Callable[[Event], None]
+) -> list[SnapshotEntry]:
+    """The backups that leave out no more than `wanted` does; all, if there is no such backup."""
+    newest = newest_proven(found, *wanted)
+    complete = [one for one in found if set(one.snapshot.excluded) <= set(wanted[0].excluded)]
+    best = newest_proven(complete, *wanted)
+    if newest is None or best is newest:
+        return complete
+    text = f"the newest backup, {newest.snapshot.short_id}, leaves out {', '.join(newest.snapshot.excluded)}"
+    if best is not None:
+        taken = best.snapshot
+        text += f", so an older one is used: {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"
+    tell(Warned("snapshot.partial", text))
+    return complete if best else found
 
 
 def _noun(kind: str) -> str:
@@ -222,7 +240,7 @@ def _parse_manifest(snapshot: Snapshot, raw: bytes) -> Manifest:
         manifest.schema == SCHEMA
         and manifest.run == snapshot.tags.run
         and manifest.path == snapshot.path
-        and covers(manifest.sections, manifest.size)
+        and (manifest.tree == snapshot.tree if snapshot.is_tree else covers(manifest.sections, manifest.size))
     )
     if not fits:
         raise _mismatch(snapshot)

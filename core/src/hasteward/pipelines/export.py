@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -9,7 +10,8 @@ from hasteward.domain.events import Progress, Warned
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.catalog import find, manifest_of
-from hasteward.pipelines.sections import StoredSections
+from hasteward.pipelines.sections import StoredSections, StoredTree
+from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import Repository
 
@@ -41,8 +43,10 @@ def export(
     reference: str,
     wanted: SnapshotFilter,
     output: Output,
+    *,
+    engine: Engine | None = None,
 ) -> ExportResult:
-    """Write the snapshot that `reference` means to `output`.
+    """Write the snapshot that `reference` means to `output`, in the form that `engine` gives it.
 
     Raises Unproven if the data does not match the manifest; what was written is then useless. A snapshot
     without a manifest is exported with a warning.
@@ -55,27 +59,38 @@ def export(
     sections = 0
     if entry.proven:
         manifest: Manifest = manifest_of(repository, entry)
-        source = StoredSections(context, repository, snapshot, lambda: manifest)
-        for _, pieces in source.read([section.key for section in manifest.sections]):
-            for piece in pieces:
+        stored = StoredTree if snapshot.is_tree else StoredSections
+        source, sections = stored(context, repository, snapshot, lambda: manifest), len(manifest.sections)
+        spec = engine.hooks if engine and engine.supports("export") else None
+        if not (spec and spec.export(context=context, source=source, sink=meter)):
+            for piece in _stored_bytes(source):
                 meter.write(piece)
-            sections += 1
     else:
         context.reporter.emit(
             Warned("snapshot.unproven", f"snapshot {snapshot.short_id} is unproven: it has no manifest")
         )
         stall = context.tuning.stall_seconds
-        with repository.read(snapshot.id, snapshot.path, stall_seconds=stall) as chunks:
+        path = "/" if snapshot.is_tree else snapshot.path
+        with repository.read(snapshot.id, path, stall_seconds=stall) as chunks:
             for chunk in chunks:
                 meter.write(chunk)
     return ExportResult(
         snapshot=snapshot.id,
         path=snapshot.path,
-        size=meter.size,
+        size=meter.position,
         sections=sections,
         proven=entry.proven,
         seconds=round(context.clock.monotonic() - begun, 3),
     )
+
+
+def _stored_bytes(source: StoredSections) -> Iterator[memoryview]:
+    if isinstance(source, StoredTree):
+        with source.read_path("/") as chunks:
+            yield from chunks
+    else:
+        for _, pieces in source.read([section.key for section in source.manifest.sections]):
+            yield from pieces
 
 
 class _Meter:
@@ -86,12 +101,12 @@ class _Meter:
         self._output = output
         self._about = about
         self._shown = 0.0
-        self.size = 0
+        self.position = 0
 
-    def write(self, data: memoryview) -> None:
-        self._output.write(data)
-        self.size += len(data)
+    def write(self, data: bytes | memoryview) -> None:
+        self._output.write(memoryview(data))
+        self.position += len(data)
         now = self._context.clock.monotonic()
         if now - self._shown >= _PROGRESS_SECONDS:
             self._shown = now
-            self._context.reporter.emit(Progress("export", self.size, self._about))
+            self._context.reporter.emit(Progress("export", self.position, self._about))

@@ -45,6 +45,7 @@ def wanted_snapshot(layout: DumpLayout, cluster: ClusterRef, instance: int | Non
         type=kind,
         path=data_path(cluster, layout.file, instance),
         selection=layout.selection,
+        excluded=layout.excluded,
     )
 
 

@@ -18,7 +18,7 @@ from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, manifest_of, re
 from hasteward.pipelines.extract import choose, extract, is_capture
 from hasteward.pipelines.leased import leased_on_approval
 from hasteward.pipelines.owner import Owner, identify, succession
-from hasteward.pipelines.sections import StoredSections
+from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, RestoreOutcome
 from hasteward.ports.lineage import Lineage
@@ -154,16 +154,16 @@ def _open_source(
     snapshot, chunks = entry.snapshot, None
     require_proven(entry)
     repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
-    if agreed:
+    if agreed and not snapshot.is_tree:
         stall = context.tuning.stall_seconds
         chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))
 
     def manifest() -> Manifest:
-        found, wanted = manifest_of(repository, entry), engine.layout(context.options).format
-        if found.format != wanted:
+        found, layout = manifest_of(repository, entry), engine.layout(context.options)
+        if not layout.reads(found.format):
             raise Refused(
                 f"snapshot {snapshot.short_id} has format {found.format};"
-                f" engine {engine.info.name} restores {wanted}",
+                f" engine {engine.info.name} restores {layout.format}",
                 hint="hasteward get backups   # select one of this engine with --snapshot ID",
                 code="snapshot.format",
             )
@@ -172,4 +172,5 @@ def _open_source(
         )
         return found
 
-    return StoredSections(context, repository, snapshot, manifest, chunks)
+    source = StoredTree if snapshot.is_tree else StoredSections
+    return source(context, repository, snapshot, manifest, chunks)

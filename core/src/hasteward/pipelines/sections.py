@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Collection, Generator, Iterator
-from contextlib import ExitStack
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from typing import cast
 
 from hasteward.domain.errors import InvalidInput, Unproven
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.snapshot import Snapshot
 from hasteward.ports.context import EngineContext, SectionBytes
 from hasteward.ports.repository import Repository
+from hasteward.ports.tree import TreeRepository
 from hasteward.streams.proof import Algorithm, new_digest
 
 
@@ -122,3 +124,20 @@ class StoredSections:
                 yield section, _CheckedSection(cursor, section)
                 if cursor.position != section.offset + section.length:
                     raise Unproven(f"section {section.key} was not read to its end", code="proof.short")
+
+
+class StoredTree(StoredSections):
+    """A proven tree as a `TreeSource`. With `verify`, restic reads again what it has written."""
+
+    verify = False
+
+    def read_path(self, path: str) -> AbstractContextManager[Iterator[memoryview]]:
+        """The bytes of a file, or a tar of a directory. restic checks them as it reads."""
+        return self._repository.read(self.snapshot_id, path, stall_seconds=self._context.tuning.stall_seconds)
+
+    def restore_path(self, path: str, into: str, *, include: Sequence[str] = ()) -> None:
+        """Write the directory `path` into `into`."""
+        stall = self._context.tuning.stall_seconds
+        cast("TreeRepository", self._repository).restore_tree(
+            self.snapshot_id, path, into, include=include, verify=self.verify, stall_seconds=stall
+        )

@@ -28,14 +28,14 @@ from hasteward.domain.verdict import VerdictResult, subject, verdict_path
 from hasteward.pipelines.catalog import LATEST, find, read_manifest
 from hasteward.pipelines.damage import damaged
 from hasteward.pipelines.extract import wanted_snapshot
-from hasteward.pipelines.sections import StoredSections
+from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions, Inventory, Rewording, ScratchServer
 from hasteward.ports.repository import Repository, SaveStream
 
 #: codes of restore errors that are caused by the snapshot's content, not by the transfer
-_OF_CONTENT = frozenset({"restore.counts", "verify.unloadable"})
+_OF_CONTENT = frozenset({"restore.counts", "verify.unloadable", "proof.tree"})
 #: errors that are about the request or the repository, and not about the scratch server
 _AS_THEY_ARE = frozenset(
     {
@@ -91,7 +91,7 @@ def verify(
     wanted, tell = wanted_snapshot(layout, cluster, request.instance), context.reporter.emit
     entry = find(repository, request.snapshot, wanted, selections=engine.info.selections, tell=tell)
     manifest = read_manifest(repository, entry)
-    if manifest.format != layout.format:
+    if not layout.reads(manifest.format):
         raise Refused(
             f"snapshot {entry.snapshot.short_id} has format {manifest.format};"
             f" engine {engine.info.name} restores {layout.format}",
@@ -128,6 +128,7 @@ class _Record:
             format="",
             proof="",
             reason="",
+            path="",
             subject=subject(snapshot.tree, self._entry.manifest_tree),
             verdict=str(result.result),
             seconds=f"{result.restore_seconds:.3f}",
@@ -205,7 +206,7 @@ class _Drill:
 
     def _tried(self, server: ScratchServer) -> VerifyResult:
         try:
-            return self._compare(server)
+            return self._compare_tree(server) if self.entry.snapshot.is_tree else self._compare(server)
         except HastewardError as error:
             found = self._damaged()
             if not found and isinstance(error, Unproven) and error.code in _OF_CONTENT:
@@ -226,10 +227,25 @@ class _Drill:
         return untried
 
     def _damaged(self) -> list[str]:
-        return damaged(self.context, self.repository, self.entry.snapshot, self.manifest)
+        snapshot = self.entry.snapshot
+        # of a tree, the restore names the damaged files
+        return [] if snapshot.is_tree else damaged(self.context, self.repository, snapshot, self.manifest)
 
     def _differs(self, found: Sequence[str]) -> VerifyResult:
         return VerifyResult(self.entry.snapshot.id, VerdictResult.DIFFERS, tuple(found))
+
+    def _compare_tree(self, server: ScratchServer) -> VerifyResult:
+        """There is no dump: restic reads the restored files, and compares them with the snapshot."""
+        context, snapshot = self.context, self.entry.snapshot
+        context.reporter.emit(
+            PhaseStarted("verify", f"restoring snapshot {snapshot.short_id}, and comparing")
+        )
+        source = StoredTree(context, self.repository, snapshot, lambda: self.manifest)
+        source.verify = True
+        begun = context.clock.monotonic()
+        server.restore(source)
+        seconds = round(context.clock.monotonic() - begun, 3)
+        return VerifyResult(snapshot.id, VerdictResult.VERIFIED, (), seconds)
 
     def _compare(self, server: ScratchServer) -> VerifyResult:
         context, snapshot = self.context, self.entry.snapshot

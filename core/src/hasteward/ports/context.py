@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import IntEnum
@@ -129,11 +129,23 @@ class DumpSink(Protocol):
         """Append bytes."""
 
 
+class TreeSink(Protocol):
+    """Lets restic read directories of this machine itself, file by file, instead of a dump."""
+
+    def save(self, paths: Sequence[str], exclude: Sequence[str] = ()) -> None:
+        """Save the absolute `paths`, without what matches restic's patterns in `exclude`. Call it once, after
+        the plan was approved, and write nothing to the sink. Raises RunFailed if a file could not be read.
+        """
+
+
 @dataclass(frozen=True, slots=True)
 class DumpOptions:
-    """`instance` is the ordinal of the member to dump; None lets the engine choose."""
+    """`instance` is the ordinal of the member to dump; None lets the engine choose. `trees` is given if the
+    engine's layout has a `tree_format`, and the repository can store trees.
+    """
 
     instance: int | None = None
+    trees: TreeSink | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +154,7 @@ class DumpProof:
 
     `catalog` is stored in the manifest; its content is up to the engine. For databases by name it may hold
     ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
+    For a tree, ``directories`` maps the names of the directories whose files it compares to the saved paths.
     `planned_only` is True if the plan was not approved and nothing was written.
     """
 

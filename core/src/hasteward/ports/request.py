@@ -9,6 +9,7 @@ from pathlib import Path
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
+from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import without_passwords
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
@@ -102,6 +103,7 @@ class RepositoryRequest:
     table: str = field(default="", compare=False)
     flags: tuple[str, ...] = field(default=(), compare=False)
     claim: str = ""
+    options: ResticOptions = field(default_factory=ResticOptions)
 
     @property
     def words(self) -> tuple[str, ...]:

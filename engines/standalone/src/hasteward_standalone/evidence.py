@@ -50,6 +50,9 @@ class StandaloneDatabaseSpec(BaseModel):
         default="", alias="caFile", description="File in that pod with the CA of the server's certificate."
     )
     paths: tuple[str, ...] = Field((), description="Directories to save, for files.")
+    exclude_paths: tuple[str, ...] = Field(
+        default=(), alias="excludePaths", description="Patterns of the files in them that are left out."
+    )
 
     def options(self) -> dict[str, Value]:
         """The equivalent command-line options."""
@@ -67,6 +70,7 @@ class StandaloneDatabaseSpec(BaseModel):
             "db_tls": self.tls.value if self.tls else None,
             "db_ca": self.ca_file or None,
             "path": self.paths,
+            "exclude_path": self.exclude_paths,
         }
 
 

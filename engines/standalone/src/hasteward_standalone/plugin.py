@@ -127,6 +127,16 @@ class StandaloneEngine(EngineSpec):
         return restore(context, cluster, source, options)
 
     @hookimpl
+    def export(self, context: EngineContext, source: RestoreSource, sink: DumpSink) -> bool:
+        """Directories become one tar."""
+        if not LAYOUTS[DbType.FILES].reads(source.manifest.format):
+            return False
+        from hasteward_standalone.dump.export import export
+
+        export(source, sink, layout(context.options).selection)
+        return True
+
+    @hookimpl
     def drill(
         self, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
     ) -> AbstractContextManager[ScratchServer | None]:

@@ -38,7 +38,7 @@ LAYOUTS = {
     DbType.MYSQL: DumpLayout("mysqldump.sql", "mysql-sections-1"),
     DbType.MARIADB: DumpLayout("mysqldump.sql", "mysql-sections-1"),
     DbType.MONGO: DumpLayout("mongodump.archive", "mongo-archive-1"),
-    DbType.FILES: DumpLayout("files.tar", "tar-sections-1"),
+    DbType.FILES: DumpLayout("files.tar", "tar-sections-1", tree_format="restic-tree-1"),
 }
 
 
@@ -49,15 +49,23 @@ def folder(path: str) -> str:
 
 def layout(options: Mapping[str, Value]) -> DumpLayout:
     """The layout of this kind of database; directories are a selection."""
-    kind, paths = db_type(options), options.get("path")
-    if kind is DbType.FILES and isinstance(paths, tuple | list):
-        return replace(LAYOUTS[kind], selection=tuple(map(folder, paths)))
+    kind = db_type(options)
+    if kind is DbType.FILES:
+        return replace(
+            LAYOUTS[kind], selection=_paths(options, "path"), excluded=_paths(options, "exclude_path")
+        )
     return LAYOUTS[kind]
+
+
+def _paths(options: Mapping[str, Value], name: str) -> tuple[str, ...]:
+    given = options.get(name)
+    return tuple(map(folder, given)) if isinstance(given, tuple | list) else ()
 
 
 def saved_folders(manifest: Manifest) -> tuple[str, ...]:
     """The directories in a backup."""
-    return tuple(folder(one.name) for one in manifest.sections if one.kind == "files")
+    streamed = tuple(folder(one.name) for one in manifest.sections if one.kind == "files")
+    return tuple(manifest.catalog["folders"]) if manifest.tree else streamed
 
 
 USERS = {
@@ -103,4 +111,28 @@ OPTIONS = (
         metavar="FILE",
     ),
     OptionSpec("path", "Directory to save, for files; may be given several times.", Kind.LIST, metavar="DIR"),
+    OptionSpec(
+        "exclude_path",
+        "Leave out the files that match, such as cache or '*.log'; a restore leaves them where they are."
+        " May be given several times.",
+        Kind.LIST,
+        metavar="PATTERN",
+    ),
+    OptionSpec(
+        "include_path",
+        "Restore only the files that match; may be given several times.",
+        Kind.LIST,
+        metavar="PATTERN",
+        in_file=False,
+        in_environment=False,
+        verbs=("restore", "undo"),
+    ),
+    OptionSpec(
+        "into",
+        "Restore the files into this directory, instead of where they were.",
+        metavar="DIR",
+        in_file=False,
+        in_environment=False,
+        verbs=("restore", "undo"),
+    ),
 )

@@ -31,6 +31,13 @@ class SummaryMessage(BaseModel):
     data_added: int = 0
 
 
+class StatusMessage(BaseModel):
+    """The progress of ``restic backup --json``."""
+
+    message_type: Literal["status"]
+    bytes_done: int = 0
+
+
 class ExitErrorMessage(BaseModel):
     """The last line on stderr if restic fails."""
 
@@ -48,6 +55,13 @@ class ErrorMessage(BaseModel):
 
     message_type: Literal["error"]
     error: _Inner
+    item: str = ""
+
+    @property
+    def text(self) -> str:
+        """The message in one line, with the file that it is about."""
+        message = " ".join(self.error.message.split())
+        return message if self.item in self.error.message else f"{self.item}: {message}"
 
 
 class ConfigDocument(BaseModel):
@@ -82,11 +96,12 @@ class SnapshotDocument(BaseModel):
     def to_snapshot(self) -> Snapshot:
         """Convert it. Restic has added a ``/`` to the file name, which is removed here."""
         made = self.summary.backup_start if self.summary else None
+        tags = SnapshotTags.parse(self.tags or ())
         return Snapshot(
             id=self.id,
             time=self.time.astimezone(UTC),
-            path=sys.intern(self.paths[0].removeprefix("/")),
-            tags=SnapshotTags.parse(self.tags or ()),
+            path=tags.path or sys.intern(self.paths[0].removeprefix("/")),
+            tags=tags,
             tree=self.tree,
             size=self.summary.total_bytes_processed if self.summary else None,
             made=made.astimezone(UTC) if made else None,

@@ -65,8 +65,10 @@ def reading_from(target: Launcher, source: Launcher) -> Launcher:
         else:
             target, ours = _through_rclone(target)
     certificates = [one for each in (target, source) if (one := each.environment.get("RESTIC_CACERT"))]
+    shared = backend_of(source.location) if backend_of(source.location) == backend_of(target.location) else ""
     return replace(
         target,
+        options=target.options.reading_from(source.options, shared),
         environment=without_credentials(target.environment)
         | ({"RESTIC_CACERT": ",".join(dict.fromkeys(certificates))} if certificates else {})
         | theirs

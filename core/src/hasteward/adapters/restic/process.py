@@ -27,6 +27,7 @@ from hasteward.adapters.restic.failures import Outcome, Redactor, Retries, failu
 from hasteward.adapters.restic.password import Password, password_descriptor
 from hasteward.adapters.restic.program import Program
 from hasteward.domain.errors import DependencyError, HastewardError, WrongPassword
+from hasteward.domain.restic import ResticOptions
 
 PIPE_BYTES = 1024 * 1024
 #: enough for restic's error message and the retries before it
@@ -167,6 +168,10 @@ class ResticProcess:
             status = self._child.wait()
         return Outcome(status, _content(self._stdout), self.stderr_end())
 
+    def stdout_end(self) -> str:
+        """The end of its output."""
+        return _content(self._stdout, _STDERR_KEPT).decode("utf-8", "replace")
+
     def stderr_end(self) -> str:
         """The end of its stderr."""
         return _content(self._stderr, _STDERR_KEPT).decode("utf-8", "replace")
@@ -247,6 +252,7 @@ class Launcher:
     listen: Callable[[bytes], None] | None = None
     #: the flags that lead to the repository, for suggested commands
     named: Sequence[str] = ()
+    options: ResticOptions = field(default_factory=ResticOptions)
 
     def start(
         self, arguments: Sequence[str], *, descriptors: Sequence[int] = (), stream_stdout: bool = False
@@ -274,7 +280,7 @@ class Launcher:
                 # restic strips spaces from a file, but not from stdin; --quiet hides its notice about stdin
                 stdin, options = secret, options if deleting else [*options, "--quiet"]
             stdout, stderr = (_memory_file(name, stack) for name in ("stdout", "stderr"))
-            argv = [*_death_signal(), self.program.path, *options, *arguments]
+            argv = [*_death_signal(), self.program.path, *options, *self.options.flags, *arguments]
             argv += [f"{option}=/dev/fd/{descriptor}" for option, descriptor in more.items()]
             try:
                 child = subprocess.Popen(

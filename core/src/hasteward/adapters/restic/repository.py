@@ -21,8 +21,10 @@ from hasteward.adapters.restic.read import SmallFile, reading
 from hasteward.adapters.restic.save import saving
 from hasteward.adapters.stores.variables import with_credentials
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
+from hasteward.domain.restic import ResticOptions
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
-from hasteward.ports.repository import Repository, RepositoryInfo, SaveStream
+from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
+from hasteward.ports.tree import Walk
 
 
 class Pending(Protocol):
@@ -56,11 +58,14 @@ class ResticRepository:
         credentials: Mapping[str, str] | None = None,
         patience: float = 60.0,
         named: Sequence[str] = (),
+        options: ResticOptions | None = None,
     ) -> None:
         if not location:
             raise InvalidInput("no repository was given", hint="set --backups-path or HASTEWARD_BACKUPS_PATH")
         merged = with_credentials({**os.environ, **(environment or {})}, credentials)
-        self.launcher = Launcher(program, location, password, merged, patience, named=named)
+        self.launcher = Launcher(
+            program, location, password, merged, patience, named=named, options=options or ResticOptions()
+        )
         self._pending: dict[tuple[str, ...], Pending] = {}
 
     def __repr__(self) -> str:
@@ -157,6 +162,43 @@ class ResticRepository:
         Call it from the thread that continues until the end of the save.
         """
         return saving(self.launcher, path, tags, time, stall_seconds=stall_seconds)
+
+    def save_tree(
+        self,
+        walk: Walk,
+        tags: SnapshotTags,
+        time: datetime,
+        *,
+        stall_seconds: float,
+        tell: Callable[[int], None],
+    ) -> Saved:
+        """Let restic walk directories of this machine; see `hasteward.ports.tree`."""
+        from hasteward.adapters.restic.tree import save_tree
+
+        return save_tree(self.launcher, walk, tags, time, stall_seconds=stall_seconds, tell=tell)
+
+    def restore_tree(
+        self,
+        snapshot_id: str,
+        path: str,
+        into: str,
+        *,
+        include: Sequence[str],
+        verify: bool,
+        stall_seconds: float,
+    ) -> None:
+        """Let restic write a saved directory on this machine."""
+        from hasteward.adapters.restic.tree import restore_tree
+
+        restore_tree(
+            self.launcher,
+            snapshot_id,
+            path,
+            into,
+            include=include,
+            verify=verify,
+            stall_seconds=stall_seconds,
+        )
 
     def read(
         self, snapshot_id: str, path: str, *, stall_seconds: float

@@ -301,26 +301,29 @@ def _start(launcher: Launcher, path: str, tags: SnapshotTags, time: datetime) ->
             os.close(descriptor)
 
 
-def backup_arguments(
-    path: str, tags: SnapshotTags, time: datetime, *, ready: int, data: int, word: int
-) -> list[str]:
-    """Restic's arguments for one save; `time` is rendered in UTC, the zone restic is started with."""
+def snapshot_flags(tags: SnapshotTags, time: datetime) -> list[str]:
+    """The host, time and tags of a new snapshot; the time is in UTC, the zone restic is started with."""
     if time.tzinfo is None:
         raise ValueError("the time of a snapshot needs a zone")
-    flags = []
+    flags = ["--host", HOST, "--time", time.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S")]
     for pair in tags.pairs():
         if "," in pair:
             # restic would split it into two tags
             raise InvalidInput(f"the tag {pair!r} holds a comma, which restic does not allow")
         flags += ["--tag", pair]
+    return flags
+
+
+def backup_arguments(
+    path: str, tags: SnapshotTags, time: datetime, *, ready: int, data: int, word: int
+) -> list[str]:
+    """Restic's arguments for one save."""
     return [
         "backup",
         "--json",
         "--quiet",
-        *("--host", HOST),
         *("--stdin-filename", path),
-        *("--time", time.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S")),
-        *flags,
+        *snapshot_flags(tags, time),
         "--stdin-from-command",
         "--",
         # env -i: the shell must not inherit the backend's credentials from restic

@@ -22,12 +22,13 @@ def backup(data: BackupData, paint: Paint) -> Iterable[str]:
     if data.native is not None:
         yield from _native(data, data.native, paint)
         return
+    how = f"{counted(data.sections, 'section')}, each proven" if data.sections else "saved file by file"
     yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
     yield from facts(
         [
             ("path", data.path),
             ("member", data.member),
-            ("size", f"{size(data.size)}: {counted(data.sections, 'section')}, each proven"),
+            ("size", f"{size(data.size)}: {how}"),
             *([] if data.shrunk_from is None else [("usual size", paint.warn(size(data.shrunk_from)))]),
             ("added", f"{size(data.added)} new in the repository"),
             ("took", seconds(data.seconds)),

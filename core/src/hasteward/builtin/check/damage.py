@@ -92,14 +92,14 @@ class ClusterBackups:
 
 def by_cluster(snapshots: Sequence[Snapshot], lacking: Iterable[DamagedBackup]) -> list[ClusterBackups]:
     """The backups of each cluster. Snapshots without the proof tag, for example of other
-    tools, do not count.
+    tools, do not count, nor do trees that never got a manifest.
     """
     lacks = {one.snapshot.id: one for one in lacking}
     gone = [one.snapshot for one in lacks.values() if one.lack is DamagedPart.SNAPSHOT]
     made: dict[tuple[str, str, str], list[Snapshot]] = {}
-    for one in (*(entry.snapshot for entry in entries(snapshots)), *gone):
-        if one.tags.proof == PROOF:
-            made.setdefault((one.tags.engine, one.tags.namespace, one.tags.cluster), []).append(one)
+    there = [one.snapshot for one in entries(snapshots) if one.proven or one.snapshot.tags.proof == PROOF]
+    for one in (*there, *gone):
+        made.setdefault((one.tags.engine, one.tags.namespace, one.tags.cluster), []).append(one)
     return [
         ClusterBackups(*name, len(found), tuple(one for one in found if one.id not in lacks))
         for name, found in sorted(made.items())

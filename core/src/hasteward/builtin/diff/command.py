@@ -26,7 +26,8 @@ def _work(inputs: Inputs) -> Work:
 COMMAND = Command(
     _work,
     "Takes the ids of two snapshots. A single one is compared with the backup before it. Without ids, it"
-    " compares the last two backups of the cluster. Reads only manifests.",
+    " compares the last two backups of the cluster. Reads only manifests, and of directories that were"
+    " saved file by file, the lists of files.",
     settings=(ENGINE, NAME, NAMESPACE, *REPOSITORY),
     arguments=(Argument("snapshot", required=False, several=True),),
     exit_codes={**STORE_CODES, ExitCode.INVALID: "a value is invalid, or fewer than two backups match"},

@@ -1,4 +1,4 @@
-"""Compare two backups: which databases and tables have grown."""
+"""Compare two backups: which databases and tables have grown, or which files have changed."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
-from hasteward.builtin.diff.rules import Change, changes, recorded, sections
+from hasteward.builtin.diff.rules import Change, changes, named, recorded, sections
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, entries
 from hasteward.pipelines.catalog import called, manifest_of
@@ -16,6 +16,8 @@ from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.domain.manifest import Manifest
+    from hasteward.ports.repository import Repository
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,11 +41,19 @@ class ChangeData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class FileData(Result):
+    """A file that was ``added``, ``removed`` or ``changed``. A directory has a slash at its end."""
+
+    path: str
+    change: str
+
+
+@dataclass(frozen=True, slots=True)
 class DiffData(Result):
     """The changes, largest first. `sections` are sizes in the dump, one for each database.
 
     `tables` are sizes on disk, as the server has estimated them; `recorded` says whether both backups have
-    them. `objects` are numbers of objects by kind.
+    them. `objects` are numbers of objects by kind. `files` is null unless both were saved file by file.
     """
 
     older: ComparedData
@@ -52,6 +62,7 @@ class DiffData(Result):
     tables: tuple[ChangeData, ...]
     objects: tuple[ChangeData, ...]
     recorded: bool
+    files: tuple[FileData, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +75,7 @@ class DiffRequest:
     wanted: SnapshotFilter = field(default_factory=SnapshotFilter)
 
     def perform(self, run: Execution) -> DiffData:
-        """Compare them. Only the manifests are read."""
+        """Compare them. Only the manifests are read, and the lists of files."""
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
@@ -79,6 +90,7 @@ class DiffRequest:
             tables=_data(changes(*tables)) if all(tables) else (),
             objects=_data(changes(recorded(before, "counts"), recorded(after, "counts"))),
             recorded=all(tables),
+            files=_files(repository, (older, newer), (before, after)),
         )
 
     def _pair(self, found: Sequence[SnapshotEntry]) -> Sequence[SnapshotEntry]:
@@ -109,6 +121,18 @@ class DiffRequest:
                 code="snapshot.ambiguous",
             )
         return proven[0]
+
+
+def _files(
+    repository: Repository, pair: Sequence[SnapshotEntry], manifests: Sequence[Manifest]
+) -> tuple[FileData, ...] | None:
+    from hasteward.app.execution import launcher_of
+    from hasteward.builtin.diff.restic import changed_files
+
+    if not all(manifest.tree for manifest in manifests):
+        return None
+    found = changed_files(launcher_of(repository), *(entry.snapshot.id for entry in pair))
+    return tuple(FileData(name, change) for path, change in found if (name := named(path, manifests)))
 
 
 def _too_few(message: str) -> InvalidInput:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -46,6 +46,15 @@ def recorded(manifest: Manifest, what: str) -> Numbers:
         for database, entry in _databases(manifest)
         for name, number in (entry.get(what) or {}).items()
     }
+
+
+def named(path: str, manifests: Iterable[Manifest]) -> str:
+    """A path of a tree, below the name of its directory; "" if it is in none of the directories."""
+    for manifest in manifests:
+        for name, saved in (manifest.catalog.get("directories") or {}).items():
+            if path.startswith(f"{saved}/"):
+                return str(name) + path.removeprefix(saved)
+    return ""
 
 
 def _databases(manifest: Manifest) -> Iterator[tuple[str, Mapping[str, Any]]]:

@@ -16,9 +16,13 @@ _SHOWN = 20
 
 
 def diff(data: DiffData, paint: Paint) -> Iterable[str]:
-    """The two backups, then the sections, tables and numbers of objects that have changed."""
+    """The two backups, then the sections, tables and numbers of objects, or the files that have changed."""
     for one in (data.older, data.newer):
         yield f"{paint.bold(one.id[:8])}  {moment(one.time)}  {size(one.size)}  {one.path}"
+    if data.files is not None:
+        yield ""
+        yield from [f"{one.change:7}  {one.path}" for one in data.files] or ["No file has changed."]
+        return
     if not (data.sections or data.tables or data.objects):
         yield "The manifests show no changes."
     yield from _sizes("SECTION", data.sections)

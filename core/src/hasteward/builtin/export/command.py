@@ -59,7 +59,8 @@ def _work(inputs: Inputs) -> Work:
 
 COMMAND = Command(
     _work,
-    "Writes plain SQL. The file appears under its name only after all data has matched its checksums.",
+    "Writes plain SQL, or a tar of directories. The file appears under its name only after all data has"
+    " matched its checksums.",
     settings=(SNAPSHOT, FILE, RAW, *CLUSTER, *REPOSITORY),
     exit_codes={
         **STORE_CODES,

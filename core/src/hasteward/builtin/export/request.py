@@ -77,7 +77,9 @@ class ExportRequest:
         else:
             context = run.context(self.cluster)
             with output_file.opened(self.file, run.run.id, force=self.force) as output:
-                result = export(context, repository, entry.snapshot.id, SnapshotFilter(), output)
+                result = export(
+                    context, repository, entry.snapshot.id, SnapshotFilter(), output, engine=engine
+                )
         to_stdout = self.file == output_file.STDOUT
         return ExportData(
             cluster=ClusterData.of(self.cluster.cluster),

@@ -12,10 +12,11 @@ import re
 from datetime import datetime
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, field_validator
 from pydantic.alias_generators import to_camel
 
 from hasteward.builtin.policies.rules import Method, Mode
+from hasteward.domain.restic import OPTION
 from hasteward.domain.retention_policy import Policy as RetentionPolicy
 
 
@@ -203,6 +204,22 @@ class Restic(Part):
         description="If the repository is a path: the PersistentVolumeClaim in the operator's namespace that"
         " is mounted there.",
     )
+    options: tuple[Annotated[str, Field(pattern=f"^{OPTION}$")], ...] = Field(
+        (),
+        description="Extended options of restic, such as s3.storage-class=STANDARD_IA. Those that name a"
+        " program or its arguments are refused.",
+    )
+    limit_upload: int = Field(0, ge=0, description="Limit for uploads in KiB/s; 0 is none.")
+    limit_download: int = Field(0, ge=0, description="Limit for downloads in KiB/s; 0 is none.")
+
+    @field_validator("options")
+    @classmethod
+    def _runs_no_program(cls, options: tuple[str, ...]) -> tuple[str, ...]:
+        """The right to edit this object is not the right to run programs as the operator."""
+        for name in (option.partition("=")[0] for option in options):
+            if name.endswith((".command", ".program", ".args")):
+                raise ValueError(f"{name} would run a program")
+        return options
 
 
 class BackupRepositorySpec(Part):

@@ -14,6 +14,7 @@ from hasteward.builtin.policies import objects
 from hasteward.builtin.policies.kinds import REPOSITORIES, location_of
 from hasteward.builtin.policies.models import SecretRef
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import NotText, text_of
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden, ApiNotFound, Json, Kubernetes
 from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
@@ -45,6 +46,7 @@ def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None)
         access=access or Access(),
         name=location_of(name),
         claim=restic.volume_claim or "",
+        options=ResticOptions(restic.options, restic.limit_upload, restic.limit_download),
     )
 
 

@@ -61,6 +61,24 @@ REPOSITORY = (
         env=("HASTEWARD_REQUIRE_MOUNT",),
         default=False,
     ),
+    Setting(
+        "restic_option",
+        Kind.LIST,
+        "Extended option of restic, such as s3.storage-class=STANDARD_IA; may be given several times.",
+        env=("HASTEWARD_RESTIC_OPTION",),
+        default=(),
+        metavar="KEY=VALUE",
+    ),
+    *(
+        Setting(
+            f"limit_{way}",
+            Kind.INTEGER,
+            f"Limit restic's {way}s to this many KiB/s.",
+            env=(f"HASTEWARD_LIMIT_{way.upper()}",),
+            metavar="RATE",
+        )
+        for way in ("upload", "download")
+    ),
     STALL_TIMEOUT,
     # to read the password from a Secret
     *ACCESS,

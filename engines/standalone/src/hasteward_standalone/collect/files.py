@@ -20,7 +20,8 @@ _MEASURE = """[ -d "$1" ] || { echo absent; exit 0; }
 [ -e "$1/$2" ] && { echo swapping; exit 0; }
 l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
-du -sk -- "$1/" | cut -f1"""
+[ -z "$4" ] || { du -sk -- "$1/" | cut -f1; exit; }
+echo 0"""
 
 
 def wiping(folder: str) -> list[str]:
@@ -28,9 +29,9 @@ def wiping(folder: str) -> list[str]:
     return ["sh", "-c", WIPE + 'wipe "$1"', "sh", folder]
 
 
-def measure(context: EngineContext, where: Place, folder: str) -> tuple[int, str]:
-    """The size in bytes, and what prevents a backup: ``absent``, ``swapping``, ``empty`` or ""."""
-    answer = capture(context, where, ["sh", "-c", _MEASURE, "sh", folder, MARKER, PREFIX])
+def measure(context: EngineContext, where: Place, folder: str, *, sized: bool = True) -> tuple[int, str]:
+    """The size in bytes if `sized`, and what prevents a backup: ``absent``, ``swapping``, ``empty`` or ""."""
+    answer = capture(context, where, ["sh", "-c", _MEASURE, "sh", folder, MARKER, PREFIX, "sized" * sized])
     said = answer.stdout.decode().strip()
     if said in {"absent", "swapping", "empty"}:
         return 0, said

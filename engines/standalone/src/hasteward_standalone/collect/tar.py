@@ -6,10 +6,12 @@ and cannot read everything that GNU tar writes.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from hasteward import Algorithm, EngineContext, Place, Refused, capture
+from hasteward_standalone.facts.patterns import Patterns, escaped
 
 #: recorded in the catalog of a backup
 GNU, PLAIN = "gnu", "plain"
@@ -41,28 +43,42 @@ fi
 
 
 #: A file that is removed during the backup is ignored, as is a directory whose entries change. A file that
-#: changes while it is read would be inconsistent: that is an error. The locale's character set is kept, for
+#: changes while it is read is named on a line ``changed: NAME``; other implementations than GNU tar do not
+#: notice, so there it is every file that was written since tar began. The locale's character set is kept, for
 #: file names.
 READ = r"""
 cd -- "$1" && shift || exit
 LC_CTYPE=${LC_ALL:-${LC_CTYPE:-${LANG:-}}} LC_MESSAGES=C
 export LC_CTYPE LC_MESSAGES
 unset LC_ALL LANGUAGE TAR_OPTIONS
+begun=$(date +%s)
 exec 3>&1
 said=$(tar "$@" 2>&1 >&3 3>&-)
 status=$?
 exec 3>&-
-[ -z "$said" ] || printf '%s\n' "$said" >&2
-[ "$status" = 1 ] || exit "$status"
-printf '%s\n' "$said" | while IFS= read -r line; do
-  case $line in
-  *': File removed before we read it' | *': No such file or directory' | *'error exit delayed'*) ;;
-  *': file changed as we read it')
-    name=${line#*: } name=${name%: file changed as we read it}
-    [ -d "$name" ] && [ ! -L "$name" ] || exit 1 ;;
-  *) exit 1 ;;
-  esac
-done
+case $status:$said in 0:* | [12]:?*) ;; *) printf '%s\n' "$said" >&2; exit "$status" ;; esac
+[ "$1" = --format=posix ] || find . -type f -exec stat -c '%Y %n' {} + 2>/dev/null |
+  awk -v begun="$begun" '$1 > begun { sub(/^[0-9]+/, "changed:"); print }' >&2
+printf '%s\n' "$said" | {
+  failed=
+  while IFS= read -r line; do
+    name=${line#*: }
+    case $line in
+    '' | *': socket ignored' | *'error exit delayed'* | *'failure status due to previous errors') ;;
+    *': ./'*': File removed before we read it' | *': ./'*': No such file or directory')
+      printf '%s\n' "$line" ;;
+    *': File shrank by '*) printf 'changed: %s\n' "${name%: File shrank by *}" ;;
+    *': file changed as we read it')
+      name=${name%: file changed as we read it}
+      [ -d "$name" ] && [ ! -L "$name" ] || line="changed: $name"
+      printf '%s\n' "$line" ;;
+    *) failed="$failed$line
+" ;;
+    esac
+  done
+  printf %s "$failed"
+  [ "$status" = 0 ] || [ -z "$failed" ]
+} >&2 || exit "$status"
 """
 
 
@@ -76,6 +92,20 @@ class Tar:
     def create(self, *, special: bool) -> Sequence[str]:
         """The options to create an archive; `special` is the result of `has_special`."""
         return (*_CREATE, *(["--sparse"] if special else [])) if self.gnu else ()
+
+    def excluding(self, patterns: Patterns, paths: Sequence[str]) -> tuple[list[str], str]:
+        """The options, and the input, that leave out the `paths` which match `patterns`.
+
+        Every tar understands a pattern for one name, if it does not match the directory itself, which is
+        called ".". The other paths are listed, a line each, where a space at the end would be dropped.
+        """
+        simple = [one for one in patterns.relative if re.fullmatch(r"\*\*/[^/]+", one)]
+        names = Patterns(tuple(one for one in simple if not Patterns((one,)).matches(".")))
+        listed = (re.sub(r" \Z", "[ ]", f"./{escaped(path)}") for path in paths if not names.matches(path))
+        feed = "\n".join(re.sub(r"[^\S ]", "?", line) for line in listed)
+        flags = ["--no-wildcards-match-slash"] if self.gnu else []
+        flags += [f"--exclude={one.removeprefix('**/')}" for one in names.relative]
+        return [*flags, *(["-X", "/dev/stdin"] if feed else [])], feed
 
     @property
     def extract(self) -> Sequence[str]:

@@ -46,7 +46,7 @@ def drill(
             code="engine.unsupported",
         )
     check_superuser(wanted, as_superuser=options.as_superuser)
-    if options.programs or context.via is not None:
+    if options.programs or context.via is not None or manifest.tree:
         return on_this_machine(kind, context, cluster, manifest, options)
     where = place(context, cluster, wanted)
     assert isinstance(where, PodRef)  # noqa: S101  a host was handled above; for the type checker

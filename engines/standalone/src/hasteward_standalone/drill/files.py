@@ -4,9 +4,8 @@ it.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
-from functools import cached_property
 from typing import Final
 
 from hasteward import (
@@ -21,46 +20,17 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     ScratchLocation,
-    Section,
-    SectionBytes,
     ServerKind,
     capture,
 )
+from hasteward_standalone.collect.saved import SQLITE
 from hasteward_standalone.drill.inventory import TarInventory
 from hasteward_standalone.dump import files as dumping
+from hasteward_standalone.resources import saved_folders
 from hasteward_standalone.restore import files as restoring
 
 #: tests whether we can change the owner of files in the folder $1
 _CAN_CHOWN = 'touch "$1/x" && chown 1:1 "$1/x" 2>/dev/null; r=$?; rm -f "$1/x"; exit "$r"'
-
-
-class Moved:
-    """A snapshot of directories, with paths moved below `root`."""
-
-    def __init__(self, source: RestoreSource, root: str) -> None:
-        self._source = source
-        self._root = root
-
-    @property
-    def snapshot_id(self) -> str:
-        """The id of the snapshot."""
-        return self._source.snapshot_id
-
-    @cached_property
-    def manifest(self) -> Manifest:
-        """The manifest with the moved paths."""
-        found = self._source.manifest
-        special = [self._root + folder for folder in found.catalog.get("special") or ()]
-        sections = tuple(self._moved(section) for section in found.sections)
-        return replace(found, sections=sections, catalog={**found.catalog, "special": special})
-
-    def read(self, keys: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
-        """The sections of these directories; `keys` contain moved paths."""
-        for section, chunks in self._source.read([key.replace(self._root, "", 1) for key in keys]):
-            yield self._moved(section), chunks
-
-    def _moved(self, section: Section) -> Section:
-        return replace(section, name=self._root + section.name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,22 +40,32 @@ class FilesScratch:
     context: EngineContext
     cluster: ClusterRef
     quarters: ScratchLocation
-    folders: tuple[str, ...]
+    into: Mapping[str, str]
     owned: bool
+    databases: Collection[str]
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every directory."""
         place, options = self.quarters.place, RestoreOptions(keep_old=False)
-        moved = Moved(source, self.quarters.folder)
-        return restoring.restore(self.context, self.cluster, place, moved, options, folders=self.folders)
+        return restoring.restore(
+            self.context,
+            self.cluster,
+            place,
+            source,
+            options,
+            folders=list(self.into),
+            into=self.into,
+            exclude=None,
+        )
 
     def dump(self, sink: DumpSink) -> DumpProof:
         """Write a tar of each directory."""
-        return dumping.dump(self.context, self.cluster, self.quarters.place, sink, self.folders)
+        place, folders = self.quarters.place, list(self.into.values())
+        return dumping.dump(self.context, self.cluster, place, sink, folders, databases=False)
 
     def inventory(self) -> Inventory:
         """Reads the tars, with original or moved paths."""
-        return TarInventory(self.quarters.folder, owned=self.owned)
+        return TarInventory(self.quarters.folder, owned=self.owned, databases=self.databases)
 
 
 def start(
@@ -95,13 +75,14 @@ def start(
     options: DrillOptions,
     quarters: ScratchLocation,
 ) -> FilesScratch:
-    """Create the empty directories."""
+    """Find out what the folder allows."""
     del options
     quiet = replace(context, approve=lambda _: True)
-    folders = tuple(f"{quarters.folder}{one.name}" for one in manifest.sections if one.kind == "files")
-    capture(quiet, quarters.place, ["mkdir", "-p", *folders])
+    into = {name: quarters.folder + name for name in saved_folders(manifest)}
     tested = capture(quiet, quarters.place, ["sh", "-c", _CAN_CHOWN, "sh", quarters.folder])
-    return FilesScratch(quiet, cluster, quarters, folders, owned=tested.exit_status == 0)
+    return FilesScratch(
+        quiet, cluster, quarters, into, tested.exit_status == 0, manifest.catalog.get(SQLITE) or ()
+    )
 
 
 FILES: Final = ServerKind(

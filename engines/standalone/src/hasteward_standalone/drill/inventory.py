@@ -2,17 +2,20 @@
 
 A hard link counts as the file that it links to, because either name can come first. The modification time of
 the directory itself is ignored: it is that of the restore. Owners and modes are compared only if the restore
-could set owners.
+could set owners. Of a SQLite database with a copy, only the content counts, which is that of the copy.
 """
 
 from __future__ import annotations
 
 import os
 import tarfile
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from threading import Thread
+from typing import IO
 
 from hasteward import DumpObject
+from hasteward_standalone.collect.saved import SQLITE
+from hasteward_standalone.plan import SIDECARS
 
 _PIECE = 1024 * 1024
 #: pax headers that repeat what other fields say, or describe the tar itself
@@ -26,9 +29,9 @@ class TarInventory:
     `moved` is removed from the start of paths. With `owned`, owners and modes are compared.
     """
 
-    def __init__(self, moved: str, *, owned: bool) -> None:
+    def __init__(self, moved: str, *, owned: bool, databases: Collection[str] = ()) -> None:
         self._moved = moved
-        self._reader = _Reader(owned)
+        self._reader = _Reader(owned, databases)
         self._pipe: int | None = None
         self._thread: Thread | None = None
 
@@ -38,14 +41,12 @@ class TarInventory:
             os.close(self._pipe)
 
     def begin(self, kind: str, name: str) -> None:
-        """Start the tar of the next directory."""
-        del kind
+        """Start the tar of the next directory, or the copy of a database."""
         self._finish()
         output, self._pipe = os.pipe()
         # a thread that still waits must not keep the process from ending
-        self._thread = Thread(
-            target=self._reader.read, args=(output, name.removeprefix(self._moved)), daemon=True
-        )
+        read = self._reader.read_copy if kind == SQLITE else self._reader.read
+        self._thread = Thread(target=read, args=(output, name.removeprefix(self._moved)), daemon=True)
         self._thread.start()
 
     def write(self, data: bytes | memoryview) -> None:
@@ -69,9 +70,18 @@ class TarInventory:
 class _Reader:
     """Reads the tars. It holds no reference to the inventory, so that can be freed while the thread waits."""
 
-    def __init__(self, owned: bool) -> None:
+    def __init__(self, owned: bool, databases: Collection[str]) -> None:
         self._owned = owned
+        self._databases = databases
+        self._sidecars = {name + end for name in databases for end in SIDECARS}
         self.things: dict[str, DumpObject] = {}
+
+    def read_copy(self, output: int, name: str) -> None:
+        """Read a copy from a pipe. One whose database was deleted before tar came to it is not restored."""
+        with open(output, "rb") as file:
+            copy = _with_content(0, file)
+        if name in self.things:
+            self.things[name] = copy
 
     def read(self, output: int, folder: str) -> None:
         """Read one from a pipe, to the end."""
@@ -81,7 +91,10 @@ class _Reader:
                 with tarfile.open(fileobj=file, mode="r|") as tar:
                     for member in tar:
                         name = member.name.removeprefix("./")
-                        found[name] = self._thing(tar, member, found)
+                        if f"{folder}/{name}" in self._databases and member.isreg():
+                            found[name] = _with_content(0, tar.extractfile(member))
+                        elif f"{folder}/{name}" not in self._sidecars:
+                            found[name] = self._thing(tar, member, found)
             except tarfile.TarError as error:
                 found[""] = DumpObject(hash(str(error)))
             while file.read(_PIECE):  # padding at the end
@@ -105,8 +118,10 @@ class _Reader:
             about += (member.mode, member.uid, member.gid, tuple(sorted(kept.items())))
         if member.name != ".":
             about += (member.mtime,)
-        digest = hash(about)
-        content = tar.extractfile(member) if member.isreg() else None
-        while content is not None and (piece := content.read(_PIECE)):
-            digest = hash((digest, piece))
-        return DumpObject(digest)
+        return _with_content(hash(about), tar.extractfile(member) if member.isreg() else None)
+
+
+def _with_content(digest: int, content: IO[bytes] | None) -> DumpObject:
+    while content is not None and (piece := content.read(_PIECE)):
+        digest = hash((digest, piece))
+    return DumpObject(digest)

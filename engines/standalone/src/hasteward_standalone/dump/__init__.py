@@ -24,7 +24,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             server = mysql_server(context, cluster, wanted, where)
             return mysql.dump(context, cluster, server, sink)
         case DbType.FILES:
-            return files.dump(context, cluster, where, sink, wanted.path)
+            return files.dump(
+                context, cluster, where, sink, wanted.path, exclude=wanted.exclude_path, trees=options.trees
+            )
         case DbType.MONGO:
             if wanted.address:
                 raise InvalidInput("--db-host and --db-port are not for MongoDB", code="option.invalid")

@@ -1,11 +1,18 @@
-"""Saves directories with tar, one section each."""
+"""Saves directories: on this machine as a tree that restic reads itself, elsewhere as a tar for each."""
 
 from __future__ import annotations
 
+import contextlib
+import os
 import re
-from collections.abc import Sequence
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
 
 from hasteward import (
+    Algorithm,
     ClusterRef,
     DumpProof,
     DumpSink,
@@ -18,94 +25,280 @@ from hasteward import (
     RunFailed,
     SectionWriter,
     Step,
+    StepDone,
+    TreeSink,
     Warned,
+    download,
     end_orphans,
+    scratch_folder,
+    some_of,
 )
 from hasteward_sql.formatting import human
+from hasteward_standalone.collect import sqlite
 from hasteward_standalone.collect.files import PREFIX, measure
-from hasteward_standalone.collect.mounts import LOST, Part, find_parts
-from hasteward_standalone.collect.tar import GNU, PLAIN, READ, find_tar, has_special
+from hasteward_standalone.collect.listing import Finder, is_here, local_files
+from hasteward_standalone.collect.mounts import LOST, Parts, find_parts
+from hasteward_standalone.collect.saved import FILES, SQLITE
+from hasteward_standalone.collect.tar import GNU, PLAIN, READ, Tar, find_tar, has_special
+from hasteward_standalone.facts.patterns import Patterns, escaped
 
 #: a tar ends with at least two zeroed blocks
 END_MARKER = bytes(512)
 _MOVED = re.compile("removed before we read it|No such file or directory|changed as we read it")
+_CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
+#: the manifest names no more changed files, because it is read into memory
+_RECORDED = 100
+_BLOCK = 512
+
+
+@dataclass(slots=True)
+class _Folder:
+    """A directory before its backup. `excluded` and `databases` are relative to it."""
+
+    name: str
+    parts: Parts
+    exclude: Patterns
+    size: int
+    has_files: bool = False
+    excluded: list[str] = field(default_factory=list)
+    databases: list[str] = field(default_factory=list)
+
+    @property
+    def own(self) -> list[str]:
+        """Patterns, relative to it, for hasteward's own files and a closed lost+found."""
+        found = [f"{escaped(part.below)}/{PREFIX}*".lstrip("/") for part in self.parts.parts]
+        return found + [LOST] * self.parts.closed
 
 
 def dump(
-    context: EngineContext, cluster: ClusterRef, where: Place, sink: DumpSink, folders: Sequence[str]
+    context: EngineContext,
+    cluster: ClusterRef,
+    where: Place,
+    sink: DumpSink,
+    folders: Sequence[str],
+    *,
+    exclude: Sequence[str] = (),
+    trees: TreeSink | None = None,
+    databases: bool = True,
 ) -> DumpProof:
-    """Save each directory as a tar. Fails if a file changes while it is read."""
-    sizes = {folder: _size(context, where, folder) for folder in folders}
+    """Save each directory. Without `databases`, SQLite databases are files like any other."""
     tar = find_tar(context, where)
-    parts = {folder: find_parts(context, where, folder) for folder in folders}
-    for inner in (part.path for each in parts.values() for part in each.parts if part.below):
-        if measure(context, where, inner)[1] == "swapping":
-            raise _half_restored(where, inner)
-    steps = tuple(Step(f"save {folder} ({human(size)})") for folder, size in sizes.items())
-    notes = ["files are read one after the other; if one changes while it is read, the backup fails"]
-    notes += [
-        f"{one} is a separate volume and is saved too" for each in parts.values() for one in each.volumes
-    ]
-    notes += [f"{one}/{LOST} cannot be read and is not saved" for one in folders if parts[one].closed]
-    if not tar.gnu:
+    trees = trees if is_here(where) else None
+    found = [_look(context, where, name, exclude, measured=trees is None) for name in folders]
+    for folder in found:
+        if trees:
+            _survey_here(context, where, folder)
+        else:
+            _survey(Finder(context, where, tar.algorithm), folder, databases=databases)
+    _check_patterns(context, found, exclude)
+    if not tar.gnu and not trees:
         text = (
             f"the tar in {where} does not save ACLs, extended attributes, capabilities or sparse files; GNU"
             " tar does"
         )
         context.reporter.emit(Warned("files.plain_tar", text))
-    if not context.approve(Plan(f"save files of {cluster} in {where}", steps, (), tuple(notes))):
+    if not context.approve(_plan(cluster, where, found, exclude)):
         return DumpProof(str(where), "", (), planned_only=True)
     end_orphans(context, where)
-    context.reporter.emit(Progress("dump", 0, about=sum(sizes.values())))
-    writer = SectionWriter(context, sink, tar.algorithm)
-    special = {folder: tar.gnu and has_special(context, where, folder) for folder in folders}
-    for folder in folders:
-        argv = ["sh", "-c", READ, "sh", folder, *tar.create(special=special[folder]), "--numeric-owner"]
-        argv += [f"--exclude=./{LOST}"] if parts[folder].closed else []
-        argv += [*(_excluded(part) for part in parts[folder].parts), "-cf", "-", "."]
-        try:
-            said = writer.stream("files", folder, where, argv, end_marker=END_MARKER)
-        except RunFailed as error:
-            if "changed as we read it" not in error.message:
-                raise
-            hint = "stop the programs that write there, or back up a snapshot of the volume"
-            raise RunFailed(error.message, hint=hint, code="files.changed") from error
-        if _MOVED.search(said):
-            text = f"entries of {folder} changed during the backup; files moved meanwhile may be missing"
-            context.reporter.emit(Warned("files.moved", text))
-    catalog = {
-        "folders": {name: sizes[name] for name in folders},
-        "tar": GNU if tar.gnu else PLAIN,
-        "special": [folder for folder in folders if special[folder]],
-    }
-    return DumpProof(str(where), "", writer.sections, catalog)
+    context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in found)))
+    saving = _Saving(context, where, found)
+    if trees:
+        return saving.as_tree(trees, tar.algorithm)
+    return saving.as_stream(SectionWriter(context, sink, tar.algorithm), tar)
 
 
-def _excluded(part: Part) -> str:
-    """The option that excludes hasteward's own files."""
-    below = re.sub(r"([\\*?\[])", r"\\\1", part.below)
-    return f"--exclude=./{below + '/' if below else ''}{PREFIX}*"
-
-
-def _size(context: EngineContext, where: Place, folder: str) -> int:
-    """The size in bytes. Raises InvalidInput or Refused if the directory cannot be backed up as it is."""
-    size, trouble = measure(context, where, folder)
+def _look(
+    context: EngineContext, where: Place, name: str, exclude: Sequence[str], *, measured: bool
+) -> _Folder:
+    """Raises InvalidInput or Refused if the directory cannot be backed up as it is."""
+    size, trouble = measure(context, where, name, sized=measured)
     if trouble == "absent":
-        raise InvalidInput(f"there is no directory {folder} in {where}", code="files.absent")
+        raise InvalidInput(f"there is no directory {name} in {where}", code="files.absent")
     if trouble == "empty":
         raise Refused(
-            f"{folder} in {where} is empty: its data may be lost, and a backup would hide that",
+            f"{name} in {where} is empty: its data may be lost, and a backup would hide that",
             hint="check whether the volume is mounted",
             code="dump.empty",
         )
-    if trouble:
-        raise _half_restored(where, folder)
-    return size
+    parts = find_parts(context, where, name)
+    for part in parts.parts:
+        if (measure(context, where, part.path, sized=False)[1] if part.below else trouble) == "swapping":
+            raise Refused(
+                f"a restore of {part.path} in {where} was interrupted while it moved entries",
+                hint="run the same hasteward restore again: it recovers the directory first",
+                code="dump.half_restored",
+            )
+    return _Folder(name, parts, Patterns.of(exclude, name), size)
 
 
-def _half_restored(where: Place, folder: str) -> Refused:
-    return Refused(
-        f"a restore of {folder} in {where} was interrupted while it moved entries",
-        hint="run the same hasteward restore again: it recovers the directory first",
-        code="dump.half_restored",
-    )
+def _survey_here(context: EngineContext, where: Place, folder: _Folder) -> None:
+    candidates = []
+    for path, status in local_files(folder.name, folder.exclude, folder.excluded):
+        folder.has_files = True
+        folder.size += min(status.st_size, status.st_blocks * _BLOCK) // max(status.st_nlink, 1)
+        if sqlite.may_be_database(status.st_size):
+            candidates.append(path)
+    folder.databases = sorted(sqlite.databases_among(context, where, folder.name, candidates))
+
+
+def _survey(finder: Finder, folder: _Folder, *, databases: bool) -> None:
+    def take(path: str, directory: bool) -> None:
+        if folder.exclude.begins_at(path):
+            folder.excluded.append(path)
+        folder.has_files = folder.has_files or not (directory or folder.exclude.matches(path))
+
+    if folder.exclude:
+        finder.each(folder.name, take)
+    try:
+        found = sqlite.find_databases(finder.context, finder.where, folder.name) if databases else []
+    except RunFailed as error:
+        if error.code != "files.unread":
+            raise
+        text = (
+            f"SQLite databases in {folder.name} are saved as files, as they cannot be found: {error.message}"
+        )
+        finder.context.reporter.emit(Warned("files.sqlite", text))
+    else:
+        folder.databases = [path for path in found if not folder.exclude.matches(path)]
+
+
+def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]) -> None:
+    for folder in folders:
+        if folder.excluded and not folder.has_files:
+            raise Refused(
+                f"--exclude-path leaves out every file of {folder.name}",
+                hint="give narrower patterns, or leave out its --path",
+                code="dump.empty",
+            )
+    for pattern in exclude:
+        if not any(any(map(Patterns.of([pattern], one.name).matches, one.excluded)) for one in folders):
+            context.reporter.emit(Warned("files.pattern", f"--exclude-path {pattern} leaves nothing out"))
+
+
+def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude: Sequence[str]) -> Plan:
+    steps = [Step(f"save {folder.name} ({human(folder.size)})") for folder in folders]
+    if databases := [_shown(f"{one.name}/{path}") for one in folders for path in one.databases]:
+        steps.append(Step(f"copy through SQLite: {some_of(databases)}"))
+    notes = ["files are read one after the other; one that changes meanwhile is saved as it was read"]
+    notes += [f"left out: {', '.join(exclude)}"] if exclude else []
+    notes += [
+        f"{one} is a separate volume and is saved too" for each in folders for one in each.parts.volumes
+    ]
+    notes += [f"{one.name}/{LOST} cannot be read and is not saved" for one in folders if one.parts.closed]
+    return Plan(f"save files of {cluster} in {where}", tuple(steps), (), tuple(notes))
+
+
+class _Saving:
+    """One backup, from its approval on."""
+
+    def __init__(self, context: EngineContext, where: Place, folders: Sequence[_Folder]) -> None:
+        self._context, self._where, self._folders = context, where, folders
+        #: the length of each copy of a database
+        self._copies: dict[str, int] = {}
+        self._as_files: list[str] = []
+
+    def as_tree(self, trees: TreeSink, algorithm: Algorithm) -> DumpProof:
+        """Restic cannot save a file under another name, so the copies are saved where they were made."""
+        real = {folder.name: os.path.realpath(folder.name) for folder in self._folders}
+        exclude = [
+            f"{escaped(real[one.name])}/{pattern}"
+            for one in self._folders
+            for pattern in (*one.own, *one.exclude.relative)
+        ]
+        with contextlib.ExitStack() as stack:
+            scratch = ""
+            if any(folder.databases for folder in self._folders):
+                made = stack.enter_context(scratch_folder(self._context, "", 0, as_root=True))
+                scratch = os.path.realpath(made.folder)
+            for folder in self._folders:
+                self._copy_databases(
+                    folder, lambda name: self._copy_to(Path(scratch + name), name, algorithm)
+                )
+            copies = {name: scratch + name for name in self._copies}
+            begun = time.time_ns()
+            trees.save([*real.values(), *([scratch] if copies else [])], exclude)
+        changed = [
+            f"{one.name}/{path}"
+            for one in self._folders
+            for path, status in local_files(one.name, one.exclude, [])
+            if status.st_ctime_ns >= begun
+        ]
+        return DumpProof(
+            str(self._where), "", (), {**self._catalog(changed), "directories": real, "copies": copies}
+        )
+
+    def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
+        try:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            with file.open("wb") as opened:
+                argv = sqlite.copying(self._where, name)
+                write: Any = opened.write
+                return download(
+                    self._context, self._where, argv, write, what=name, algorithm=algorithm
+                ).length
+        except OSError as error:
+            file.unlink(missing_ok=True)
+            raise RunFailed(f"{error.strerror} (TMPDIR)", code="dump.failed") from error
+
+    def as_stream(self, writer: SectionWriter, tar: Tar) -> DumpProof:
+        """Each tar is followed by the copies of its databases."""
+        context, where = self._context, self._where
+        special = [one.name for one in self._folders if tar.gnu and has_special(context, where, one.name)]
+        changed: list[str] = []
+
+        def copy(name: str) -> int:
+            writer.stream(SQLITE, name, where, sqlite.copying(where, name), end_marker=b"")
+            return writer.sections[-1].length
+
+        for folder in self._folders:
+            argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
+            argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.own)]
+            flags, feed = tar.excluding(folder.exclude, folder.excluded)
+            argv += [*flags, "-cf", "-", "."]
+            said = writer.stream(FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed)
+            paths = dict.fromkeys(_CHANGED.findall(said))
+            changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
+            if _MOVED.search(said):
+                text = f"entries of {folder.name} changed during the backup; moved files may be missing"
+                context.reporter.emit(Warned("files.moved", text))
+            self._copy_databases(folder, copy, torn=lambda: writer.torn)
+        catalog = {**self._catalog(changed), "tar": GNU if tar.gnu else PLAIN, "special": special}
+        return DumpProof(str(where), "", writer.sections, catalog)
+
+    def _copy_databases(
+        self, folder: _Folder, copy: Callable[[str], int], torn: Callable[[], bool] = lambda: False
+    ) -> None:
+        for name in (f"{folder.name}/{path}" for path in folder.databases):
+            try:
+                if name != _shown(name):
+                    raise RunFailed("its name is not UTF-8", code="dump.failed")
+                self._copies[name] = copy(name)
+            except RunFailed as error:
+                if error.code != "dump.failed" or torn():
+                    raise
+                reason = re.sub(r"^.*? exited with \d+: ", "", error.message)
+                text = f"{_shown(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
+                self._context.reporter.emit(Warned("files.sqlite", text))
+                self._as_files.append(_shown(name))
+            else:
+                self._context.reporter.emit(StepDone("dump", f"{name} is copied through SQLite"))
+
+    def _catalog(self, changed: Sequence[str]) -> dict[str, Any]:
+        """The part that both kinds have. Warns of changed files."""
+        changed = sorted(
+            _shown(name) for name in changed if re.sub("-(wal|shm|journal)$", "", name) not in self._copies
+        )
+        if changed:
+            text = f"changed during the backup, and saved as they were read: {some_of(changed)}"
+            self._context.reporter.emit(Warned("files.changed", text))
+        return {
+            "folders": {folder.name: folder.size for folder in self._folders},
+            "changed": changed[:_RECORDED],
+            SQLITE: self._copies,
+            "sqlite_as_files": self._as_files,
+        }
+
+
+def _shown(name: str) -> str:
+    """A name for messages and for the manifest, which have to be UTF-8."""
+    return name.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")

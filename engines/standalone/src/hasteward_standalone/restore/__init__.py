@@ -35,7 +35,17 @@ def restore(
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
-            return files.restore(context, cluster, where, source, options, folders=wanted.path)
+            return files.restore(
+                context,
+                cluster,
+                where,
+                source,
+                options,
+                folders=wanted.path,
+                into=wanted.targets,
+                include=wanted.include_path,
+                exclude=wanted.exclude_path,
+            )
         case DbType.POSTGRES:
             found = postgresql_server(context, cluster, wanted, where)
             return postgres.restore(context, cluster, found, source, options)

@@ -8,12 +8,13 @@ are restored as well: ``.hasteward-own`` carries them if it is a folder, and els
 that does. The folder with the old entries is closed to other users, because it may be in a web root.
 
 A volume mounted inside the directory is handled as a directory of its own (`collect.mounts`), and so is every
-directory above it.
+directory above it. If only some entries are replaced (`plan`), ``.hasteward-paths`` lists them, both in the
+folder with the new entries and in that with the old ones, for an undo.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from hasteward import (
     ClusterRef,
@@ -29,26 +30,27 @@ from hasteward import (
     RestoreSource,
     Reversal,
     RunFailed,
-    Section,
     Step,
     StepDone,
     Warned,
     capture,
     end_orphans,
-    upload,
+    some_of,
 )
 from hasteward_sql.formatting import human
 from hasteward_standalone.collect.files import PREFIX, WIPE, measure, wiping
+from hasteward_standalone.collect.listing import is_here
 from hasteward_standalone.collect.mounts import Part, Parts, find_parts
-from hasteward_standalone.collect.tar import GNU, SHELL, check_readable, find_tar
+from hasteward_standalone.collect.saved import Saved
+from hasteward_standalone.collect.tar import GNU, SHELL, Tar, check_readable, find_tar
+from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.plan import Wanted
 from hasteward_standalone.resources import folder as name_of
-from hasteward_standalone.restore.spread import spread
+from hasteward_standalone.restore.stage import NEXT_PATH, Stage, Target
 
 _ROOM = 1.1
-#: not with -C, which takes a backslash for an escape
-_EXTRACT = """n=$1; shift
-unset TAR_OPTIONS
-mkdir -- "$n" && cd -- "$n" && exec tar "$@" --numeric-owner -xpf -"""
+#: of the volume that a directory is on, or would be created on
+_SPACE = 'd=$1; until [ -d "$d/" ]; do d=${d%/*}; done; df -P -k -- "$d/"'
 #: For a user who is not root: prints "foreign" if the directory ($1) is another user's, and a slash and the
 #: name of the first entry that cannot be moved, except those that stay ($2).
 _RIGHTS = r"""cd -- "$1" || exit 9
@@ -68,13 +70,14 @@ done
 _MOVES = (
     SHELL
     + WIPE
+    + NEXT_PATH
     + r"""
 cd -- "$1" || exit 9
 stay=${6:-/}
 own() { # FROM TO: copy owner, mode and attributes of the directory itself
   tar -C "$1" $x $c --numeric-owner --exclude='./?*' -cf - . | tar -C "$2" $x --numeric-owner -xpf -
 }
-unmark() { rmdir -- "$1/.hasteward-own" 2>/dev/null || rm -f -- "$1/.hasteward-own" 2>/dev/null; }
+unmark() { rmdir -- "$1/.hasteward-own"; rm -f -- "$1/.hasteward-own" "$1/.hasteward-paths"; } 2>/dev/null
 close() { # make the directory that `move` has opened read-only again, whether it has moved or not
   [ -e .hasteward-open ] || return 0
   { read -r here there; name=$(cat); } <.hasteward-open
@@ -84,17 +87,39 @@ close() { # make the directory that `move` has opened read-only again, whether i
   esac
   rm -f .hasteward-open
 }
-move() { # FROM TO: move every entry except hasteward's own
-  for e in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-    [ -e "$e" ] || [ -L "$e" ] || continue
-    case ${e##*/} in .hasteward-*) continue ;; esac
-    case $stay in *"/${e##*/}/"*) continue ;; esac
-    if [ -d "$e" ] && [ ! -L "$e" ] && [ ! -w "$e" ] && [ -O "$e" ]; then # a move rewrites its ".."
-      printf '%s %s\n%s/' "$1" "$2" "${e##*/}" >.hasteward-open && flush && chmod u+w -- "$e" || exit 8
-    fi
-    mv -f -- "$e" "$2"/ || { close; exit 8; }
-    close
+move_one() { # FROM TO PATH
+  e=$1/$3 to=$2/$3
+  [ -e "$e" ] || [ -L "$e" ] || return 0
+  [ -d "${to%/*}" ] || mkdir -p -- "${to%/*}" || exit 8
+  if [ -d "$e" ] && [ ! -L "$e" ] && [ ! -w "$e" ] && [ -O "$e" ]; then # a move rewrites its ".."
+    printf '%s %s\n%s/' "$1" "$2" "$3" >.hasteward-open && flush && chmod u+w -- "$e" || exit 8
+  fi
+  mv -f -- "$e" "${to%/*}"/ || { close; exit 8; }
+  close
+}
+move() { # FROM TO: move the listed paths, or without a list every entry except hasteward's own
+  list=$1/.hasteward-paths
+  [ "$1" != . ] || list=$2/.hasteward-paths
+  if [ -f "$list" ]; then
+    while next_path; do move_one "$1" "$2" "$p"; done <"$list"
+    [ "$1" != . ] || return 0
+  fi
+  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+    case ${entry##*/} in .hasteward-*) continue ;; esac
+    if [ -f "$list" ]; then wipe "$entry" || exit 8; continue; fi # the directories that they were in
+    case $stay in *"/${entry##*/}/"*) continue ;; esac
+    move_one "$1" "$2" "${entry##*/}"
   done
+}
+enter() { # FROM: the directories above the listed paths must be writable, and no links
+  top=$(pwd -P) last=.
+  while next_path; do
+    p=./$p d=${p%/*}
+    [ "$d" != "$last" ] && last=$d && [ "$d" != . ] || continue
+    [ ! -d "$1/$d" ] || [ -w "$1/$d" ] || chmod u+w -- "$1/$d"
+    [ ! -e "$d" ] || (cd -P -- "$d" && [ -w . ] && [ "$PWD" = "$top${d#.}" ]) ||
+      { printf '%s is no directory that can be written\n' "$top${d#.}" >&2; exit 4; }
+  done <"$1/.hasteward-paths"
 }
 flush() { sync -f . 2>/dev/null || sync; }
 say() {
@@ -120,7 +145,9 @@ finish() { # FROM OLD RUN KIND
 SWAP = (
     _MOVES
     + r"""[ -e .hasteward-swap ] && exit 6
+[ ! -f "$2/.hasteward-paths" ] || enter "$2"
 mkdir -m 700 -- "$3" && mkdir -- "$3/.hasteward-own" && own . "$3/.hasteward-own" || exit 5
+[ ! -f "$2/.hasteward-paths" ] || cp -- "$2/.hasteward-paths" "$3"/ || exit 5
 say "out $2 $3 $4 $5"
 move . "$3"
 say "in $2 $3 $4 $5"
@@ -164,43 +191,47 @@ def restore(
     options: RestoreOptions,
     *,
     folders: Sequence[str],
+    into: Mapping[str, str] | None = None,
+    include: Sequence[str] = (),
+    exclude: Sequence[str] | None = (),
 ) -> RestoreOutcome:
-    """Check, show the plan, extract beside the live files, compare the digest, move."""
-    # older backups have the name of a directory as it was typed
-    sections = {name_of(one.name): one for one in source.manifest.sections if one.kind == "files"}
+    """Check, show the plan, extract beside the live files, compare the digest, move.
+
+    `into` has another place for each directory, which is created if it is missing. What matches `exclude`,
+    or was excluded from the backup, stays as it is; None restores every file.
+    """
+    saved, tar = Saved(source), find_tar(context, where)
     folders = [name_of(folder) for folder in folders]
-    notes = _check(context, where, sections, options, folders)
-    job, tar = context.run.job, find_tar(context, where)
-    if source.manifest.catalog.get("tar") == GNU:
-        special = [name_of(one) for one in source.manifest.catalog.get("special") or ()]
-        notes += check_readable(tar, where, special=any(folder in special for folder in folders))
-    parts = [find_parts(context, where, folder) for folder in folders]
-    notes += [f"{one} is a separate volume and is restored too" for each in parts for one in each.volumes]
-    notes += [
-        f"{one} is mounted or closed and cannot be replaced: it is left as it is"
-        for each in parts
-        for one in each.left
+    _check_names(saved, options, folders)
+    exclude = [] if exclude is None else sorted({*exclude, *source.manifest.excluded})
+    targets = []
+    for folder in folders:
+        wanted = Wanted(Patterns.of(include, folder), Patterns.of(exclude, folder), saved.databases(folder))
+        if wanted.include or not include:
+            targets.append(
+                Target(folder, find_parts(context, where, (into or {}).get(folder, folder)), wanted)
+            )
+    states = {one.path: _check_target(context, where, saved, one, force=options.force) for one in targets}
+    notes = [
+        *_notes(saved, where, tar, targets, states),
+        *_notes_on_content(saved, targets, include, exclude),
     ]
-    notes += check_rights(context, where, [part for each in parts for part in each.parts])
-    if not context.approve(_plan(cluster, where, source, options, folders=folders, notes=notes, job=job)):
+    there = [part for one in targets if states[one.path] != "absent" for part in one.parts.parts]
+    notes += check_rights(context, where, there)
+    if not context.approve(_plan(context, cluster, where, source, options, states=states, notes=notes)):
         return RestoreOutcome(planned_only=True)
     end_orphans(context, where)
-    paths = [part.path for each in parts for part in each.parts]
+    if absent := [path for path, state in states.items() if state == "absent"]:
+        run_script(context, where, 'mkdir -p -- "$@"', *absent, what=f"creating {', '.join(absent)}")
+    paths = [part.path for one in targets for part in one.parts.parts]
     checks = recover_interrupted(context, where, paths)
     context.reporter.emit(PhaseStarted("restore", "extracting beside the live files"))
     try:
-        for section, chunks in source.read([sections[folder].key for folder in folders]):
-            context.check_lease()
-            new = f"{name_of(section.name)}/{PREFIX}new-{job}"
-            argv = ["sh", "-c", _EXTRACT, "sh", new, *tar.extract]
-            what = f"the files of {section.name}"
-            same = tar.algorithm == section.algorithm
-            given, known = (chunks.fed(), section.fed_digest) if same else (chunks, "")
-            proof = upload(context, where, argv, given, what=what, algorithm=tar.algorithm, known=known)
-            checks.append(f"{section.name}: {proof.length} bytes, digest verified")
-        parts = [spread(context, where, each, f"{PREFIX}new-{job}") for each in parts]
+        stage = Stage(context, where, tar, saved)
+        checks += stage.fill(targets)
+        parts = stage.arrange(targets, include)
     except BaseException:
-        _discard(context, where, paths)
+        _discard(context, where, paths, absent)
         raise
     return _swap_all(context, where, options, parts, checks)
 
@@ -280,70 +311,104 @@ def recover_interrupted(context: EngineContext, where: Place, folders: Sequence[
     return said
 
 
-def _discard(context: EngineContext, where: Place, folders: Sequence[str]) -> None:
+def _discard(context: EngineContext, where: Place, folders: Sequence[str], created: Sequence[str]) -> None:
     try:
         for folder in folders:
-            capture(context, where, wiping(f"{folder}/{PREFIX}new-{context.run.job}"))
+            for name in ("new", "new-tree"):
+                capture(context, where, wiping(f"{folder}/{PREFIX}{name}-{context.run.job}"))
+        if created:
+            capture(context, where, ["rmdir", "--", *created])
     except HastewardError as error:
         context.reporter.emit(Warned("restore.left", f"{error.message}; the next restore removes it"))
 
 
-def _check(
-    context: EngineContext,
-    where: Place,
-    sections: Mapping[str, Section],
-    options: RestoreOptions,
-    folders: Sequence[str],
-) -> list[str]:
-    have = list(sections)
-    unknown = [folder for folder in folders if folder not in have]
+def _check_names(saved: Saved, options: RestoreOptions, folders: Sequence[str]) -> None:
+    unknown = [folder for folder in folders if folder not in saved.sizes]
     if unknown or options.databases:
         raise InvalidInput(
             f"the snapshot has no directory {', '.join(unknown) or ', '.join(options.databases)}",
-            hint=f"name one that it has with --path: {', '.join(have)}",
+            hint=f"name one that it has with --path: {', '.join(saved.sizes)}",
             code="restore.no_such_database",
         )
-    notes = []
-    for folder in folders:
-        _, trouble = measure(context, where, folder)
-        if trouble == "absent":
-            raise InvalidInput(
-                f"there is no directory {folder} in {where}", hint="create it, empty", code="files.absent"
-            )
-        if trouble == "swapping":
-            notes.append(f"a restore of {folder} was interrupted; it is finished or reverted first")
-        needed = round(sections[folder].length * _ROOM)
-        answer = capture(context, where, ["df", "-P", "-k", "--", folder])
-        free = _free(answer.stdout.decode("utf-8", "replace"), folder)
-        if free < needed:
-            raise Refused(
-                f"{folder} has {human(free)} free; the restore needs {human(needed)} beside the live files",
-                hint="enlarge the volume, or free some space on it",
-                code="restore.space",
-            )
-    skipped = [name for name in have if name not in folders]
-    if skipped:
-        notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")
-    return notes
+
+
+def _check_target(context: EngineContext, where: Place, saved: Saved, target: Target, *, force: bool) -> str:
+    """The state of the live directory, as `measure` gives it. Raises if it cannot take the files."""
+    path, elsewhere = target.path, target.path != target.folder
+    _, state = measure(context, where, path, sized=False)
+    if state == "absent" and not elsewhere:
+        raise InvalidInput(
+            f"there is no directory {path} in {where}", hint="create it, empty", code="files.absent"
+        )
+    if elsewhere and not (state or force or target.wanted.include):
+        raise Refused(
+            f"{path} in {where} is not empty, and the restore would replace all that is in it",
+            hint="name a new directory with --into, or give --force",
+            code="restore.not_empty",
+        )
+    # how large a part of it is shows only when it is read
+    needed = 0 if target.wanted.include else round(saved.sizes[target.folder] * _ROOM)
+    free = _free(run_script(context, where, _SPACE, path, what=f"reading {path}"), path)
+    if free < needed:
+        raise Refused(
+            f"{path} has {human(free)} free; the restore needs {human(needed)} beside the live files",
+            hint="enlarge the volume, or free some space on it",
+            code="restore.space",
+        )
+    return state
+
+
+def _notes(
+    saved: Saved, where: Place, tar: Tar, targets: Sequence[Target], states: Mapping[str, str]
+) -> Iterator[str]:
+    """What the plan says of the live directories. Raises Refused if their tar would damage files."""
+    for target in targets:
+        if target.path != target.folder:
+            yield f"{target.folder} goes to {target.path}"
+        if states[target.path] == "swapping":
+            yield f"a restore of {target.path} was interrupted; it is finished or reverted first"
+        yield from (f"{one} is a separate volume and is restored too" for one in target.parts.volumes)
+        for one in target.parts.left:
+            yield f"{one} is mounted or closed and cannot be replaced: it is left as it is"
+    if saved.catalog.get("tar") == GNU:
+        special = [name_of(one) for one in saved.catalog.get("special") or ()]
+        yield from check_readable(tar, where, special=any(one.folder in special for one in targets))
+    if saved.tree and not is_here(where):
+        yield from check_readable(tar, where, special=False)
+        yield f"restic's tar for {where} has no pipes and no devices, and hard links become separate files"
+
+
+def _notes_on_content(
+    saved: Saved, targets: Sequence[Target], include: Sequence[str], exclude: Sequence[str]
+) -> Iterator[str]:
+    if skipped := [name for name in saved.sizes if all(name != one.folder for one in targets)]:
+        yield f"in the snapshot, but not restored: {', '.join(skipped)}"
+    if include:
+        yield f"only what matches {', '.join(include)} is replaced"
+    if exclude:
+        yield f"what matches {', '.join(exclude)} is not restored, and stays where it is"
+    if changed := saved.catalog.get("changed"):
+        yield f"changed during the backup: {some_of(changed)}"
+    if as_files := saved.catalog.get("sqlite_as_files"):
+        yield f"SQLite databases that were saved as files, and may be inconsistent: {some_of(as_files)}"
 
 
 def _plan(
+    context: EngineContext,
     cluster: ClusterRef,
     where: Place,
     source: RestoreSource,
     options: RestoreOptions,
     *,
-    folders: Sequence[str],
+    states: Mapping[str, str],
     notes: list[str],
-    job: str,
 ) -> Plan:
+    job = context.run.job
     steps = [Step("finish or revert an interrupted restore", Reversal.REVERSIBLE)]
-    steps += [
-        Step(f"extract {folder} into {folder}/{PREFIX}new-{job}", Reversal.REVERSIBLE) for folder in folders
-    ]
-    steps += [Step(f"move the entries of {folder}", Reversal.REVERSIBLE) for folder in folders]
+    steps += [Step(f"extract {path} into {path}/{PREFIX}new-{job}", Reversal.REVERSIBLE) for path in states]
+    steps += [Step(f"move the entries of {path}", Reversal.REVERSIBLE) for path in states]
     kept = f"kept in {PREFIX}old-{job}" if options.keep_old else "DELETED after the move"
-    gives_up = tuple(f"the files in {folder} ({kept})" for folder in folders)
+    gives_up = tuple(f"the files in {path} ({kept})" for path, state in states.items() if state != "absent")
     notes = ["stop the programs that use the directory: the entries are moved one by one", *notes]
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}, {where}"
     return Plan(title, tuple(steps), gives_up, tuple(notes))

@@ -23,7 +23,9 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
-            return files_undo.undo_restore(context, cluster, where, run, folders=wanted.path)
+            return files_undo.undo_restore(
+                context, cluster, where, run, folders=tuple(wanted.targets.values())
+            )
         case DbType.POSTGRES:
             found = postgresql_server(context, cluster, wanted, where)
             return postgresql.undo_restore(

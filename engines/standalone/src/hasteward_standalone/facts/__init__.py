@@ -11,11 +11,13 @@ from pydantic import BaseModel, ConfigDict, ValidationError, field_validator, mo
 
 from hasteward import InvalidInput, Value
 from hasteward_sql.address import Address, Tls
+from hasteward_standalone.facts.patterns import check_patterns
 from hasteward_standalone.resources import USERS, DbType, db_type, folder
 
 #: a name, an IPv6 address, or the path of a socket
 _HOST = re.compile(r"\w[\w.-]*|(?=.*:.*:)[0-9a-fA-F:.]+|/[^\0\n,]*", re.ASCII)
 _PORTS = range(1, 65536)
+_OF_FILES = ("path", "exclude_path", "include_path", "into")
 
 
 class Choice(BaseModel):
@@ -35,8 +37,11 @@ class Choice(BaseModel):
     db_tls: Tls | None = None
     db_ca: str = ""
     path: tuple[str, ...] = ()
+    exclude_path: tuple[str, ...] = ()
+    include_path: tuple[str, ...] = ()
+    into: str | None = None
 
-    @field_validator("path")
+    @field_validator("path", "exclude_path", "include_path")
     @classmethod
     def _one_name_each(cls, paths: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(map(folder, paths))
@@ -48,8 +53,8 @@ class Choice(BaseModel):
         self._check_address()
         if self.db_type is DbType.FILES:
             self._check_paths()
-        elif self.path:
-            raise ValueError("--path is for --db-type files")
+        elif given := [name for name in _OF_FILES if getattr(self, name)]:
+            raise ValueError(f"--{given[0].replace('_', '-')} is for --db-type files")
         return self
 
     def _check_address(self) -> None:
@@ -71,14 +76,25 @@ class Choice(BaseModel):
     def _check_paths(self) -> None:
         if not self.path:
             raise ValueError("--db-type files needs at least one --path")
-        for one in self.path:
+        places = [("--path", one) for one in self.path] + [("--into", self.into or "")] * (
+            self.into is not None
+        )
+        for flag, one in places:
             parts = one.rstrip("/").split("/")
             if not one.startswith("/") or not parts[1:] or {".", "..", ""} & set(parts[1:]):
-                raise ValueError(f"--path {one!r} is not an absolute path without . and ..")
+                raise ValueError(f"{flag} {one!r} is not an absolute path without . and ..")
         folders = sorted(one.rstrip("/") + "/" for one in self.path)
         for outer, inner in itertools.pairwise(folders):
             if inner.startswith(outer):
                 raise ValueError(f"--path {inner!r} is inside {outer!r}")
+        check_patterns("--exclude-path", self.exclude_path, self.path)
+        check_patterns("--include-path", self.include_path, self.path)
+
+    @property
+    def targets(self) -> dict[str, str]:
+        """Where each directory is restored. Several go below ``--into`` with their paths."""
+        into = folder(self.into or "")
+        return {one: into if into and len(self.path) == 1 else into + one for one in self.path}
 
     @property
     def address(self) -> Address:

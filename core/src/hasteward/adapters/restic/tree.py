@@ -1,0 +1,131 @@
+"""Let restic save and restore directories of this machine; see `hasteward.ports.tree`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from datetime import datetime
+from pathlib import PurePosixPath
+
+from hasteward.adapters.restic import locks
+from hasteward.adapters.restic.failures import Outcome
+from hasteward.adapters.restic.messages import (
+    ErrorMessage,
+    StatusMessage,
+    SummaryMessage,
+    find_message,
+    find_messages,
+)
+from hasteward.adapters.restic.process import Launcher, ResticStalled
+from hasteward.adapters.restic.save import snapshot_flags
+from hasteward.domain.errors import RepositoryLocked, RunFailed, Unproven
+from hasteward.domain.snapshot import SnapshotTags
+from hasteward.domain.units import some_of
+from hasteward.ports.repository import Saved
+from hasteward.ports.tree import Walk
+
+#: restic's exit status for a snapshot that lacks something
+_INCOMPLETE = 3
+#: restic passes over a file that is gone when it looks at it, but not one that goes a moment later
+_VANISHED = "no such file or directory"
+_DAMAGED = re.compile(
+    r"decrypting blob|ciphertext verification failed|invalid data|not found in (?:repository|index)"
+    r"|wrong data returned|Unexpected content|Invalid file size"
+)
+
+
+def save_tree(
+    launcher: Launcher,
+    walk: Walk,
+    tags: SnapshotTags,
+    time: datetime,
+    *,
+    stall_seconds: float,
+    tell: Callable[[int], None],
+) -> Saved:
+    """Save a snapshot. Raises RunFailed unless it has every file that still existed when its turn came."""
+    # restic's own choice of a parent goes by host and paths, which two machines may have in common
+    parent = f"--parent={walk.parent}" if walk.parent else "--force"
+    arguments = ["backup", "--json", "--no-scan", parent, *snapshot_flags(tags, time)]
+    arguments += [*(f"--exclude={pattern}" for pattern in walk.exclude), "--", *walk.paths]
+    try:
+        return _save(launcher, walk, arguments, stall_seconds, tell)
+    except RepositoryLocked:
+        locks.remove_stale(launcher)
+        return _save(launcher, walk, arguments, stall_seconds, tell)
+
+
+def _save(
+    launcher: Launcher, walk: Walk, arguments: Sequence[str], stall: float, tell: Callable[[int], None]
+) -> Saved:
+    doing = f"saving {', '.join(walk.paths)}"
+    process = launcher.start(arguments)
+
+    def progress(_transferred: int) -> None:
+        if status := find_message(StatusMessage, process.stdout_end()):
+            tell(status.bytes_done)
+
+    try:
+        status = process.wait_finished(stall, progress).status
+        summary = find_message(SummaryMessage, process.stdout_end())
+        if status not in {0, _INCOMPLETE} or summary is None or not summary.snapshot_id:
+            raise process.failure(doing, launcher.location)
+        said = process.redact(process.stderr_text())
+    except ResticStalled:
+        raise process.stall_error(doing, stall) from None
+    finally:
+        process.end(0)
+    if status == _INCOMPLETE and (reasons := unread(said, walk.paths)):
+        raise RunFailed(
+            f"not everything could be read, so snapshot {summary.snapshot_id[:8]} is unproven and does not"
+            f" count as a backup: {some_of(reasons, '; ')}",
+            hint="run this as a user who may read these files, or leave them out of the backup",
+            code="backup.unread",
+        )
+    return Saved(summary.snapshot_id, summary.total_bytes_processed, summary.data_added)
+
+
+def unread(stderr: str, paths: Sequence[str]) -> list[str]:
+    """Why a snapshot of `paths` is incomplete; nothing if files in them have merely been deleted."""
+    errors = find_messages(ErrorMessage, stderr)
+    reasons = [line for line in stderr.splitlines() if line.endswith(", skipping")]
+    reasons += [
+        error.text for error in errors if error.item in paths or not error.error.message.endswith(_VANISHED)
+    ]
+    return reasons if reasons or errors else [Outcome(_INCOMPLETE, b"", stderr).reason()]
+
+
+def restore_tree(
+    launcher: Launcher,
+    snapshot_id: str,
+    path: str,
+    into: str,
+    *,
+    include: Sequence[str],
+    verify: bool,
+    stall_seconds: float,
+) -> None:
+    """Restore one directory. It is taken out of its parent, so that it gets its own owner and mode too."""
+    stored, doing = PurePosixPath(path), f"restoring {path} from snapshot {snapshot_id[:8]}"
+    name = "/" + re.sub(r"([\\*?\[])", r"\\\1", stored.name)
+    arguments = ["restore", "--json", "--quiet", "--no-lock", "--sparse", f"--target={into}"]
+    arguments += [f"--include={one}" for one in [f"{name}/{pattern}" for pattern in include] or [name]]
+    arguments += ["--verify"] if verify else []
+    process = launcher.start([*arguments, f"{snapshot_id}:{stored.parent}"])
+    try:
+        if process.wait_finished(stall_seconds).status == 0:
+            return
+        reasons = [error.text for error in find_messages(ErrorMessage, process.redact(process.stderr_text()))]
+        if damaged := [reason for reason in reasons if _DAMAGED.search(reason)]:
+            raise Unproven(
+                f"{path} in the repository is damaged: {some_of(damaged, '; ')}",
+                hint="hasteward get backups   # select another snapshot",
+                code="proof.tree",
+            )
+        if reasons:
+            raise RunFailed(f"{doing} failed: {some_of(reasons, '; ')}", code="restic.failed")
+        raise process.failure(doing, launcher.location)
+    except ResticStalled:
+        raise process.stall_error(doing, stall_seconds) from None
+    finally:
+        process.end(0)

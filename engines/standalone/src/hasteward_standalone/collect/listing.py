@@ -1,0 +1,81 @@
+"""Lists what is in a directory: on this machine in this process, elsewhere with find."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import stat
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from hasteward import Algorithm, EngineContext, HostRef, Place, download
+from hasteward_standalone.collect.files import PREFIX
+from hasteward_standalone.facts.patterns import Patterns
+
+#: The directories, an empty name, then all else. Names that cannot be read are left to whoever needs them.
+_FIND = f"""cd -- "$1" && find . -prune -print0 || exit
+find . -name '{PREFIX}*' -prune -o -type d -print0 2>/dev/null
+printf '\\0'
+find . -name '{PREFIX}*' -prune -o ! -type d -print0 2>/dev/null
+exit 0"""
+
+
+def is_here(where: Place) -> bool:
+    """Whether this process sees the same files, with the same rights."""
+    return isinstance(where, HostRef) and (where.scratch or not where.prefix)
+
+
+@dataclass(frozen=True, slots=True)
+class Finder:
+    """Lists directories in `where`; `algorithm` is the digest available there."""
+
+    context: EngineContext
+    where: Place
+    algorithm: Algorithm
+
+    def each(self, folder: str, take: Callable[[str, bool], object]) -> None:
+        """Call `take` with each path below `folder` that is not ours, and whether it is a directory."""
+        rest, directories = b"", True
+
+        def write(data: bytes | memoryview) -> None:
+            nonlocal rest, directories
+            *names, rest = (rest + data).split(b"\0")
+            for name in names:
+                directories = directories and bool(name)
+                if name.startswith(b"./"):
+                    take(name[2:].decode("utf-8", "surrogateescape"), directories)
+
+        argv, what = ["sh", "-c", _FIND, "sh", folder], f"the list of the files in {folder}"
+        download(self.context, self.where, argv, write, what=what, algorithm=self.algorithm)
+
+    def all(self, folder: str) -> dict[str, bool]:
+        """Every path below `folder`, and whether it is a directory."""
+        found: dict[str, bool] = {}
+        self.each(folder, found.__setitem__)
+        return found
+
+
+def local_files(folder: str, exclude: Patterns, excluded: list[str]) -> Iterator[tuple[str, os.stat_result]]:
+    """The regular files below a directory of this machine. What matches `exclude` is added to `excluded`.
+
+    What cannot be read is passed over: restic reports it.
+    """
+    waiting = [""]
+    while waiting:
+        below = waiting.pop()
+        with contextlib.suppress(OSError), os.scandir(f"{folder}/{below}") as entries:
+            for entry in entries:
+                path = below + entry.name
+                if entry.name.startswith(PREFIX):
+                    continue
+                if exclude.matches(path):
+                    excluded.append(path)
+                    continue
+                try:
+                    status = entry.stat(follow_symlinks=False)
+                except OSError:
+                    continue
+                if stat.S_ISDIR(status.st_mode):
+                    waiting.append(f"{path}/")
+                elif stat.S_ISREG(status.st_mode):
+                    yield path, status

@@ -1,0 +1,103 @@
+"""The patterns of ``--exclude-path`` and ``--include-path``. They are restic's, so that it can apply them.
+
+A pattern that begins with a slash is a full path; any other matches at every depth within a saved directory.
+``*``, ``?`` and ``[a-z]`` stay within one name, ``**`` stands for any number of directories. What is in a
+matching directory matches too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from hasteward import InvalidInput
+
+#: a wildcard, a class of characters, an escaped character, or an ordinary one
+_TOKEN = re.compile(r"([*?])|(\[(?!!)\^?+(?:[^][\\-](?:-[^][\\-])?)+\])|\\(.)|([^[\\])", re.DOTALL)
+
+
+def escaped(name: str) -> str:
+    """The pattern that matches only `name`; also for tar."""
+    return re.sub(r"([\\*?\[])", r"\\\1", name)
+
+
+@dataclass(frozen=True)
+class Patterns:
+    """Patterns relative to one directory. It is true if there are any."""
+
+    relative: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, patterns: Iterable[str], folder: str) -> Patterns:
+        """Those of `patterns` that concern `folder`."""
+        starts = (f"{folder}/", f"{escaped(folder)}/")
+        found = []
+        for pattern in patterns:
+            if not pattern.startswith("/"):
+                found.append(f"**/{pattern}")
+            elif start := next((start for start in starts if pattern.startswith(start)), ""):
+                found.append(pattern.removeprefix(start))
+        return cls(tuple(found))
+
+    def __bool__(self) -> bool:
+        return bool(self.relative)
+
+    def matches(self, path: str) -> bool:
+        """Whether `path`, or a directory above it, matches. It is relative to the directory."""
+        return bool(self.relative) and self._regex.match(f"{path}/") is not None
+
+    def begins_at(self, path: str) -> bool:
+        """Whether `path` matches, and no directory above it does."""
+        above = path.rpartition("/")[0]
+        return self.matches(path) and not (above and self.matches(above))
+
+    @cached_property
+    def _regex(self) -> re.Pattern[str]:
+        return re.compile("|".join(map(_translated, self.relative)), re.DOTALL)
+
+
+def _translated(pattern: str) -> str:
+    """A regular expression for the beginning of a path that has a slash after each name."""
+    return "".join("(?:[^/]+/)*" if name == "**" else f"{_name(name)}/" for name in pattern.split("/"))
+
+
+def _name(name: str) -> str:
+    regex, position = "", 0
+    while position < len(name):
+        token = _TOKEN.match(name, position)
+        if token is None:
+            raise ValueError("a [ or \\ in it is incomplete; write \\[ for a bracket, and [^a] for not a")
+        wildcard, characters, quoted, plain = token.groups()
+        if wildcard:
+            regex += "[^/]*" if wildcard == "*" else "[^/]"
+        elif characters:
+            regex += "(?!/)" + re.sub(r"[&~|]", r"\\\g<0>", characters)
+        else:
+            regex += re.escape(quoted or plain)
+        position = token.end()
+    return regex
+
+
+def check_patterns(flag: str, patterns: Iterable[str], folders: Sequence[str]) -> None:
+    """Raise InvalidInput for a pattern that is none, or that is outside of `folders`."""
+    for pattern in patterns:
+        try:
+            _check(pattern, folders)
+        except (ValueError, re.error) as error:
+            raise InvalidInput(f"{flag} {pattern!r} cannot be used: {error}", code="option.invalid") from None
+
+
+def _check(pattern: str, folders: Sequence[str]) -> None:
+    if {"", ".", ".."} & set(pattern.removeprefix("/").split("/")):
+        raise ValueError("it is empty, or has //, . or .. in it")
+    if pattern.startswith("!"):
+        raise ValueError("a pattern cannot be negated; write \\! for a name that begins so")
+    if not pattern.isprintable():
+        raise ValueError("it has a character that is not printable; write ? for it")
+    found = [one for folder in folders for one in Patterns.of([pattern], folder).relative]
+    if not found:
+        raise ValueError(f"it begins with a slash, but is not inside {' or '.join(folders)}")
+    for relative in found:
+        re.compile(_translated(relative))

@@ -1,0 +1,78 @@
+"""Which paths a pattern means, and which entries a restore of a part replaces."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward.domain.errors import InvalidInput, Refused
+from hasteward_standalone.facts import choice
+from hasteward_standalone.facts.patterns import Patterns
+from hasteward_standalone.plan import Wanted, replaced
+
+PATHS = ["a.log", "cache", "cache/x", "app/cache/y", "app/b.log", "app/deep/c.log", "srv", "[x]", "x"]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "matches"),
+    [
+        ("cache", ["cache", "cache/x", "app/cache/y"]),
+        ("/srv/site/cache", ["cache", "cache/x"]),
+        ("app/*.log", ["app/b.log"]),
+        ("app/**/?.log", ["app/b.log", "app/deep/c.log"]),
+        ("[^a-b].log", ["app/deep/c.log"]),
+        (r"\[x]", ["[x]"]),
+        ("srv", ["srv"]),
+        ("site", []),
+        ("/srv/other/cache", []),
+    ],
+)
+def test_a_pattern_matches_within_the_directory(pattern: str, matches: list[str]) -> None:
+    assert list(filter(Patterns.of([pattern], "/srv/site").matches, PATHS)) == matches
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"exclude_path": ("a[",)}, r"--exclude-path 'a\[' cannot be used: a \[ or"),
+        ({"exclude_path": ("[z-a]",)}, "bad character range"),
+        ({"exclude_path": ("[!a]",)}, r"\[\^a\] for not a"),
+        ({"exclude_path": ("!keep",)}, "cannot be negated"),
+        ({"exclude_path": ("/cache",)}, "is not inside /srv/site"),
+        ({"include_path": ("",)}, "--include-path '' cannot be used: it is empty"),
+        ({"include_path": ("../etc",)}, r"has //, \. or \.\."),
+        ({"into": ""}, "--into '' is not an absolute path"),
+        ({"into": "/"}, "--into '/' is not an absolute path"),
+        ({"db_type": "postgres", "path": (), "into": "/x"}, "--into is for --db-type files"),
+    ],
+)
+def test_bad_input_is_named(options: dict[str, object], message: str) -> None:
+    with pytest.raises(InvalidInput, match=message):
+        choice({"db_type": "files", "path": ("/srv/site",), **options})
+
+
+def moved(live: str, saved: str, *, include: str = "", exclude: str = "") -> list[str] | None:
+    wanted = Wanted(Patterns.of(include.split(), "/d"), Patterns.of(exclude.split(), "/d"))
+    listings = ({one.rstrip("/"): one.endswith("/") for one in each.split()} for each in (live, saved))
+    return replaced(wanted, *listings, parts=[""], left=[])
+
+
+def test_only_directories_that_hold_something_excluded_are_entered() -> None:
+    live, saved = "a/ a/x.log a/new b/ b/f later", "a/ a/old b/ b/g"
+
+    assert moved(live, saved, exclude="*.log") == ["a/new", "a/old", "b", "later"]
+    assert moved(live, saved, exclude="cache") is None
+
+
+def test_an_included_file_brings_the_directories_that_are_missing_above_it() -> None:
+    assert moved("a/ a/other.jpg", "a/ a/f.jpg a/b/ a/b/g.jpg", include="*.jpg") == ["a/b", "a/f.jpg"]
+
+
+def test_a_wal_goes_with_its_database_also_in_a_backup_that_knows_of_none() -> None:
+    assert moved("db db-wal", "db", include="db") == ["db", "db-wal"]
+    assert moved("db db-wal", "db", exclude="*-wal") == ["db", "db-wal"]
+    assert moved("db db-wal f", "db-wal f", exclude="db") == ["f"]
+
+
+def test_nothing_is_restored_through_a_link_that_took_the_place_of_a_directory() -> None:
+    with pytest.raises(Refused, match="a is a directory only in the backup"):
+        moved("a", "a/ a/f", include="f")
