@@ -95,6 +95,8 @@ def patient(name: str, folder: Path, *changes: Change) -> Iterator[Patient]:
             assert done.returncode, done.stdout
             assert words in done.stdout + done.stderr
             lift(lab)
+            if name not in LIFTED:  # the lab's operator would not leave them the time to come back
+                lab.wait_ready(timeout=120)
         with time_to_read(lab) if name in WRONG_FLAG else contextlib.nullcontext():
             for change in (*changes, LIFTED.get(name, id), Lab.operator_up):
                 change(lab)
