@@ -10,6 +10,9 @@ from hasteward.domain.capability import Capability
 BESIDE_CAPABILITIES = {
     "info",
     "commands",
+    "observers",
+    "repository",
+    "repository_missing",
     "options",
     "layout",
     "put_back",

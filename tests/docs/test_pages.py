@@ -29,7 +29,7 @@ NOT_OURS = {
     "tail", "tar", "tools/image", "umask", "vacuumdb", "zcat",
 }  # fmt: skip
 #: A command of the example engine, which is not installed here; `tests/downstream` runs it.
-OF_THE_TOY = "keyval-tidy"
+OF_EXAMPLES = {"keyval-tidy", "weights"}
 SHELL = {"{", "}", "if", "then", "else", "fi", "case", "in", "esac", "while", "do", "done", "!", "sudo"}
 #: Command groups and prefixes that the prose mentions; they are not complete commands.
 SPOKEN = {"hasteward get", "hasteward config", "hasteward lab", "hasteward lab exec"}
@@ -70,13 +70,13 @@ def understood(words: list[str]) -> None:
     found = plugins.load(plugins.installed_entry_points())
     asked = parser.parse(words, lambda: found)
     if isinstance(asked, parser.Contributed):
-        assert asked.spec.name == "lab"
+        assert words[0] == "lab"
         lab._parser().parse_args(asked.arguments)
 
 
 def problem(words: list[str]) -> str:
     """What is wrong with a simple command, "" if nothing."""
-    if words[0].removeprefix("/opt/hasteward/bin/") in NOT_OURS or OF_THE_TOY in words:
+    if words[0].removeprefix("/opt/hasteward/bin/") in NOT_OURS or not OF_EXAMPLES.isdisjoint(words):
         return ""
     if words[0] != "hasteward":
         return f"{words[0]}: is it ours to check? If not, add it to NOT_OURS"
