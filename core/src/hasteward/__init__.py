@@ -90,8 +90,8 @@ if TYPE_CHECKING:
     from hasteward.domain.report import TriageReport as TriageReport
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
-    from hasteward.domain.text import NotText as NotText
-    from hasteward.domain.text import text_of as text_of
+    from hasteward.domain.saved import NotText as NotText
+    from hasteward.domain.saved import text_of as text_of
     from hasteward.domain.units import size as size
     from hasteward.hookspecs import CommandSpec as CommandSpec
     from hasteward.hookspecs import EngineSpec as EngineSpec
@@ -252,7 +252,7 @@ _HOMES = {
         " SourceLost Untried"
     ),
     "kit.notes": "noted",
-    "domain.text": "NotText text_of",
+    "domain.saved": "NotText text_of",
     "domain.units": "size",
 }
 #: the same by name

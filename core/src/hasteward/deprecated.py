@@ -138,7 +138,6 @@ MOVED = {
     "domain.promise": "builtin.policies.promise",
     "domain.retention": "builtin.prune.rules domain.retention_policy",
     "domain.rotation": "builtin.check.rotation",
-    "domain.saved": "domain.text",
     "domain.schedule": "builtin.policies.schedule",
     "domain.versions": "builtin.s3.rules",
     "operations.*": "pipelines.*",

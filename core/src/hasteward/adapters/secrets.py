@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable
 from pathlib import Path
 
-from hasteward.domain.text import without_passwords
+from hasteward.domain.saved import without_passwords
 
 #: hiding shorter values would hide parts of any word
 SHORTEST = 4

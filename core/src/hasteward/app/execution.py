@@ -32,7 +32,7 @@ from hasteward.domain.events import Planned, Warned
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.run import RunInfo, RunOutcome
-from hasteward.domain.text import others_may_read
+from hasteward.domain.saved import others_may_read
 from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.pipelines.observing import Observers
 from hasteward.plugins import Engine, Observer, Plugins, load

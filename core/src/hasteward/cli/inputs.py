@@ -22,7 +22,7 @@ from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.prefix import host_name, place_name
-from hasteward.domain.text import others_may_read
+from hasteward.domain.saved import others_may_read
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 from hasteward.ports.request import (

@@ -10,7 +10,7 @@ from hasteward.config.file import ConfigFile, read, require_in_file
 from hasteward.config.setting import Kind, Setting, Value
 from hasteward.config.values import from_text, from_toml
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.text import without_passwords
+from hasteward.domain.saved import without_passwords
 
 #: printed instead of a secret
 HIDDEN = "***"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
-from hasteward.domain.text import without_passwords
+from hasteward.domain.saved import without_passwords
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 

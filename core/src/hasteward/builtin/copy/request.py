@@ -16,8 +16,8 @@ from hasteward.builtin.copy.rules import MissingBackup, lacking
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, RepositoryMissing
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.saved import without_passwords
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter
-from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted, size
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest

@@ -10,7 +10,7 @@ from hasteward.app.lines import plan_data
 from hasteward.app.results import PlanData
 from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.text import without_passwords
+from hasteward.domain.saved import without_passwords
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:

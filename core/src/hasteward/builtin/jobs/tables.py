@@ -27,7 +27,7 @@ from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.domain.text import without_passwords
+from hasteward.domain.saved import without_passwords
 
 if TYPE_CHECKING:
     from hasteward.app.run import Request

@@ -15,7 +15,7 @@ from hasteward.builtin.keys.rotation import opened_by, rotate
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.text import without_passwords
+from hasteward.domain.saved import without_passwords
 from hasteward.ports.keys import Key, PasswordPlace
 from hasteward.ports.request import (
     Access,

@@ -14,7 +14,7 @@ from hasteward.builtin.policies import objects
 from hasteward.builtin.policies.kinds import REPOSITORIES, location_of
 from hasteward.builtin.policies.models import SecretRef
 from hasteward.domain.errors import HastewardError, InvalidInput
-from hasteward.domain.text import NotText, text_of
+from hasteward.domain.saved import NotText, text_of
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden, ApiNotFound, Json, Kubernetes
 from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
 
