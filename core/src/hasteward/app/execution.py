@@ -39,7 +39,6 @@ from hasteward.plugins import Engine, Observer, Plugins, load
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.host import Host
 from hasteward.ports.kubernetes import Kubernetes
-from hasteward.ports.repository import Repository
 from hasteward.ports.request import (
     Access,
     ClusterRequest,
@@ -53,6 +52,7 @@ from hasteward.ports.request import (
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.process import Launcher
+    from hasteward.ports.repository import Repository
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
-from hasteward.domain.snapshot import Snapshot
 from hasteward.plugins import EntryPoint, Plugins, built_in, installed_entry_points, load
 from hasteward.ports.context import Clock
 from hasteward.ports.host import Host
 from hasteward.ports.kubernetes import Kubernetes
-from hasteward.ports.repository import Repository, RepositoryInfo
 from hasteward.ports.request import Access, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.known import KnownRepositories
+    from hasteward.domain.snapshot import Snapshot
+    from hasteward.ports.repository import Repository, RepositoryInfo
 
 _INIT_JOB = "deploy/repository/init.yaml is a Job that creates a repository on a claim"
 
