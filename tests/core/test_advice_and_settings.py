@@ -1,4 +1,4 @@
-"""Lessons that others paid for and that concern the whole of core, each under its number."""
+"""Checks across all of core: every advised command parses, and deadlines are configurable."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SPOKEN = re.compile(r"`(hasteward [a-z][^`]*)`")
 
 
 def texts(tree: ast.AST) -> Iterator[str]:
-    """Every whole text of a module; what is filled in later reads as `1`."""
+    """Every complete string in a module, with `1` for each interpolated value."""
     parts = {id(part) for node in ast.walk(tree) if isinstance(node, ast.JoinedStr) for part in node.values}
     for node in ast.walk(tree):
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in parts:
@@ -31,7 +31,7 @@ def texts(tree: ast.AST) -> Iterator[str]:
 
 
 def advised(file: Path) -> Iterator[str]:
-    """The commands of ours that a module's texts tell somebody to type."""
+    """The hasteward commands that a module's messages advise."""
     for text in texts(ast.parse(file.read_text(encoding="utf-8"))):
         if re.match(r"hasteward (get|config|lab|[a-z]+)( |$)", text) and "\n" not in text:
             yield re.split(r"   | \(|[,;:] ", text)[0]
@@ -42,7 +42,7 @@ def sources() -> list[Path]:
     return sorted([*(ROOT / "core/src").rglob("*.py"), *ROOT.glob("engines/*/src/**/*.py")])
 
 
-#: ways of speaking of a command, which are not the command
+#: Phrases that look like commands but are prose.
 PROSE = {
     "hasteward cannot restore MongoDB",
     "hasteward init --from",
@@ -56,7 +56,7 @@ PROSE = {
 
 
 def filled_in(words: list[str]) -> list[str]:
-    """The words with something in place of SHELL, and without what stands for several words, or for none."""
+    """Replace the placeholder SHELL, and drop placeholders for any number of arguments."""
     said = ["bash" if word == "SHELL" else word for word in words if word != "..."]
     before = ["", *said]
     return [
@@ -114,5 +114,5 @@ def test_no_deadline_that_a_large_database_could_miss_is_fixed() -> None:
     }
 
     assert set(theirs.values()) <= names
-    # how long a statement may wait for somebody's lock is no question of size
+    # The lock timeout does not depend on a database's size.
     assert {field.name for field in fields(Tuning)} - set(theirs) == {"lock_seconds"}

@@ -1,4 +1,4 @@
-"""The loader: a broken plugin is its own misfortune, and every refusal says what to do."""
+"""The plugin loader: a broken plugin affects only itself, and every error says what to do."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Misspelt(EngineSpec):
 
     @hookimpl
     def traige(self, context: Any, cluster: Any) -> None:
-        """One letter off."""
+        """A misspelt hook name."""
 
 
 class WrongSignature(EngineSpec):
@@ -53,7 +53,7 @@ class WrongSignature(EngineSpec):
 
     @hookimpl
     def triage(self, context: Any, kluster: Any) -> Any:
-        """The contract says cluster."""
+        """A misspelt argument name."""
 
 
 class OtherName(EngineSpec):

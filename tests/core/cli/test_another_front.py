@@ -1,4 +1,4 @@
-"""A front that does not use the command line, and works on two clusters at the same time."""
+"""A front end that bypasses the command line and works on two clusters concurrently."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SITES = ("east", "west")
 
 
 class Steward:
-    """Looks after one cluster at each site; each has its API server, its repository and its password."""
+    """Manages one cluster per site, each with its own API server, repository and password."""
 
     def __init__(self, folder: Path, entries: list[Any]) -> None:
         self.apis = {}
@@ -49,7 +49,7 @@ class Steward:
         }
 
     def look_after(self, site: str) -> dict[str, Any]:
-        """Triage, and a backup where all is well."""
+        """Triage a site, and back it up if it is healthy."""
         cluster, repository = self.clusters[site], self.repositories[site]
         run(InitRequest(repository), world=self.world).result()
         triage = run(TriageRequest(cluster), world=self.world).result()

@@ -25,7 +25,7 @@ FORMS = (
 
 @pytest.fixture
 def canaries() -> dict[str, str]:
-    # one that JSON writes in another way than it is
+    # The values contain characters that JSON escapes.
     names = ("password", "cloud", "url", "flag")
     return {name: f'canary-{name}-é"{secrets.token_hex(6)}' for name in names}
 
@@ -34,7 +34,7 @@ def canaries() -> dict[str, str]:
 def looked(
     cli: Any, canaries: dict[str, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Any]:
-    """Runs a command in all its forms and returns what was found in what it said."""
+    """Runs a command in all output formats and returns the canaries in its output."""
     for name in ("home", "tmp"):
         (tmp_path / name).mkdir()
     monkeypatch.chdir(tmp_path)
@@ -73,7 +73,7 @@ def test_no_command_prints_or_writes_a_secret(
 
 
 def tell(cli: Any, error: Exception) -> None:
-    """Let everything that a command may need fail with this error."""
+    """Make every dependency of a command fail with this error."""
 
     def fail(_call: str) -> None:
         raise error

@@ -50,7 +50,7 @@ def oil(command: CommandContext) -> CommandOutcome:
 
 
 class Oiled(EngineSpec):
-    """Knows its toys, and one more command than others."""
+    """An engine that contributes one command."""
 
     @hookimpl
     def info(self) -> EngineInfo:

@@ -1,4 +1,4 @@
-"""What crashes leaves no memory on disk: not hasteward, and nothing that it has started."""
+"""Neither hasteward nor its child processes leave a core dump."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-#: a restic that tells what it was given, and then crashes as a program does
+#: A fake restic that records its core size limit and then crashes.
 RESTIC = """#!/bin/sh
 grep -i 'core file size' /proc/self/limits >> "${0%/*}/seen"
 kill -SEGV $$
 """
 
-#: the person's own shell allows core dumps, as far as the machine lets it
+#: Simulates a user's shell that allows core dumps up to the hard limit.
 ALLOWED = ("sh", "-c", 'ulimit -c "$(ulimit -Hc)"; exec "$@"', "sh")
 
 

@@ -129,7 +129,7 @@ def test_a_wrong_value_a_file_of_another_kind_and_an_unknown_key_are_refused(
 def test_a_value_of_the_wrong_form_is_refused_and_never_quoted(
     cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Where a place is asked for, somebody gives the secret itself."""
+    """A user may pass the secret itself where its location is expected."""
     place = OptionSpec("token_from", "where it is", metavar="SOURCE", form=r"(file|secret):.+")
     engine = Optional("one", (place,))
     cli.entries = [Entry("one", engine)]
@@ -199,7 +199,7 @@ def test_an_engine_with_invalid_options_is_not_loaded(specs: tuple[OptionSpec, .
 
 
 def test_an_option_named_like_one_of_a_single_command_breaks_only_that_command(cli: Any) -> None:
-    """A command that is new in core must not take an engine of yesterday out of service."""
+    """A new command in core must not disable an existing engine."""
     engine = Optional("one", (OptionSpec("database", "Which."),))
     cli.entries = [Entry("one", engine)]
 
@@ -250,7 +250,7 @@ def test_an_option_of_an_engine_that_does_not_load_names_that_engine(cli: Any) -
 def test_a_flag_that_the_engine_ignores_is_refused_but_a_variable_is_not(
     cli: Any, there: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It was ignored in silence. An engine that says nothing gets it as before."""
+    """An engine that does not declare which flags it ignores still receives the flag."""
     assert cli("backup", *there).code == 0
     assert cli("restore", *there, "--yes", "--force").code == 0
     cli.toy.ignores = frozenset({"force"})

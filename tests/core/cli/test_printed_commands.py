@@ -33,7 +33,7 @@ def complete(command: str) -> str:
 
 
 def filled(part: ast.expr, before: str) -> str:
-    """Something that could stand in the place of an expression in a text."""
+    """A plausible value for an expression in an f-string."""
     if isinstance(part, ast.Constant):
         return str(part.value)
     if re.search(r"(?:^|\s)-[\w-]+[ =]$|\S$", before) or "kubectl" in before:
@@ -167,7 +167,7 @@ def test_an_interrupted_repair_is_finished_without_the_repository(
     with pytest.raises(Killed):
         world.repair(world.engine, RepairRequest())
     world.next_run()
-    cli.clock = lambda: world.clock  # by which the dead run's Lease has expired
+    cli.clock = lambda: world.clock  # by this clock the dead run's Lease has expired
 
     def away(call: str) -> None:
         raise DependencyError(f"the repository does not answer to {call}")

@@ -27,7 +27,7 @@ def test_the_report_is_the_answer_and_the_events(cli: Any, there: tuple[str, ...
     events = report.pop("events")
     result.pop("type")
     assert report == result
-    # of two lines of progress that follow each other, the last one is kept
+    # Of consecutive progress lines, only the last is kept.
     assert events == [line for line in lines if line["type"] != "progress" or line["done"] != 10]
     assert path.stat().st_mode & 0o777 == 0o600
     assert [one.name for one in tmp_path.iterdir() if one.is_file()] == ["report.json"]

@@ -1,4 +1,4 @@
-"""What a Job tells of its run: in a file and in its exit status, however it ends."""
+"""How a Job reports its run, in a file and in its exit status, however it ends."""
 
 from __future__ import annotations
 

@@ -380,7 +380,7 @@ def test_doctor_names_what_is_wrong(cli: Any, store: tuple[str, ...], tmp_path: 
 
 
 def test_doctor_says_which_commands_a_role_allows(cli: Any) -> None:
-    """A role for backups is no problem because it cannot repair."""
+    """A backup role is not a problem merely because it cannot repair."""
     cli.kubernetes.denied = {("create", "configmaps"), ("delete", "configmaps")}
 
     done = cli("doctor", "-n", "db", "--output", "json")

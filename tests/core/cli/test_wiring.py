@@ -23,7 +23,7 @@ NAMES = [one.name for one in (*BASIC, *REPOSITORY)]
 
 
 def chosen(given: dict[str, str], environ: dict[str, str]) -> Secret:
-    """The one that a repository would be opened with."""
+    """The password with which a repository would be opened."""
     taken: list[Secret] = []
 
     def repository(_request: Any, secret: Secret) -> FakeRepository:

@@ -1,4 +1,4 @@
-"""The configuration as editors, shells and people leave it: understood, or one message with the cure."""
+"""Configuration files as editors and shells save them: accepted, or rejected with advice."""
 
 from __future__ import annotations
 

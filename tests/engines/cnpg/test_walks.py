@@ -18,7 +18,7 @@ from hasteward_lab.walker import Patient, Walk, every_choice
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(2400)]
 
-#: the operator would discard a branch by itself as soon as it is back, so it returns when a repair has begun
+#: The operator would discard a diverged branch at once, so it returns only after the repair has begun.
 SPLIT = {
     "committed-past-last-checkpoint",
     "crash-looping-not-a-child",
@@ -57,7 +57,7 @@ def update_status(lab: Lab, scenario: Scenario) -> None:
 
 @contextlib.contextmanager
 def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
-    """The scenario, once the network, the nodes and the operator work again: no command mends those."""
+    """Reach the scenario, then restore network, nodes and operator, which no command can fix."""
     with patient_of(unhurried(scenario), folder) as (lab, patient), contextlib.ExitStack() as stack:
         lab.clear_faults()
         if scenario.name in SPLIT | PROMOTED.keys():

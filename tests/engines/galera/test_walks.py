@@ -27,7 +27,7 @@ OBSTACLES: dict[str, tuple[str, Change]] = {
     "partition-each-alone": ("the members do not reach each other", lambda lab: lab.chaos.heal()),
     "root-password-differs": ("the probes log in as root@'%' with the password in Secret", old_password),
 }
-#: ends what only the lab does: no kubelet holds a container down, or finds no node for ever
+#: Undo lab-only conditions: a real kubelet neither holds a container down nor leaves a pod unscheduled.
 LIFTED: dict[str, Change] = {
     "aborted-transfer": lambda lab: lab.start("db-2"),
     "disk-full": lambda lab: lab.start("db-2"),
@@ -66,7 +66,9 @@ def once(holds: Callable[[], bool], act: Callable[[], object]) -> Iterator[None]
 
 
 def partition_of_one_pod(lab: Lab) -> contextlib.AbstractContextManager[None]:
-    """A partition of db-2 ends with its pod. Sooner, Galera itself would end a split, by an overwrite."""
+    """Keep db-2 partitioned until its pod is deleted; otherwise Galera would end the split by
+    overwriting it.
+    """
 
     def uid() -> str:
         return next(

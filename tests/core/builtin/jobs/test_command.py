@@ -261,7 +261,7 @@ def test_the_target_of_a_copy_is_not_a_source(machine: Machine) -> None:
     (job,) = machine("--dry-run", "copy", "--output", "json").data["jobs"]
 
     assert (job["cluster"], job["repository"]) == ("2 clusters", "near")
-    # both are one and the same among the fakes
+    # With fakes, both repositories are the same one.
     assert job["answer"]["errors"][0]["code"] == "copy.same"
 
 
@@ -290,7 +290,7 @@ def test_a_table_overrides_the_environment(machine: Machine, monkeypatch: pytest
     machine("backup")
 
     assert set(machine.saved()) == {"cellar/wooden/toy.txt"}
-    # where a repository says nothing of its own, a variable goes before the head of the file, as always
+    # Where a repository's table sets nothing, a variable overrides the top level of the file.
     assert [one.value for one in machine.cli.secrets] == ["of the shell", "far away"]
 
 

@@ -1,4 +1,4 @@
-"""The tables of the configuration file: what may stand in them, and where a message says that it stands."""
+"""The tables of the configuration file: their valid keys, and the locations in error messages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The timer and the cron line that are shipped: what they start is started."""
+"""The shipped systemd timer and cron line run a valid command."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Follows hasteward's advice from a broken cluster to a healthy one, as a person on call would.
+"""Follows hasteward's advice from a broken cluster to a healthy one, as a user would.
 
-It begins with `triage` and then runs only what is printed after ``next:``, in a shell, as it stands. Where
-choices are named, `every_choice` walks each of them in a cluster of its own.
+It starts with `triage`, then runs only the commands printed after ``next:``, verbatim in a shell. If the
+advice offers choices, `every_choice` follows each in a separate cluster.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from typing import Any
 
 from hasteward_lab.conformance.commandline import Hasteward
 
-#: after the first triage
+#: the limit on commands after the first triage
 MOST_COMMANDS = 5
 _LINE = re.compile(r"\s*(next|hint): (.*)")
-#: they show something to a person, and change nothing
+#: read-only commands that only display information
 _LOOKS = re.compile(r"kubectl (get|describe|logs|top|auth|cnpg status)\b")
 #: healthy, not healthy, refused; with any other status the command did not run as printed
 _RAN = {0, 20, 21}
@@ -33,17 +33,16 @@ _PAUSE_SECONDS = 2.0
 
 
 class DeadEnd(AssertionError):
-    """The advice does not lead to a healthy cluster, or loses rows. The message has all that was printed."""
+    """The advice does not lead to a healthy cluster, or loses rows. The message has the transcript."""
 
 
 @dataclass(frozen=True, slots=True)
 class Patient:
-    """A broken cluster. `hasteward` has a repository; `where` names the cluster on the command line.
+    """A broken cluster. `hasteward` has a repository; `where` selects the cluster on the command line.
 
-    Rows are known by marks: `acknowledged` are those that clients were promised, `held` reads those of each
-    member, and `captured` those that the capture of a member (by its number) restores. `by_hand` does what a
-    person does for a command that matches a pattern, such as typing a key. `patience` is how many seconds the
-    cluster gets to come to rest.
+    Rows are identified by marks: `acknowledged` were committed by clients, `held` reads those of each member,
+    and `captured` those in a member's capture (by ordinal). `by_hand` performs the manual step for a command
+    that matches a pattern, such as entering a key. `patience` is the settling time in seconds.
     """
 
     hasteward: Hasteward
@@ -57,14 +56,14 @@ class Patient:
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """What an output says to do: the `choices`, or else the `commands` of the first finding that acts."""
+    """The advice in an output: its `choices`, or else the `commands` of the first actionable finding."""
 
     commands: tuple[str, ...] = ()
     choices: tuple[str, ...] = ()
 
 
 def advice_in(text: str) -> Advice:
-    """Read it as a person does: a choice is the command after a hint that begins with "either" or "or"."""
+    """Parse an output. A choice is the command after a hint that begins with "either" or "or"."""
     blocks: list[list[str]] = [[]]
     choices: list[str] = []
     offered = False
@@ -84,8 +83,10 @@ def advice_in(text: str) -> Advice:
 
 @dataclass(slots=True)
 class Walk:
-    """One way to health. `choice` is which one is taken where choices are named for the first time, and
-    `choices` is how many there were; later it is always the first. `commands` are those that were run.
+    """One path to a healthy cluster.
+
+    `choice` is the option taken at the first choice, and `choices` the number offered there; later choices
+    always take the first option. `commands` are those that were run.
     """
 
     patient: Patient
@@ -96,9 +97,9 @@ class Walk:
     _met: set[tuple[str, str]] = field(default_factory=set)
 
     def run(self) -> None:
-        """Raises DeadEnd."""
+        """Follow the advice until the cluster is healthy; raises DeadEnd otherwise."""
         todo: list[str] = []
-        # the first advice is followed even if it is only that of a warning
+        # Follow the first advice even if it only belongs to a warning.
         while not (report := self._at_rest(self._recovers))["healthy"] or not self.commands:
             todo = todo or self._ask_triage()
             if not todo:  # it is healthy
@@ -117,7 +118,7 @@ class Walk:
         self._count_rows()
 
     def _ask_triage(self) -> list[str]:
-        """A triage is repeated for as long as it gives nothing to do, because that says: wait."""
+        """Repeat triage while it gives no command, which means that the user should wait."""
         deadline = time.monotonic() + self.patient.patience
         while not (todo := self._follow(advice_in(self._shell(f"hasteward triage {self._where}")))):
             if self._report()["healthy"]:
@@ -173,7 +174,7 @@ class Walk:
         return report
 
     def _recovers(self, report: Mapping[str, Any]) -> bool:
-        """Whether the last command is still taking effect: all that is not well is said to need time only."""
+        """Whether the last command is still taking effect: every unhealthy member only needs time."""
         unwell = [one for one in report["members"] if one["health"] != "healthy"]
         waits = bool(unwell) and all(one["remediation"] == "wait" for one in unwell)
         return bool(self.commands) and waits and not self.commands[-1].startswith("hasteward triage ")
@@ -185,7 +186,7 @@ class Walk:
         return report
 
     def _count_rows(self) -> None:
-        """Every member has all rows, but those of a branch that a person gave up and that was captured."""
+        """Check that every member has all rows, except those of a discarded and captured branch."""
         patient = self.patient
         deadline = time.monotonic() + patient.patience
         held = patient.held()
@@ -209,14 +210,14 @@ class Walk:
 
 
 def _state(report: Mapping[str, Any]) -> str:
-    """What a triage says, without figures and times."""
+    """A triage's result without figures and times."""
     members = [(one["member"], one["role"], one["health"], one["remediation"]) for one in report["members"]]
     findings = sorted((one["id"], one["member"]) for one in report["diagnoses"])
     return json.dumps([report["authority"], members, findings])
 
 
 def every_choice(broken: Callable[[], AbstractContextManager[Patient]]) -> list[Walk]:
-    """Walk from the state that `broken` makes, once for each choice. Raises DeadEnd."""
+    """Walk from the state that `broken` creates, once for each choice. Raises DeadEnd."""
     walks: list[Walk] = []
     while len(walks) < (walks[0].choices if walks else 1):
         with broken() as patient:

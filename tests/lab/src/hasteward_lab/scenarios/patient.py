@@ -1,4 +1,4 @@
-"""A scenario as the walker's patient."""
+"""Wraps a scenario as a `Patient` for the walker."""
 
 from __future__ import annotations
 
@@ -22,8 +22,10 @@ from hasteward_lab.walker import Patient
 
 @contextlib.contextmanager
 def patient_of(scenario: Scenario, folder: Path) -> Iterator[tuple[Lab, Patient]]:
-    """A new lab in the scenario's state. What the scenario did around the cluster (a partition, an operator
-    that is down) still holds: end it first, if no command can.
+    """Start a lab in the scenario's state.
+
+    External faults (a partition, an operator that is down) stay active; remove those that no command can fix
+    before walking.
     """
     own = Path(tempfile.mkdtemp(dir=folder))
     is_galera = scenario.engine == "galera"
