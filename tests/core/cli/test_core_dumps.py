@@ -67,7 +67,7 @@ def test_we_leave_no_core_dump(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_command_line_asks_for_it_before_it_knows_a_password() -> None:
+def test_core_dumps_are_disabled_before_a_password_is_read() -> None:
     script = (
         "import sys\n"
         "from hasteward.adapters import system\n"

@@ -96,7 +96,9 @@ def test_a_flag_that_differs_means_another_cluster(cli: Any, config: Path, flags
     assert [one["code"] for one in done.envelope["warnings"]] == ["config.table_ignored"]
 
 
-def test_so_does_a_variable(cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_variable_that_differs_means_another_cluster(
+    cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("HASTEWARD_NAMESPACE", "staging")
 
     assert settings(cli, "-c", "box")["context"] is None

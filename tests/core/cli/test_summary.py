@@ -40,7 +40,7 @@ def read(path: Path) -> Summary:
     return found
 
 
-def test_a_backup_tells_its_snapshot_and_sizes(cli: Any, there: tuple[str, ...], file: Path) -> None:
+def test_a_backup_reports_its_snapshot_and_sizes(cli: Any, there: tuple[str, ...], file: Path) -> None:
     done = cli("backup", *there, "--output", "json")
 
     told, data = read(file), done.data
@@ -86,7 +86,7 @@ def test_every_command_of_a_job_tells_what_it_did(cli: Any, there: tuple[str, ..
         (RunFailed("of open sesame"), 1, "run.failed", "of ***"),
     ],
 )
-def test_it_is_told_however_the_run_ends_and_never_a_secret(
+def test_the_summary_is_written_however_the_run_ends_and_has_no_secret(
     trouble: Any, status: int, error: str, message: str, cli: Any, there: tuple[str, ...], file: Path
 ) -> None:
     cli.toy.trouble = trouble
@@ -113,7 +113,7 @@ def test_a_command_line_that_is_wrong_is_told_too(cli: Any, file: Path) -> None:
         (InvalidInput("no such member"), 3, 3),
     ],
 )
-def test_what_may_go_well_the_next_time_has_a_status_of_its_own_in_a_job(
+def test_a_retryable_failure_has_its_own_status_in_a_job(
     trouble: HastewardError,
     usual: int,
     in_a_job: int,
@@ -140,7 +140,7 @@ def test_a_file_that_cannot_be_written_changes_nothing_but_is_said(
 
 
 @pytest.mark.parametrize("text", ["x" * 9000, "\u2028é" * 5000, '"\\\n' * 4000, "\ud800" * 5000])
-def test_whatever_is_told_fits_and_can_be_read(text: str) -> None:
+def test_every_summary_fits_its_limit_and_can_be_parsed(text: str) -> None:
     cluster = ClusterData("toy", "db", text)
     data = VerifyData(cluster, "ab12", "differs", tuple([text] * 500), 1.0, 2.0, dry_run=False, plan=None)
     made = Envelope(
@@ -166,5 +166,5 @@ def test_whatever_is_told_fits_and_can_be_read(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "Traceback (most recent call last):", "[]", '{"command": "x"}', "7"])
-def test_other_last_words_are_no_summary(text: str) -> None:
+def test_another_termination_message_is_no_summary(text: str) -> None:
     assert parse(text) is None

@@ -229,7 +229,7 @@ def test_without_the_right_to_ask_for_rights_the_run_continues(cli: Any, there: 
 
 
 def test_the_namespace_of_the_context_is_the_default(tmp_path: Path) -> None:
-    """As with kubectl. A process behind --via is in that of its host."""
+    """As in kubectl. For a process behind --via, the namespace is its host's name."""
     file = tmp_path / "config"
     contexts = "[{name: a, context: {namespace: shop}}, {name: b, context: {cluster: c}}]"
     file.write_text(f"{{current-context: a, contexts: {contexts}}}")

@@ -90,9 +90,9 @@ class Truth:
     crashing: set[str] = field(default_factory=set)
     #: hung servers: fencing does not stop them, recreating the pod does
     hanging: set[str] = field(default_factory=set)
-    #: those that crash or hang in a new pod too
+    #: members that also crash or hang in a new pod
     stubborn: set[str] = field(default_factory=set)
-    #: further fields in the status of a pod, as long as its server crashes or hangs
+    #: extra pod status fields while its server crashes or hangs
     more_status: dict[str, Json] = field(default_factory=dict)
     free: int = 4 * 1024 * 1024
     rewinds: bool = True

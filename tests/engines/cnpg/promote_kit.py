@@ -210,7 +210,7 @@ def _apart(truth: Truth) -> None:
 
 
 def _named_down(truth: Truth) -> None:
-    """As above, but the container of pg-1, which the Cluster names, crashes."""
+    """Like `_apart`, but the container of pg-1, the Cluster's primary, crashes."""
     _apart(truth)
     truth.crashing.add("pg-1")
 

@@ -188,9 +188,10 @@ def everything_is_well(lab: Lab, ledger: list[int], primary: str = "pg-1") -> No
 
 
 def _returns(lab: Lab, over: threading.Event, *, after_helper: bool) -> None:
-    """The network heals and the operator comes back: when the treatment has begun, and it may do so.
+    """Heal the network and start the operator once the repair has begun and it is safe.
 
-    `after_helper`: once the member's pod is gone. Until then a former primary rewinds itself, even if fenced.
+    With `after_helper`, wait until the member's pod is gone; until then a former primary rewinds itself, even
+    if it is fenced.
     """
     while not over.is_set():
         journal = [row for row in lab.get("configmaps") if row["metadata"]["name"] == "hasteward-cnpg-pg"]

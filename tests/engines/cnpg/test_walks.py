@@ -31,7 +31,7 @@ SPLIT = {
 }
 #: containers that only the lab holds down, and no repair replaces: a kubelet would start them
 LIFTED = {"all-members-down": ("pg-1",)}
-#: who has been promoted by hand; the operator would fail over to this member or another one, by chance
+#: The manually promoted member; the operator's own failover could pick either one.
 PROMOTED = {"missing-history-file": "pg-2"}
 #: with probes ten times as fast, a busy machine gets its servers killed
 TIME_SCALE = 0.4
@@ -48,7 +48,9 @@ def unhurried(scenario: Scenario) -> Scenario:
 
 
 def update_status(lab: Lab, scenario: Scenario) -> None:
-    """No repair begins while the status calls a member healthy that is down, and any may still go down."""
+    """Update the status: no repair starts while it lists a stopped member as healthy, and any may
+    still stop.
+    """
     status: dict[str, object] = {"instancesStatus": {"healthy": []}}
     if primary := PROMOTED.get(scenario.name):
         status |= {"currentPrimary": primary, "targetPrimary": primary}

@@ -1,4 +1,4 @@
-"""Nobody is told to wait while the operator may start the cluster from a member that lacks data."""
+"""Triage never advises waiting while the operator may bootstrap from a member that lacks data."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from hasteward_lab.walker import Patient, every_choice
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
 
 Change = Callable[[Lab], object]
-#: No command of ours ends their cause: what triage must say of it, and how a person or time ends it.
+#: Causes that no command can fix: what triage must report, and how the cause is removed.
 OBSTACLES: dict[str, tuple[str, Change]] = {
     "exec-forbidden": ("pods/exec", Lab.clear_faults),
     "flow-control-stall": ("commits hang on all members: flow control waits for db-", await_applied),
@@ -80,8 +80,9 @@ def partition_of_one_pod(lab: Lab) -> contextlib.AbstractContextManager[None]:
 
 
 def time_to_read(lab: Lab) -> contextlib.AbstractContextManager[None]:
-    """The operator needs half a minute to restart db-2 as the source, and a loaded machine as long for a
-    triage. So a new pod of db-2 finds no node until the StatefulSet is scaled down.
+    """Keep a new db-2 pod unschedulable until the StatefulSet is scaled down.
+
+    The operator restarts db-2 as the source within half a minute, which a triage can take on a busy machine.
     """
     lab.add_fault("unschedulable", name="db-2")
     path = f"/apis/apps/v1/namespaces/{lab.namespace}/statefulsets/db"

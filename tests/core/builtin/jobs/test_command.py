@@ -98,7 +98,7 @@ def test_the_answer_of_a_job_is_what_its_command_answers(machine: Machine) -> No
     assert answer["data"] | {"snapshot": "", "manifest": ""} == alone.data | {"snapshot": "", "manifest": ""}
 
 
-def test_one_that_fails_does_not_stop_the_others(machine: Machine) -> None:
+def test_a_failing_job_does_not_stop_the_others(machine: Machine) -> None:
     def once() -> None:
         machine.cli.toy.trouble = None
         raise RunFailed("the key broke", hint="hasteward triage -e toy -c box -n db")

@@ -129,7 +129,7 @@ def test_a_table_names_others_by_one_name_or_by_several(
         ("1", "line 3: clusters is not a list of names"),
     ],
 )
-def test_a_name_that_leads_nowhere_is_an_error(said: str, message: str, tmp_path: Path) -> None:
+def test_an_unknown_table_name_is_an_error(said: str, message: str, tmp_path: Path) -> None:
     text = f"[clusters.a]\n[jobs.x]\nclusters = {said}\n"
     job = found(text, tmp_path, "jobs")["x"]
 

@@ -59,7 +59,7 @@ def test_cron_and_the_timer_start_the_same() -> None:
     assert service()["Environment"] in variables
 
 
-def test_their_time_exists_in_every_night_of_every_time_zone() -> None:
+def test_their_start_time_exists_on_every_day_in_every_time_zone() -> None:
     minute, hour, *_ = (DEPLOY / "cron" / "hasteward").read_text().splitlines()[-1].split()
     assert f"OnCalendar=*-*-* {hour:0>2}:{minute}\n" in SERVICE.with_suffix(".timer").read_text()
 
@@ -82,7 +82,7 @@ def test_systemd_finds_nothing_wrong_with_the_units(tmp_path: Path) -> None:
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 
-def test_what_they_start_does_all_jobs(tmp_path: Path) -> None:
+def test_the_command_that_they_start_runs_all_jobs(tmp_path: Path) -> None:
     (tmp_path / "papers").mkdir()
     (tmp_path / "papers" / "letter").write_text("dear all")
     (tmp_path / "password").write_text("open sesame")
