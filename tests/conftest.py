@@ -10,8 +10,13 @@ from typing import Any
 
 import pytest
 import sweeps
+from hypothesis import HealthCheck, settings
 
 ROOT = Path(__file__).parents[1]
+
+# no test depends on the speed of the machine
+settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
 
 
 def pytest_configure() -> None:
