@@ -209,6 +209,11 @@ def assert_no_escalation(less: Evidence, full: Evidence, request: RepairRequest)
     wanted = {one.target.member: one for one in planned(full, request).treatments}
     for treatment in planned(less, request).treatments:
         name, remediation = treatment.target.member, treatment.target.remediation
+        if (
+            remediation is Remediation.RESTART
+            and report(CLUSTER, full).assessment(name).remediation.overwrites
+        ):
+            continue  # less than it needs, although that may be refused for lack of a donor
         assert name in wanted, f"{name} is treated because less is known"
         assert STRENGTH.index(remediation) <= STRENGTH.index(wanted[name].target.remediation)
         assert not gives_up(treatment) or gives_up(wanted[name]), f"{name} is left to be deleted unread"
