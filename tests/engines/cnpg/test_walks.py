@@ -18,7 +18,7 @@ from hasteward_lab.walker import Patient, Walk, every_choice
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(2400)]
 
-#: the operator would discard a branch by itself as soon as it is back, so it returns when a repair has begun
+#: The operator would discard a diverged branch at once, so it returns only after the repair has begun.
 SPLIT = {
     "committed-past-last-checkpoint",
     "crash-looping-not-a-child",
@@ -31,7 +31,7 @@ SPLIT = {
 }
 #: containers that only the lab holds down, and no repair replaces: a kubelet would start them
 LIFTED = {"all-members-down": ("pg-1",)}
-#: who has been promoted by hand; the operator would fail over to this member or another one, by chance
+#: The manually promoted member; the operator's own failover could pick either one.
 PROMOTED = {"missing-history-file": "pg-2"}
 #: with probes ten times as fast, a busy machine gets its servers killed
 TIME_SCALE = 0.4
@@ -48,7 +48,9 @@ def unhurried(scenario: Scenario) -> Scenario:
 
 
 def update_status(lab: Lab, scenario: Scenario) -> None:
-    """No repair begins while the status calls a member healthy that is down, and any may still go down."""
+    """Update the status: no repair starts while it lists a stopped member as healthy, and any may
+    still stop.
+    """
     status: dict[str, object] = {"instancesStatus": {"healthy": []}}
     if primary := PROMOTED.get(scenario.name):
         status |= {"currentPrimary": primary, "targetPrimary": primary}
@@ -57,7 +59,7 @@ def update_status(lab: Lab, scenario: Scenario) -> None:
 
 @contextlib.contextmanager
 def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
-    """The scenario, once the network, the nodes and the operator work again: no command mends those."""
+    """Reach the scenario, then restore network, nodes and operator, which no command can fix."""
     with patient_of(unhurried(scenario), folder) as (lab, patient), contextlib.ExitStack() as stack:
         lab.clear_faults()
         if scenario.name in SPLIT | PROMOTED.keys():

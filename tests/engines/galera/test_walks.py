@@ -19,7 +19,7 @@ from hasteward_lab.walker import Patient, every_choice
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(1), pytest.mark.timeout(1500)]
 
 Change = Callable[[Lab], object]
-#: No command of ours ends their cause: what triage must say of it, and how a person or time ends it.
+#: Causes that no command can fix: what triage must report, and how the cause is removed.
 OBSTACLES: dict[str, tuple[str, Change]] = {
     "exec-forbidden": ("pods/exec", Lab.clear_faults),
     "flow-control-stall": ("commits hang on all members: flow control waits for db-", await_applied),
@@ -27,7 +27,7 @@ OBSTACLES: dict[str, tuple[str, Change]] = {
     "partition-each-alone": ("the members do not reach each other", lambda lab: lab.chaos.heal()),
     "root-password-differs": ("the probes log in as root@'%' with the password in Secret", old_password),
 }
-#: ends what only the lab does: no kubelet holds a container down, or finds no node for ever
+#: Undo lab-only conditions: a real kubelet neither holds a container down nor leaves a pod unscheduled.
 LIFTED: dict[str, Change] = {
     "aborted-transfer": lambda lab: lab.start("db-2"),
     "disk-full": lambda lab: lab.start("db-2"),
@@ -66,7 +66,9 @@ def once(holds: Callable[[], bool], act: Callable[[], object]) -> Iterator[None]
 
 
 def partition_of_one_pod(lab: Lab) -> contextlib.AbstractContextManager[None]:
-    """A partition of db-2 ends with its pod. Sooner, Galera itself would end a split, by an overwrite."""
+    """Keep db-2 partitioned until its pod is deleted; otherwise Galera would end the split by
+    overwriting it.
+    """
 
     def uid() -> str:
         return next(
@@ -78,8 +80,9 @@ def partition_of_one_pod(lab: Lab) -> contextlib.AbstractContextManager[None]:
 
 
 def time_to_read(lab: Lab) -> contextlib.AbstractContextManager[None]:
-    """The operator needs half a minute to restart db-2 as the source, and a loaded machine as long for a
-    triage. So a new pod of db-2 finds no node until the StatefulSet is scaled down.
+    """Keep a new db-2 pod unschedulable until the StatefulSet is scaled down.
+
+    The operator restarts db-2 as the source within half a minute, which a triage can take on a busy machine.
     """
     lab.add_fault("unschedulable", name="db-2")
     path = f"/apis/apps/v1/namespaces/{lab.namespace}/statefulsets/db"
@@ -95,6 +98,8 @@ def patient(name: str, folder: Path, *changes: Change) -> Iterator[Patient]:
             assert done.returncode, done.stdout
             assert words in done.stdout + done.stderr
             lift(lab)
+            if name not in LIFTED:  # the lab's operator would not leave them the time to come back
+                lab.wait_ready(timeout=120)
         with time_to_read(lab) if name in WRONG_FLAG else contextlib.nullcontext():
             for change in (*changes, LIFTED.get(name, id), Lab.operator_up):
                 change(lab)

@@ -98,7 +98,7 @@ def test_the_answer_of_a_job_is_what_its_command_answers(machine: Machine) -> No
     assert answer["data"] | {"snapshot": "", "manifest": ""} == alone.data | {"snapshot": "", "manifest": ""}
 
 
-def test_one_that_fails_does_not_stop_the_others(machine: Machine) -> None:
+def test_a_failing_job_does_not_stop_the_others(machine: Machine) -> None:
     def once() -> None:
         machine.cli.toy.trouble = None
         raise RunFailed("the key broke", hint="hasteward triage -e toy -c box -n db")
@@ -261,7 +261,7 @@ def test_the_target_of_a_copy_is_not_a_source(machine: Machine) -> None:
     (job,) = machine("--dry-run", "copy", "--output", "json").data["jobs"]
 
     assert (job["cluster"], job["repository"]) == ("2 clusters", "near")
-    # both are one and the same among the fakes
+    # With fakes, both repositories are the same one.
     assert job["answer"]["errors"][0]["code"] == "copy.same"
 
 
@@ -290,7 +290,7 @@ def test_a_table_overrides_the_environment(machine: Machine, monkeypatch: pytest
     machine("backup")
 
     assert set(machine.saved()) == {"cellar/wooden/toy.txt"}
-    # where a repository says nothing of its own, a variable goes before the head of the file, as always
+    # Where a repository's table sets nothing, a variable overrides the top level of the file.
     assert [one.value for one in machine.cli.secrets] == ["of the shell", "far away"]
 
 
