@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from hasteward.domain.capability import Capability as Capability
     from hasteward.domain.capability import DumpLayout as DumpLayout
     from hasteward.domain.capability import EngineInfo as EngineInfo
+    from hasteward.domain.capability import Feature as Feature
     from hasteward.domain.capability import Right as Right
     from hasteward.domain.capability import Supported as Supported
     from hasteward.domain.capability import Unsupported as Unsupported
@@ -92,6 +93,7 @@ if TYPE_CHECKING:
     from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.saved import NotText as NotText
     from hasteward.domain.saved import text_of as text_of
+    from hasteward.domain.selection import Selection as Selection
     from hasteward.domain.units import size as size
     from hasteward.domain.units import some_of as some_of
     from hasteward.hookspecs import CommandSpec as CommandSpec
@@ -145,6 +147,7 @@ if TYPE_CHECKING:
     from hasteward.ports.context import DumpProof as DumpProof
     from hasteward.ports.context import DumpSink as DumpSink
     from hasteward.ports.context import EngineContext as EngineContext
+    from hasteward.ports.context import ExportOptions as ExportOptions
     from hasteward.ports.context import HealRequest as HealRequest
     from hasteward.ports.context import NativeOutcome as NativeOutcome
     from hasteward.ports.context import PutBack as PutBack
@@ -200,14 +203,15 @@ _HOMES = {
     "ports.request": "Access ClusterRequest RepositoryRequest",
     "domain.run": "RunInfo RunOutcome",
     # how an engine describes itself
-    "domain.capability": "Capability DumpLayout EngineInfo Right Supported Unsupported",
+    "domain.capability": "Capability DumpLayout EngineInfo Feature Right Supported Unsupported",
     "domain.option": "Kind OptionSpec Value",
     # arguments and results of hooks
     "domain.cluster": "ClusterRef",
     "ports.context": (
         "Captures Depth DumpOptions DumpProof DumpSink EngineContext NativeOutcome HealRequest PutBack "
-        "RestoreOptions RestoreOutcome RestoreSource SectionBytes TreeSink"
+        "ExportOptions RestoreOptions RestoreOutcome RestoreSource SectionBytes TreeSink"
     ),
+    "domain.selection": "Selection",
     "ports.tree": "TreeSource",
     "ports.host": "HostRef Place",
     # the API server

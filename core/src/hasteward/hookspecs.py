@@ -41,6 +41,7 @@ if TYPE_CHECKING:
         DumpProof,
         DumpSink,
         EngineContext,
+        ExportOptions,
         HealRequest,
         NativeOutcome,
         PutBack,
@@ -361,11 +362,14 @@ class EngineSpec(PluginSpec):
         raise NotImplementedError
 
     @hookspec
-    def export(self, context: EngineContext, source: RestoreSource, sink: DumpSink) -> bool:
+    def export(
+        self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
+    ) -> bool:
         """Write the file that ``hasteward export`` gives, if that is not the stored bytes as they are.
 
         Return False, with nothing written, for the stored bytes. MUST NOT connect to the cluster, and MUST
-        read every section that it uses to its end, which checks it. Optional.
+        read every section that it uses to its end, which checks it. Raises InvalidInput if the backup lacks
+        what `options` name. Optional.
         """
         raise NotImplementedError
 

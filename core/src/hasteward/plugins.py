@@ -122,7 +122,7 @@ class Engine:
         """File name and format of the engine's dumps with `options`."""
         if self.supports("layout"):
             return self.hooks.layout(options=options)
-        return DumpLayout(self.info.dump_file, self.info.dump_format)
+        return DumpLayout(self.info.dump_file, self.info.dump_format, features=self.info.features)
 
     @property
     def module(self) -> str:

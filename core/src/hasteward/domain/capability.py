@@ -32,6 +32,21 @@ OCCASIONAL = frozenset(
 )
 
 
+class Feature(StrEnum):
+    """Options that only some engines offer. Core refuses those that an engine does not declare."""
+
+    #: `RestoreOptions.from_cluster`
+    FROM_CLUSTER = "from-cluster"
+    #: `RestoreOptions.rename`
+    RENAME = "rename"
+    #: `RestoreOptions.table`
+    TABLE = "table"
+    #: `DumpOptions.selection`
+    SELECTION = "selection"
+    #: `ExportOptions`
+    EXPORT = "export"
+
+
 @dataclass(frozen=True, slots=True)
 class Supported:
     """The engine implements the hook. It need not declare this."""
@@ -70,7 +85,8 @@ class DumpLayout:
     `selection` names what the dump holds if that is not the whole cluster, such as directories. One thing
     MUST always have the same name. Retention counts the backups of each selection separately, and ``latest``
     is the newest backup that holds all that is selected. `excluded` names what the dump leaves out, and is
-    part of the selection. `tree_format` is the format if `dump` uses `DumpOptions.trees`.
+    part of the selection. `tree_format` is the format if `dump` uses `DumpOptions.trees`. `features` are
+    the options that the engine offers for such dumps.
     """
 
     file: str
@@ -78,6 +94,7 @@ class DumpLayout:
     selection: tuple[str, ...] = ()
     excluded: tuple[str, ...] = ()
     tree_format: str = ""
+    features: frozenset[Feature] = frozenset()
 
     def reads(self, stored_format: str) -> bool:
         """Whether a snapshot of this format can be restored."""
@@ -96,7 +113,8 @@ class EngineInfo:
     is stored there. `capture` is the layout of a member's captured files, if the engine captures them.
     `ignores` names settings of core that have no meaning for the engine (``as_superuser``): such an option is
     refused on the command line. `selections` is for backups from before the engine gave a selection: by
-    format, a function that finds it in the manifest.
+    format, a function that finds it in the manifest. `features` is as in `DumpLayout`, for an engine without
+    the hook `layout`.
     """
 
     name: str
@@ -109,6 +127,7 @@ class EngineInfo:
     capture: DumpLayout | None = None
     ignores: frozenset[str] = frozenset()
     selections: Mapping[str, Callable[[Manifest], tuple[str, ...]]] = field(default_factory=dict)
+    features: frozenset[Feature] = frozenset()
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""

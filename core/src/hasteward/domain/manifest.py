@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from hasteward.domain.selection import Selection
 from hasteward.domain.tags import exclusions
 
 SCHEMA = 1
@@ -83,6 +84,11 @@ class Manifest:
     def excluded(self) -> tuple[str, ...]:
         """What the backup leaves out; see `DumpLayout.excluded`."""
         return exclusions(self.selection)
+
+    @property
+    def selected(self) -> Selection:
+        """The `DumpOptions.selection` that the backup was made with."""
+        return Selection.of(self.selection)
 
     def section(self, key: str) -> Section | None:
         """The section with this `key`, or None."""

@@ -12,10 +12,11 @@ from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.catalog import find, manifest_of
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext
+from hasteward.ports.context import EngineContext, ExportOptions
 from hasteward.ports.repository import Repository
 
 _PROGRESS_SECONDS = 0.2
+_WHOLE = ExportOptions()
 
 
 class Output(Protocol):
@@ -45,6 +46,7 @@ def export(
     output: Output,
     *,
     engine: Engine | None = None,
+    options: ExportOptions = _WHOLE,
 ) -> ExportResult:
     """Write the snapshot that `reference` means to `output`, in the form that `engine` gives it.
 
@@ -62,7 +64,7 @@ def export(
         stored = StoredTree if snapshot.is_tree else StoredSections
         source, sections = stored(context, repository, snapshot, lambda: manifest), len(manifest.sections)
         spec = engine.hooks if engine and engine.supports("export") else None
-        if not (spec and spec.export(context=context, source=source, sink=meter)):
+        if not (spec and spec.export(context=context, source=source, sink=meter, options=options)):
             for piece in _stored_bytes(source):
                 meter.write(piece)
     else:

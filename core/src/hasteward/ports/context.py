@@ -8,11 +8,13 @@ from datetime import datetime
 from enum import IntEnum
 from typing import Any, Protocol
 
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import Event
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
+from hasteward.domain.selection import Selection
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import Kubernetes
 
@@ -142,10 +144,14 @@ class TreeSink(Protocol):
 class DumpOptions:
     """`instance` is the ordinal of the member to dump; None lets the engine choose. `trees` is given if the
     engine's layout has a `tree_format`, and the repository can store trees.
+
+    Core records `selection`. The engine MUST raise InvalidInput for a selected database that does not exist,
+    and warn of an exclusion that matches nothing. Escrows and captures are always whole.
     """
 
     instance: int | None = None
     trees: TreeSink | None = None
+    selection: Selection = field(default_factory=Selection)
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,6 +161,7 @@ class DumpProof:
     `catalog` is stored in the manifest; its content is up to the engine. For databases by name it may hold
     ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
     For a tree, ``directories`` maps the names of the directories whose files it compares to the saved paths.
+    ``without_rows`` MUST list, by database, the tables whose rows the selection has left out.
     `planned_only` is True if the plan was not approved and nothing was written.
     """
 
@@ -205,6 +212,11 @@ class RestoreOptions:
 
     `as_superuser` loads the dump with all rights of the database. Without it, an engine MUST load the content
     with only the rights that it needs, or refuse.
+
+    With `rename`, the one database in `databases` is restored under this name. With `table` too, only that
+    table is restored, into the live database, and `rename` is its new name. Neither replaces anything: the
+    engine MUST refuse a name that exists. `from_cluster` is set if the data is another cluster's; the target
+    then MUST keep its passwords, and what its operator manages.
     """
 
     instance: int | None = None
@@ -212,6 +224,27 @@ class RestoreOptions:
     keep_old: bool = True
     force: bool = False
     as_superuser: bool = False
+    rename: str = ""
+    table: str = ""
+    from_cluster: ClusterRef | None = None
+
+    @property
+    def is_copy(self) -> bool:
+        """Whether the original may still be at work. Subscriptions, jobs and events MUST then arrive switched
+        off.
+        """
+        return bool(self.rename or self.from_cluster)
+
+
+@dataclass(frozen=True, slots=True)
+class ExportOptions:
+    """Export only `databases`, or only `table` of one database. False if everything is exported."""
+
+    databases: tuple[str, ...] = ()
+    table: str = ""
+
+    def __bool__(self) -> bool:
+        return bool(self.databases or self.table)
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,12 +252,14 @@ class RestoreOutcome:
     """The result of a restore. `planned_only` is True if the plan was not approved.
 
     `restored` names what is live now, `kept` where the replaced data is, `checks` what was verified.
+    `switched_off` names what a copy does not run, each with the statement that switches it on.
     """
 
     restored: tuple[str, ...] = ()
     kept: tuple[str, ...] = ()
     checks: tuple[str, ...] = ()
     planned_only: bool = False
+    switched_off: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

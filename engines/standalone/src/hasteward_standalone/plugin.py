@@ -27,6 +27,7 @@ if TYPE_CHECKING:
         DumpProof,
         DumpSink,
         EngineContext,
+        ExportOptions,
         FoundCluster,
         Identity,
         Manifest,
@@ -127,9 +128,11 @@ class StandaloneEngine(EngineSpec):
         return restore(context, cluster, source, options)
 
     @hookimpl
-    def export(self, context: EngineContext, source: RestoreSource, sink: DumpSink) -> bool:
+    def export(
+        self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
+    ) -> bool:
         """Directories become one tar."""
-        if not LAYOUTS[DbType.FILES].reads(source.manifest.format):
+        if options or not LAYOUTS[DbType.FILES].reads(source.manifest.format):
             return False
         from hasteward_standalone.dump.export import export
 
