@@ -16,6 +16,7 @@ BESIDE_CAPABILITIES = {
     "options",
     "layout",
     "put_back",
+    "export",
     "plan_stop",
     "identify",
     "capture",

@@ -35,6 +35,9 @@ via = ""
 db_type = "files"
 path = ["{site}"]
 exclude_path = ["*.log"]
+[jobs.small]
+command = "backup"
+exclude_path = ["cache"]
 [repositories.copy]
 backups_path = "{tmp_path}/copy"
 limit_upload = 10000
@@ -97,3 +100,11 @@ def test_only_a_flag_names_the_target_of_a_restore(
     with (tmp_path / "hasteward" / "config.toml").open("a") as file:
         file.write('[clusters.other]\nengine = "standalone"\ninto = "/tmp/x"\n')
     assert "has no setting 'into'" in tool("restore", "-c", "other", "--dry-run", status=3)
+
+
+def test_a_job_has_its_own_exclusions(tool: Callable[..., Any], site: Path) -> None:
+    write(site, {"conf": "", "cache/x": ""})
+
+    tool("run", "small")
+
+    assert tool("get", "backups")["backups"][0]["selection"] == ["!cache", str(site)]

@@ -108,6 +108,8 @@ def test_a_restore_into_another_directory_leaves_the_source_alone(either: Any, s
     )
     with pytest.raises(Refused, match="is not empty"):
         either.restore(into=str(uploads))
+    with pytest.raises(InvalidInput, match="uploads/conf is no directory"):
+        either.restore(into=str(uploads / "conf" / "below"))
     either.undo(into=str(into))
     assert texts(into) == {}
     either.restore(path=both, into=str(into))

@@ -141,3 +141,14 @@ def test_what_a_restore_of_root_has_kept_is_closed_but_hinders_no_backup(keeper:
         keeper.undo()
     saved = keeper.backup()
     assert keeper.restore().snapshot == saved.snapshot
+
+
+def test_a_file_in_a_read_only_directory_is_refused_before_anything_moves(keeper: Any, data: Path) -> None:
+    keeper.backup()
+    (data / "a.log").write_text("changed")
+    (data / "modules" / "one").chmod(0o555)
+
+    with pytest.raises(Refused, match="modules/one is no directory that can be written"):
+        keeper.restore(include_path=("a.log", "file"))
+
+    assert (data / "a.log").read_text() == "changed"

@@ -174,3 +174,12 @@ def test_damage_is_a_verdict_and_is_never_moved_in(walked: Any, site: Path, loca
 
     assert (verdict.result, "photo" in verdict.differences[0]) == (VerdictResult.DIFFERS, True)
     assert (texts(site), list(site.glob(".hasteward-*"))) == ({"photo": "live"}, [])
+
+
+def test_the_first_tree_has_not_shrunk_by_the_headers_of_a_tar(walked: Any, site: Path) -> None:
+    write(site, {str(number): "x" for number in range(1500)})
+    here, walked.via = walked.via, ELSEWHERE
+    walked.backup()
+    walked.via = here
+
+    assert walked.backup().shrunk_from is None

@@ -64,9 +64,10 @@ class ServerKind:
     def plan(self, cluster: ClusterRef, manifest: Manifest, where: str) -> Plan:
         """The plan of the drill."""
         what, room = self.title(manifest), size(self.room(manifest))
+        compare = "and compare every file" if manifest.tree else "dump it again, and compare the two dumps"
         steps = (
             Step(f"make room for an empty {what} {where} ({room})", Reversal.REVERSIBLE),
-            Step("restore everything into it, dump it again, and compare the two dumps"),
+            Step(f"restore everything into it, {compare}"),
             Step("remove it with its data, and store the verdict beside the snapshot"),
         )
         title = f"verify the backup of {cluster} of {manifest.started}"

@@ -326,6 +326,9 @@ def _shrunk_from(
     """
     wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
     alike = [one for one in entries(listed) if one.snapshot.tags.selection == tags.selection]
+    # the size of a stream of files includes their headers
+    is_tree = any(one.is_tree for one in listed if one.id == saved.snapshot_id)
+    alike = [one for one in alike if one.snapshot.is_tree == is_tree]
     usual = usual_size(alike, wanted, saved.snapshot_id, from_tag(tags.identity))
     if not has_shrunk(saved.size, usual):
         return None

@@ -113,7 +113,9 @@ class Jobs:
                 "config.unknown_name",
             )
         referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
-        job = _Job(table.name, command, verb, table.resolved(job_settings(verb), referring))
+        engines = self._catalog.engine_options(command).values()
+        known = {one.name: one for options in engines for one in options if one.in_file} | job_settings(verb)
+        job = _Job(table.name, command, verb, table.resolved(known, referring))
         clusters = self._clusters_of(table) if NAME in verb.settings else []
         groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
         chosen = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)

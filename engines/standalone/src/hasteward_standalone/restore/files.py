@@ -49,8 +49,14 @@ from hasteward_standalone.resources import folder as name_of
 from hasteward_standalone.restore.stage import NEXT_PATH, Stage, Target
 
 _ROOM = 1.1
-#: of the volume that a directory is on, or would be created on
-_SPACE = 'd=$1; until [ -d "$d/" ]; do d=${d%/*}; done; df -P -k -- "$d/"'
+#: the exit status of `enter`, in the script below
+_CLOSED = 4
+#: of the volume that a directory is on, or would be created on; a path instead, if that is in the way
+_SPACE = """d=$1
+while [ -n "$d" ] && [ ! -e "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
+[ -d "$d/" ] && { [ "$d" = "$1" ] || [ -w "$d/" ]; } || { printf %s "${d:-/}"; exit 0; }
+df -P -k -- "$d/"
+"""
 #: For a user who is not root: prints "foreign" if the directory ($1) is another user's, and a slash and the
 #: name of the first entry that cannot be moved, except those that stay ($2).
 _RIGHTS = r"""cd -- "$1" || exit 9
@@ -273,6 +279,12 @@ def _delete(context: EngineContext, where: Place, folders: Sequence[str]) -> lis
 def run_script(context: EngineContext, where: Place, script: str, folder: str, *words: str, what: str) -> str:
     """Run a script on a directory and return its output."""
     answer = capture(context, where, ["sh", "-c", script, "sh", folder, *words])
+    if answer.exit_status == _CLOSED:
+        raise Refused(
+            f"{what} in {where} cannot begin: {answer.stderr.strip()}",
+            hint="make it one (chmod u+w), or run this as root; then run the same command again",
+            code="restore.files",
+        )
     if answer.exit_status != 0:
         raise RunFailed(
             f"{what} in {where} stopped (status {answer.exit_status}): {answer.stderr.strip()}",
@@ -348,7 +360,14 @@ def _check_target(context: EngineContext, where: Place, saved: Saved, target: Ta
         )
     # how large a part of it is shows only when it is read
     needed = 0 if target.wanted.include else round(saved.sizes[target.folder] * _ROOM)
-    free = _free(run_script(context, where, _SPACE, path, what=f"reading {path}"), path)
+    said = run_script(context, where, _SPACE, path, what=f"reading {path}")
+    if said.startswith("/"):
+        raise InvalidInput(
+            f"{path} cannot be created in {where}: {said} is no directory that can be written",
+            hint="name another one with --into",
+            code="files.absent",
+        )
+    free = _free(said, path)
     if free < needed:
         raise Refused(
             f"{path} has {human(free)} free; the restore needs {human(needed)} beside the live files",
