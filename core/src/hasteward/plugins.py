@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
 
 import pluggy
 
-from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Supported, Unsupported
+from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Feature, Supported, Unsupported
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import Kind, OptionSpec, Value
 from hasteward.hookspecs import (
@@ -123,6 +123,18 @@ class Engine:
         if self.supports("layout"):
             return self.hooks.layout(options=options)
         return DumpLayout(self.info.dump_file, self.info.dump_format, features=self.info.features)
+
+    def require_features(self, wanted: Mapping[Feature, str], options: Mapping[str, Value]) -> None:
+        """Raise InvalidInput, which names the flag, for the first of `wanted` that is not offered."""
+        for feature, flag in wanted.items():
+            layout = self.layout(options)
+            if feature not in layout.features:
+                kind = f" for {layout.file}" if self.supports("layout") else ""
+                raise InvalidInput(
+                    f"engine {self.info.name} does not offer {flag}{kind}",
+                    hint="omit it",
+                    code="option.not_offered",
+                )
 
     @property
     def module(self) -> str:

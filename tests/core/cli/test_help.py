@@ -99,7 +99,7 @@ def test_every_option_comes_from_the_table(command: str, cli: Any) -> None:
 
     for setting in CATALOG.settings_of(command):
         assert (setting.flag in out) or not setting.has_flag
-        assert all(name in out for name in setting.env) is setting.has_flag
+        assert all((name in out) is setting.has_flag for name in setting.env)
 
 
 @pytest.mark.parametrize("command", COMMANDS)

@@ -26,6 +26,7 @@ class TestToy(
 ):
     engine = ToyEngine()
     stride = 2
+    database, table = "box", "row"
     states = ("torn", "stopped", "diverged", "newer", "hanging", "illegible")
     hangs = ("hanging",)
     repairs: ClassVar = {

@@ -37,6 +37,9 @@ READ = {
     "retention-keep-weekly": "Overrides `retention.keepWeekly`.",
     "retention-keep-monthly": "Overrides `retention.keepMonthly`.",
     "retention-keep-yearly": "Overrides `retention.keepYearly`.",
+    "databases": "Back up only these databases, separated by commas.",
+    "exclude-databases": "Leave out these databases.",
+    "exclude-table-data": "Leave out the rows of the tables that match these patterns.",
     "heal-timeout": "Overrides `healTimeout`.",
     "delete-timeout": "Overrides `deleteTimeout`.",
 }

@@ -24,6 +24,7 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.prefix import host_name, place_name
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import others_may_read
+from hasteward.domain.selection import Selection
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 from hasteward.ports.request import (
@@ -197,6 +198,23 @@ class Inputs:
             if one.origin.is_particular and not one.setting.secret
             for word in flags(one)
         )
+
+    def selection(self) -> Selection:
+        """What the settings select of a cluster."""
+        names = ("database", "exclude_database", "exclude_table_data")
+        return Selection(*(tuple(dict.fromkeys(self.settings.items(name))) for name in names))
+
+    def typed(self, name: str) -> tuple[str, ...]:
+        """The values of a list or a text, if a flag gave them. An empty one would mean everything, and is
+        refused: it is usually a shell variable that was not set.
+        """
+        found = self.settings.resolved(name)
+        if found.origin is not Origin.FLAG:
+            return ()
+        values = found.value if isinstance(found.value, tuple) else (str(found.value),)
+        if not all(values):
+            raise InvalidInput(f"{found.place} is empty", code="setting.invalid")
+        return tuple(dict.fromkeys(values))
 
     def listed_namespace(self) -> str:
         """The namespace to list, "" for all."""

@@ -24,6 +24,17 @@ class ClusterRef:
             if not _DNS_LABEL.fullmatch(value):
                 raise InvalidInput(f"{what} {value!r} is not a Kubernetes name")
 
+    @classmethod
+    def parse(cls, text: str, engine: str) -> ClusterRef:
+        """Read ``[ENGINE/]NAMESPACE/CLUSTER``; `engine` is the default."""
+        match text.split("/"):
+            case [namespace, name]:
+                return cls(engine, namespace, name)
+            case [named, namespace, name]:
+                return cls(named.lower(), namespace, name)
+            case _:
+                raise InvalidInput(f"{text!r} is not [ENGINE/]NAMESPACE/CLUSTER", code="setting.invalid")
+
     @property
     def flags(self) -> str:
         """The command-line options that name the cluster, for commands in messages."""

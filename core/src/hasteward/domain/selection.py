@@ -41,6 +41,19 @@ class Selection:
         databases = (_DATABASE + name for name in self.exclude_databases)
         return (*databases, *(_ROWS + pattern for pattern in self.exclude_table_data))
 
+    @property
+    def flag(self) -> str:
+        """The first flag that was used, for messages."""
+        if self.databases:
+            return "--database"
+        return "--exclude-database" if self.exclude_databases else "--exclude-table-data"
+
+    def only(self, databases: tuple[str, ...]) -> Selection:
+        """What is wanted of a cluster with this selection, if `databases` are asked for."""
+        if not databases:
+            return self
+        return Selection(databases, exclude_table_data=self.exclude_table_data)
+
     def holds(self, database: str) -> bool:
         """Whether the database is selected."""
         return database not in self.exclude_databases and (not self.databases or database in self.databases)
@@ -54,6 +67,9 @@ class Selection:
             missing = [f"database {one}" for one in names if wanted.holds(one) and not self.holds(one)]
         patterns = (one for one in self.exclude_table_data if one not in wanted.exclude_table_data)
         return (*missing, *(f"the rows of {one}" for one in patterns))
+
+
+WHOLE = Selection()
 
 
 def _after(prefix: str, entries: Collection[str]) -> tuple[str, ...]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 
 from hasteward.domain import records, series
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
 from hasteward.domain.verdict import Verdict, VerdictResult, subject
 
@@ -64,8 +65,8 @@ class SnapshotEntry:
 class SnapshotFilter:
     """Selects data snapshots. An empty field matches everything; one of `clusters` must match.
 
-    A snapshot matches `selection` if it holds all of it. `excluded` is what need not be in it; that matters
-    only for ``latest``.
+    A snapshot matches `selection` if it holds all of it. `excluded` is what need not be in it, and
+    `selected` the databases and rows that should; these two matter only for ``latest``.
     """
 
     engine: str = ""
@@ -77,6 +78,13 @@ class SnapshotFilter:
     clusters: tuple[ClusterRef, ...] = ()
     selection: tuple[str, ...] = ()
     excluded: tuple[str, ...] = ()
+    selected: Selection = WHOLE
+
+    def misses(self, snapshot: Snapshot) -> tuple[str, ...]:
+        """What is wanted, and left out of the snapshot."""
+        held = Selection.of(snapshot.selection)
+        others = (one for one in snapshot.excluded if one not in {*self.excluded, *held.excluded})
+        return (*held.lacks(self.selected), *others)
 
     def matches(self, snapshot: Snapshot) -> bool:
         """Whether all given fields match."""

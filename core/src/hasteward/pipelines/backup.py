@@ -15,14 +15,15 @@ from functools import cached_property
 from typing import cast
 
 from hasteward import __version__
-from hasteward.domain.capability import Capability
+from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, SourceLost, Unproven
+from hasteward.domain.errors import HastewardError, InvalidInput, SourceLost, Unproven
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.identity import from_tag, to_tag
 from hasteward.domain.manifest import Manifest, covers
 from hasteward.domain.reading import why_not
 from hasteward.domain.records import known_damage
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.shrink import has_shrunk, usual_size
 from hasteward.domain.snapshot import (
     PROOF,
@@ -59,6 +60,7 @@ class BackupOptions:
     instance: int | None = None
     reason: str = ""
     source: int | None = None
+    selection: Selection = WHOLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,6 +198,7 @@ def backup(
 ) -> BackupResult:
     """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
     engine.require(Capability.DUMP)
+    _require_selectable(engine, context, options.selection)
     found = identify(engine, context, cluster)
     info = repository.open()
     context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
@@ -208,6 +211,17 @@ def backup(
         text = f"the snapshot does not identify its cluster: {why_not(found.data)}"
         context.reporter.emit(Warned("backup.unidentified", text))
     return result
+
+
+def _require_selectable(engine: Engine, context: EngineContext, selection: Selection) -> None:
+    if selection:
+        engine.require_features({Feature.SELECTION: selection.flag}, context.options)
+    if both := [name for name in selection.databases if not selection.holds(name)]:
+        raise InvalidInput(
+            f"--database and --exclude-database both name {both[0]}",
+            hint="omit one of them",
+            code="setting.conflict",
+        )
 
 
 def save_dump(
@@ -225,7 +239,7 @@ def save_dump(
     `identity` are the cluster's identifiers, if the caller has read them already. `empty` means that its
     server holds no user data.
     """
-    layout = engine.layout(context.options)
+    layout, selection = engine.layout(context.options), options.selection
     path = data_path(cluster, layout.file, options.instance)
     tags = SnapshotTags(
         engine=cluster.engine,
@@ -238,7 +252,7 @@ def save_dump(
         proof=PROOF,
         reason=options.reason,
         identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
-        selection=selection_tag(layout.selection, layout.excluded),
+        selection=selection_tag(layout.selection + selection.included, layout.excluded + selection.excluded),
         data=NO_DATA if empty else "",
     )
     spec = engine.require(Capability.DUMP)
@@ -247,7 +261,8 @@ def save_dump(
     def produce(sink: _Sink) -> DumpProof:
         able = layout.tree_format and hasattr(repository, "save_tree")
         trees = _Trees(sink, layout.tree_format) if able else None
-        return spec.dump(context=context, cluster=cluster, sink=sink, options=DumpOptions(member, trees))
+        asked = DumpOptions(member, trees, selection)
+        return spec.dump(context=context, cluster=cluster, sink=sink, options=asked)
 
     for _ in range(_RESTARTS if member is None else 0):
         try:

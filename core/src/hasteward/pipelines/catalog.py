@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.manifest import SCHEMA, Manifest, covers
+from hasteward.domain.selection import Selection
 from hasteward.domain.snapshot import (
     Snapshot,
     SnapshotEntry,
@@ -74,7 +76,7 @@ def find(
                 # before selections were recorded only the name counted, and scripts may rely on that
                 text = f"there is no backup of {what}; {old.snapshot.short_id} is used because of its name"
                 tell(Warned("snapshot.other_selection", text))
-        found = _most_complete(found, wanted, tell)
+        every, found = found, _most_complete(found, wanted)
         entry = chosen(found, wanted) if chosen else newest_proven(found, *wanted)
         if entry is None:
             raise InvalidInput(
@@ -84,6 +86,7 @@ def find(
                 code="snapshot.none",
             )
         entry = _instead_of(entry, found, wanted, tell) if entry.damaged else entry
+        _tell_partial(entry.snapshot, every, wanted, tell)
         if entry.suspect:
             text = f"snapshot {entry.snapshot.short_id} is newer than damage that a check has found"
             tell(Warned("repository.damaged", f"{text}, and may need the damaged data too"))
@@ -103,21 +106,38 @@ def find(
     return entry
 
 
-def _most_complete(
-    found: list[SnapshotEntry], wanted: Sequence[SnapshotFilter], tell: Callable[[Event], None]
-) -> list[SnapshotEntry]:
-    """The backups that leave out no more than `wanted` does; all, if there is no such backup."""
-    newest = newest_proven(found, *wanted)
-    complete = [one for one in found if set(one.snapshot.excluded) <= set(wanted[0].excluded)]
-    best = newest_proven(complete, *wanted)
-    if newest is None or best is newest:
-        return complete
-    text = f"the newest backup, {newest.snapshot.short_id}, leaves out {', '.join(newest.snapshot.excluded)}"
-    if best is not None:
-        taken = best.snapshot
-        text += f", so an older one is used: {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"
-    tell(Warned("snapshot.partial", text))
-    return complete if best else found
+def _most_complete(found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> list[SnapshotEntry]:
+    """Of each cluster, the backups that hold all that is wanted; else those with the wanted databases; else
+    all. A better backup of a namesake does not count.
+    """
+
+    def rank(snapshot: Snapshot) -> tuple[bool, bool]:
+        held = Selection.of(snapshot.selection)
+        return not wanted[0].misses(snapshot), all(map(held.holds, wanted[0].selected.databases))
+
+    ranks = {one.snapshot.id: rank(one.snapshot) for one in found}
+    best: dict[str, tuple[bool, bool]] = defaultdict(lambda: (False, False))
+    for one in found:
+        if not one.damaged and newest_proven([one], *wanted):
+            identity = one.snapshot.tags.identity
+            best[identity] = max(best[identity], ranks[one.snapshot.id])
+    return [one for one in found if ranks[one.snapshot.id] >= best[one.snapshot.tags.identity]]
+
+
+def _tell_partial(
+    taken: Snapshot,
+    found: Sequence[SnapshotEntry],
+    wanted: Sequence[SnapshotFilter],
+    tell: Callable[[Event], None],
+) -> None:
+    """Warn if the newest backup of the cluster leaves out something that is wanted."""
+    own = newest_proven((one for one in found if one.snapshot.tags.identity == taken.tags.identity), *wanted)
+    newest = own.snapshot if own else taken
+    if missing := wanted[0].misses(newest):
+        text = f"the newest backup, {newest.short_id}, leaves out {', '.join(missing)}"
+        if newest.id != taken.id:
+            text += f", so an older one is used: {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"
+        tell(Warned("snapshot.partial", text))
 
 
 def _noun(kind: str) -> str:

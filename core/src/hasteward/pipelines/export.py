@@ -6,10 +6,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Protocol
 
+from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Progress, Warned
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import find, manifest_of
+from hasteward.pipelines.catalog import find, manifest_of, require_proven
+from hasteward.pipelines.elsewhere import require_held
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, ExportOptions
@@ -56,15 +58,24 @@ def export(
     repository.open()
     entry = find(repository, reference, wanted)
     snapshot = entry.snapshot
+    if options:
+        require_proven(entry)
     begun = context.clock.monotonic()
     meter = _Meter(context, output, snapshot.size)
     sections = 0
     if entry.proven:
         manifest: Manifest = manifest_of(repository, entry)
+        require_held(manifest, options.databases, options.table)
         stored = StoredTree if snapshot.is_tree else StoredSections
         source, sections = stored(context, repository, snapshot, lambda: manifest), len(manifest.sections)
         spec = engine.hooks if engine and engine.supports("export") else None
         if not (spec and spec.export(context=context, source=source, sink=meter, options=options)):
+            if options:
+                raise InvalidInput(
+                    f"snapshot {snapshot.short_id} has format {manifest.format}, which is exported whole",
+                    hint="omit --database and --table",
+                    code="snapshot.format",
+                )
             for piece in _stored_bytes(source):
                 meter.write(piece)
     else:

@@ -14,6 +14,7 @@ from hasteward.domain.capability import Capability, DumpLayout
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Event, PhaseStarted, StepDone
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import (
     PROOF,
     Snapshot,
@@ -35,7 +36,9 @@ from hasteward.ports.repository import Repository
 REASON = "extract"
 
 
-def wanted_snapshot(layout: DumpLayout, cluster: ClusterRef, instance: int | None) -> SnapshotFilter:
+def wanted_snapshot(
+    layout: DumpLayout, cluster: ClusterRef, instance: int | None, selected: Selection = WHOLE
+) -> SnapshotFilter:
     """Matches the dumps of the cluster, or of one member."""
     kind = SnapshotType.BACKUP if instance is None else SnapshotType.DIVERGED
     return SnapshotFilter(
@@ -46,14 +49,15 @@ def wanted_snapshot(layout: DumpLayout, cluster: ClusterRef, instance: int | Non
         path=data_path(cluster, layout.file, instance),
         selection=layout.selection,
         excluded=layout.excluded,
+        selected=selected,
     )
 
 
 def wanted_snapshots(
-    engine: Engine, layout: DumpLayout, cluster: ClusterRef, instance: int | None
+    engine: Engine, layout: DumpLayout, cluster: ClusterRef, instance: int | None, selected: Selection = WHOLE
 ) -> tuple[SnapshotFilter, ...]:
     """The same, but for a member also its captures. They come before its last dump, which may be older."""
-    dump = wanted_snapshot(layout, cluster, instance)
+    dump = wanted_snapshot(layout, cluster, instance, selected)
     able = engine.supports(Capability.EXTRACT)
     if instance is None or engine.info.capture is None or not able:
         return (dump,)
@@ -68,6 +72,7 @@ def choose(
     *,
     cluster: ClusterRef,
     instance: int | None,
+    selected: Selection = WHOLE,
     chosen: Choose | None = None,
     tell: Callable[[Event], None] = lambda _: None,
 ) -> SnapshotEntry:
@@ -77,7 +82,7 @@ def choose(
     Raises InvalidInput if the newest data of a member is a capture, and the engine cannot turn it into a
     dump.
     """
-    wanted = wanted_snapshots(engine, layout, cluster, instance)
+    wanted = wanted_snapshots(engine, layout, cluster, instance, selected)
     files = engine.info.capture
     among = partial(find, repository, reference, chosen=chosen, selections=engine.info.selections, tell=tell)
     if files is None or instance is None or len(wanted) > 1:

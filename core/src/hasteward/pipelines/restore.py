@@ -10,11 +10,14 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import StepDone
+from hasteward.domain.identity import Identity
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan
-from hasteward.domain.snapshot import SnapshotEntry, manifest_path
-from hasteward.domain.units import duration
-from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, manifest_of, require_proven
+from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.snapshot import SnapshotEntry, entries, manifest_path
+from hasteward.domain.units import duration, some_of
+from hasteward.pipelines import elsewhere
+from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, manifest_of, require_proven
 from hasteward.pipelines.extract import choose, extract, is_capture
 from hasteward.pipelines.leased import leased_on_approval
 from hasteward.pipelines.owner import Owner, identify, succession
@@ -31,7 +34,7 @@ class RestoreRequest:
     member.
 
     `agreed` is True if the plan needs no confirmation. `command` is the user's command, for hints. `lineage`
-    records which cluster the data came from.
+    records which cluster the data came from. `selection` is what the cluster's backups are known to hold.
     """
 
     snapshot: str = LATEST
@@ -39,6 +42,7 @@ class RestoreRequest:
     agreed: bool = False
     command: str = ""
     lineage: Lineage | None = None
+    selection: Selection = WHOLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +67,12 @@ def restore(
     A capture of a member's files is turned into a dump first, with a plan of its own.
     """
     spec = engine.require(Capability.RESTORE)
+    engine.require_features(elsewhere.features_of(request.options), context.options)
+    elsewhere.require_consistent(request.options)
+    request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
     repository.open()
-    entry, context = _choose_snapshot(engine, context, cluster, repository, request)
+    identity = identify(engine, context, cluster)
+    entry, context = _choose_snapshot(engine, context, cluster, repository, request, identity=identity)
     begun = context.clock.monotonic()
     if is_capture(engine, entry):
         extracted = extract(engine, context, cluster, repository, entry)
@@ -72,8 +80,9 @@ def restore(
             return RestoreResult(entry.snapshot.id, RestoreOutcome(planned_only=True), 0.0, dry_run=True)
         entry = extracted
     with contextlib.ExitStack() as stack:
-        source = _open_source(engine, context, repository, entry, agreed=request.agreed, stack=stack)
-        context = leased_on_approval(_approve_after_proof(context, source, entry), cluster, stack)
+        source = _open_source(engine, context, repository, entry, request, stack=stack)
+        context = _approve_after_proof(context, cluster, source, entry, request, identity=identity)
+        context = leased_on_approval(context, cluster, stack)
         outcome = spec.restore(context=context, cluster=cluster, source=source, options=request.options)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(entry.snapshot.id, outcome, seconds, dry_run=outcome.planned_only)
@@ -85,24 +94,30 @@ def _choose_snapshot(
     cluster: ClusterRef,
     repository: Repository,
     request: RestoreRequest,
+    *,
+    identity: Identity | None,
 ) -> tuple[SnapshotEntry, EngineContext]:
     """The snapshot, and a context that refuses it if it may be of another cluster."""
-    again = f"hasteward restore -e {cluster.engine} -c {cluster.name} -n {cluster.namespace}"
-    command = request.command or again
+    command, options, lineage = request.command, request.options, request.lineage
     by_id = request.snapshot not in {LATEST, LATEST_VERIFIED}
-    identity, lineage = identify(engine, context, cluster), request.lineage
-    owner = None
-    if identity is not None:
+    owner: Owner | None = None
+    chosen: Choose | None = None
+    if options.from_cluster:
+        elsewhere.require_backups(entries(repository.snapshots()), options.from_cluster)
+        chosen = partial(elsewhere.newest_of_one, command)
+    elif identity is not None:
         origin = lineage.origin(identity.identifiers) if lineage else {}
-        owner = Owner(cluster, identity, request.options.force, command, origin)
+        owner = Owner(cluster, identity, options.force, command, origin)
+        chosen = partial(owner.choose, context)
     entry = choose(
         engine,
         repository,
         request.snapshot,
         engine.layout(context.options),
-        cluster=cluster,
-        instance=request.options.instance,
-        chosen=partial(owner.choose, context) if owner else None,
+        cluster=options.from_cluster or cluster,
+        instance=options.instance,
+        selected=request.selection.only(options.databases),
+        chosen=chosen,
         tell=context.reporter.emit,
     )
     if entry.predecessor and not by_id:
@@ -115,7 +130,7 @@ def _choose_snapshot(
         )
     if owner is None:
         return entry, context
-    if lineage:
+    if lineage and not options.rename:
         context = owner.recording_origin(context, entry.snapshot, lineage)
     if by_id:
         owner.tell(context, entry.snapshot)
@@ -124,16 +139,31 @@ def _choose_snapshot(
 
 
 def _approve_after_proof(
-    context: EngineContext, source: StoredSections, entry: SnapshotEntry
+    context: EngineContext,
+    cluster: ClusterRef,
+    source: StoredSections,
+    entry: SnapshotEntry,
+    request: RestoreRequest,
+    *,
+    identity: Identity | None,
 ) -> EngineContext:
-    """A context whose `approve` first checks the manifest, and adds the expected duration to the plan."""
+    """A context whose `approve` first checks the manifest, and adds to the plan what only core knows."""
 
     def approve(plan: Plan) -> bool:
-        _ = source.manifest
-        if entry.forecast is None:
-            return context.approve(plan)
-        text = f"expected duration: {duration(entry.forecast)}, as measured by hasteward verify"
-        return context.approve(replace(plan, notes=(*plan.notes, text)))
+        emptied = elsewhere.emptied(source.manifest, request.options)
+        if emptied and not (identity and identity.empty):
+            lost = f"the rows of {some_of(emptied)}"
+            if not request.options.force:
+                raise Refused(
+                    f"snapshot {entry.snapshot.short_id} leaves out {lost}, and would replace them with none",
+                    hint=f"{request.command} --snapshot {entry.snapshot.short_id} --force",
+                    code="restore.empties",
+                )
+            plan = replace(plan, gives_up=(*plan.gives_up, f"{lost}, which are not in the backup"))
+        notes = [*plan.notes, *elsewhere.notes(entry.snapshot, cluster, request.options)]
+        if entry.forecast is not None and not request.options.table:
+            notes.append(f"expected duration: {duration(entry.forecast)}, as measured by hasteward verify")
+        return context.approve(replace(plan, notes=tuple(notes)))
 
     return replace(context, approve=approve)
 
@@ -143,8 +173,8 @@ def _open_source(
     context: EngineContext,
     repository: Repository,
     entry: SnapshotEntry,
+    request: RestoreRequest,
     *,
-    agreed: bool,
     stack: contextlib.ExitStack,
 ) -> StoredSections:
     """The snapshot's data. restic needs as long to open the repository as the engine for its gates, so the
@@ -154,7 +184,7 @@ def _open_source(
     snapshot, chunks = entry.snapshot, None
     require_proven(entry)
     repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
-    if agreed and not snapshot.is_tree:
+    if request.agreed and not snapshot.is_tree:
         stall = context.tuning.stall_seconds
         chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))
 
@@ -167,6 +197,7 @@ def _open_source(
                 hint="hasteward get backups   # select one of this engine with --snapshot ID",
                 code="snapshot.format",
             )
+        elsewhere.require_held(found, request.options.databases, request.options.table)
         context.reporter.emit(
             StepDone("repository", f"snapshot {snapshot.short_id} of {found.started} is proven")
         )

@@ -23,6 +23,7 @@ from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.inventory import differences
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.plan import Plan, Step
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotType
 from hasteward.domain.verdict import VerdictResult, subject, verdict_path
 from hasteward.pipelines.catalog import LATEST, find, read_manifest
@@ -54,11 +55,14 @@ _TELL_BYTES = 4 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class VerifyRequest:
-    """`snapshot` is as for a restore; `instance` selects the diverged dump of that member."""
+    """`snapshot` is as for a restore; `instance` selects the diverged dump of that member.
+    `selection` is what ``latest`` should hold.
+    """
 
     snapshot: str = LATEST
     instance: int | None = None
     options: DrillOptions = field(default_factory=DrillOptions)
+    selection: Selection = WHOLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +92,10 @@ def verify(
     engine.require(Capability.DRILL)
     repository.open()
     layout = engine.layout(context.options)
-    wanted, tell = wanted_snapshot(layout, cluster, request.instance), context.reporter.emit
+    wanted, tell = (
+        wanted_snapshot(layout, cluster, request.instance, request.selection),
+        context.reporter.emit,
+    )
     entry = find(repository, request.snapshot, wanted, selections=engine.info.selections, tell=tell)
     manifest = read_manifest(repository, entry)
     if not layout.reads(manifest.format):

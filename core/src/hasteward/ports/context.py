@@ -14,7 +14,7 @@ from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
-from hasteward.domain.selection import Selection
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import Kubernetes
 
@@ -151,7 +151,7 @@ class DumpOptions:
 
     instance: int | None = None
     trees: TreeSink | None = None
-    selection: Selection = field(default_factory=Selection)
+    selection: Selection = WHOLE
 
 
 @dataclass(frozen=True, slots=True)

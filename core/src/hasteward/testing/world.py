@@ -9,21 +9,23 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.manifest import Manifest
 from hasteward.domain.option import Value
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import TriageReport
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
+from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, data_path
 from hasteward.kit.helperpod import is_helper
 from hasteward.kit.journal import journal_name
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup, save
+from hasteward.pipelines.catalog import backups, manifest_of
 from hasteward.pipelines.repair.run import RepairResult, UndoResult, repair
 from hasteward.pipelines.repair.stopped import triage
 from hasteward.pipelines.repair.undo import undo
 from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
 from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward.plugins import Engine
-from hasteward.ports.context import Depth, EngineContext, Run
+from hasteward.ports.context import Depth, DumpProof, DumpSink, EngineContext, RestoreOptions, Run
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import NoHost
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS, Json
@@ -40,6 +42,10 @@ def _nothing(_call: str) -> None:
 
 def _none() -> None:
     """The default: there is no residue."""
+
+
+def _unreadable(_database: str, _table: str) -> None:
+    """The default: there are no databases by name."""
 
 
 def _unversioned(body: Json) -> Json:
@@ -69,6 +75,7 @@ class World:
     temporary role. These three do not go through the fakes. `options` are the values of the engine's own
     options. With `host`, the cluster runs on a host without Kubernetes (``--via``), and `kubernetes` is an
     empty ``FakeKubernetes()`` that must not be used. `drill` says where `verify` runs the scratch server.
+    `read` returns the content of a database, or of a table of it if one is named; None if it does not exist.
     """
 
     cluster: ClusterRef
@@ -84,6 +91,7 @@ class World:
     runs: int = 0
     host: FakeHost | None = None
     drill: DrillOptions = field(default_factory=lambda: DrillOptions(namespace="drills"))
+    read: Callable[[str, str], Any] = _unreadable
 
     def __post_init__(self) -> None:
         """All fakes share one clock."""
@@ -132,13 +140,31 @@ class World:
         """Run ``hasteward triage``. `depth` corresponds to ``--deep`` and ``--deep=stop``."""
         return triage(engine, replace(self.context(), depth=depth), self.cluster)
 
-    def backup(self, engine: Engine) -> BackupResult:
+    def backup(self, engine: Engine, selection: Selection = WHOLE) -> BackupResult:
         """Run ``hasteward backup``."""
-        return backup(engine, self.context(), self.cluster, self.repository, BackupOptions())
+        options = BackupOptions(selection=selection)
+        return backup(engine, self.context(), self.cluster, self.repository, options)
 
-    def restore(self, engine: Engine) -> RestoreResult:
+    def back_up_as(self, other: ClusterRef) -> None:
+        """Store the newest backup once more, as that of another cluster, which has no identifiers."""
+        context, snapshot, stored = self.context(), self.proven()[0].snapshot, self.manifest()
+
+        def produce(sink: DumpSink) -> DumpProof:
+            sink.write(self.repository.files[snapshot.id])
+            return DumpProof(stored.member, stored.server_version, stored.sections, dict(stored.catalog))
+
+        tags = replace(snapshot.tags, engine=other.engine, namespace=other.namespace, cluster=other.name)
+        path = data_path(other, snapshot.path.rpartition("/")[2])
+        save(context, self.repository, path, replace(tags, run=context.run.id, identity=""), produce)
+
+    def manifest(self) -> Manifest:
+        """The manifest of the newest backup."""
+        return manifest_of(self.repository, self.proven()[0])
+
+    def restore(self, engine: Engine, options: RestoreOptions | None = None) -> RestoreResult:
         """Run ``hasteward restore`` with the latest backup."""
-        return restore(engine, self.context(), self.cluster, self.repository, RestoreRequest(agreed=True))
+        request = RestoreRequest(options=options or RestoreOptions(), agreed=True)
+        return restore(engine, self.context(), self.cluster, self.repository, request)
 
     def verify(self, engine: Engine) -> VerifyResult:
         """Run ``hasteward verify`` with the latest backup."""

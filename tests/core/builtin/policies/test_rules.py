@@ -22,6 +22,7 @@ from hasteward.builtin.policies.rules import (
 )
 from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain.retention_policy import Policy as Retention
+from hasteward.domain.selection import Selection
 
 WHO = "cnpg/shop/pg"
 SPEC = PolicySpec(
@@ -377,3 +378,22 @@ def test_a_cluster_whose_policy_annotation_is_gone_keeps_all_backups_and_has_a_g
     assert lost_policy({f"{PREFIX}suspend": "true"}) == replace(lost, suspended=True)
     assert lost_policy({f"{PREFIX}mode": "disabled"}) == replace(lost, mode=Mode.DISABLED)
     assert lost_policy({f"{PREFIX}exclude": "true"}) is None
+
+
+def test_annotations_select_databases_and_rows() -> None:
+    names = {"databases": "Shop, my wiki,\nShop,", "exclude-table-data": "audit_*", "policy": "daily"}
+
+    found = cluster_policy({"daily": SPEC}, {PREFIX + name: text for name, text in names.items()}, WHO)
+
+    assert found is not None
+    assert (found.selection, found.problems) == (Selection(("Shop", "my wiki"), (), ("audit_*",)), ())
+
+
+def test_a_selection_that_contradicts_itself_backs_up_everything() -> None:
+    names = {"databases": "shop", "exclude-databases": "shop", "policy": "daily"}
+
+    found = cluster_policy({"daily": SPEC}, {PREFIX + name: text for name, text in names.items()}, WHO)
+
+    assert found is not None
+    assert not found.selection
+    assert "everything is backed up" in found.problems[0]

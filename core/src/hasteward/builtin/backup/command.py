@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.shared import CLUSTER, REPOSITORY
+from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -41,8 +41,17 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.backup.text import backup
 
     cluster, instance = inputs.cluster(), inputs.settings.integer("instance")
-    if inputs.settings.text("method") == "dump":
-        return Work(BackupRequest(cluster, inputs.repository(), instance), backup)
+    dumps = inputs.settings.text("method") == "dump"
+    # a selection in a table is for the cluster's ordinary backups, and no obstacle to the others
+    typed = [one.flag for one in SELECTION if inputs.typed(one.name)]
+    if typed and (instance is not None or not dumps):
+        raise InvalidInput(
+            f"{typed[0]}: a backup with {'-i' if dumps else '--method native'} is always whole",
+            hint=f"omit {typed[0]}",
+            code="setting.conflict",
+        )
+    if dumps:
+        return Work(BackupRequest(cluster, inputs.repository(), instance, inputs.selection()), backup)
     if instance is not None:
         raise InvalidInput(
             "--method native and -i exclude each other: the cluster's configuration chooses the member",
@@ -57,7 +66,7 @@ COMMAND = Command(
     "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
     " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
     " --method native the database's operator makes and stores the backup, and no repository is needed.",
-    settings=(METHOD, *CLUSTER, *REPOSITORY),
+    settings=(METHOD, *SELECTION, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups",

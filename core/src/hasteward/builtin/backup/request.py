@@ -11,6 +11,7 @@ from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.domain.units import size
 from hasteward.pipelines.backup import BackupOptions
@@ -89,12 +90,15 @@ class BackupData(Result):
 
 @dataclass(frozen=True, slots=True)
 class BackupRequest:
-    """Back up the cluster, or only member number `instance`, as a snapshot of type ``diverged``."""
+    """Back up `selection` of the cluster; or all of member number `instance`, as a snapshot of type
+    ``diverged``.
+    """
 
     command: ClassVar[str] = "backup"
     cluster: ClusterRequest
     repository: RepositoryRequest
     instance: int | None = None
+    selection: Selection = WHOLE
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
@@ -103,7 +107,8 @@ class BackupRequest:
         repository.prefetch("snapshots")
         rights.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
         kind = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
-        options = BackupOptions(type=kind, instance=self.instance)
+        selection = self.selection if self.instance is None else WHOLE
+        options = BackupOptions(type=kind, instance=self.instance, selection=selection)
         result = save_member(engine, run.context(self.cluster), cluster, repository, options)
         return BackupData(
             cluster=ClusterData.of(cluster),

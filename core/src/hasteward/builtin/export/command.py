@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
-from hasteward.cli.shared import CLUSTER, REPOSITORY, SNAPSHOT
+from hasteward.cli.shared import CLUSTER, PART, REPOSITORY, SNAPSHOT, TABLE
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -34,6 +34,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.app.output_file import STDOUT
     from hasteward.builtin.export.request import ExportRequest
     from hasteward.builtin.export.text import export
+    from hasteward.ports.context import ExportOptions
 
     settings = inputs.settings
     name = settings.required("file")
@@ -53,6 +54,8 @@ def _work(inputs: Inputs) -> Work:
         instance=settings.integer("instance"),
         raw=settings.flag("raw"),
         force=settings.flag("force"),
+        options=ExportOptions(inputs.typed("database"), "".join(inputs.typed("table"))),
+        selection=inputs.selection(),
     )
     return Work(request, export, to_stderr=to_stdout and not inputs.execution.dry_run)
 
@@ -61,7 +64,7 @@ COMMAND = Command(
     _work,
     "Writes plain SQL, or a tar of directories. The file appears under its name only after all data has"
     " matched its checksums.",
-    settings=(SNAPSHOT, FILE, RAW, *CLUSTER, *REPOSITORY),
+    settings=(SNAPSHOT, FILE, *PART, TABLE, RAW, *CLUSTER, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
         ExitCode.INVALID: "a value is invalid, no such snapshot, or the file exists",

@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import output_file, rights
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
-from hasteward.domain.capability import Capability
+from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.domain.units import size
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, find
+from hasteward.pipelines.elsewhere import require_one_database
 from hasteward.pipelines.export import ExportResult, export
 from hasteward.pipelines.extract import choose, extract, is_capture, wanted_snapshot
 from hasteward.pipelines.owner import succession
+from hasteward.ports.context import ExportOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -50,7 +53,7 @@ class ExportRequest:
     """Write a snapshot to `file`. ``-`` is standard output; the file is compressed if its name ends in .gz.
 
     `instance` selects the diverged snapshot of a member, `raw` its captured files as a tar archive. `force`
-    replaces an existing file.
+    replaces an existing file. `selection` is what the cluster's backups are known to hold.
     """
 
     command: ClassVar[str] = "export"
@@ -61,11 +64,14 @@ class ExportRequest:
     instance: int | None = None
     raw: bool = False
     force: bool = False
+    options: ExportOptions = field(default_factory=ExportOptions)
+    selection: Selection = WHOLE
 
     def perform(self, run: Execution) -> ExportData:
         """Export it. The file appears under its name only after all data has matched its checksums."""
         # the export needs the name of the engine's dump file, which every engine that can dump has
         engine = run.engine(self.cluster, Capability.DUMP)
+        self._require_offered(engine)
         output_file.check(self.file, force=self.force)
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
@@ -78,7 +84,13 @@ class ExportRequest:
             context = run.context(self.cluster)
             with output_file.opened(self.file, run.run.id, force=self.force) as output:
                 result = export(
-                    context, repository, entry.snapshot.id, SnapshotFilter(), output, engine=engine
+                    context,
+                    repository,
+                    entry.snapshot.id,
+                    SnapshotFilter(),
+                    output,
+                    engine=engine,
+                    options=self.options,
                 )
         to_stdout = self.file == output_file.STDOUT
         return ExportData(
@@ -94,6 +106,18 @@ class ExportRequest:
             dry_run=run.dry_run,
             plan=run.recorder.plan,
         )
+
+    def _require_offered(self, engine: Engine) -> None:
+        if not self.options:
+            return
+        flag = "--table" if self.options.table else "--database"
+        engine.require_features({Feature.EXPORT: flag}, self.cluster.options)
+        if self.options.table:
+            require_one_database(flag, self.options.databases)
+        if self.raw:
+            raise InvalidInput(
+                f"--raw and {flag} exclude each other", hint="omit one", code="setting.conflict"
+            )
 
     def _chosen(self, run: Execution, engine: Engine, repository: Repository) -> SnapshotEntry | None:
         """The snapshot to export: a dump, captured files, or a dump that is made from them now. None in a dry
@@ -123,6 +147,7 @@ class ExportRequest:
             layout,
             cluster=cluster,
             instance=instance,
+            selected=self.selection.only(self.options.databases),
             tell=run.recorder.emit,
         )
         if entry.predecessor and self.snapshot in {LATEST, LATEST_VERIFIED}:
@@ -136,5 +161,9 @@ class ExportRequest:
         snapshot = entry.snapshot
         what = f"read snapshot {snapshot.short_id} ({snapshot.path}, {size(snapshot.size)}) and check it"
         where = "standard output" if self.file == output_file.STDOUT else self.file
-        steps = (Step(what), Step(f"write {where}", Reversal.REVERSIBLE))
+        part = " of ".join(filter(None, (self.options.table, ", ".join(self.options.databases))))
+        steps = (
+            Step(what),
+            Step(f"write {part} to {where}" if part else f"write {where}", Reversal.REVERSIBLE),
+        )
         run.approve(Plan("export a snapshot", steps))

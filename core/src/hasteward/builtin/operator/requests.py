@@ -45,6 +45,10 @@ class Requests:
         """The only confirmation that the operator gives is to remove backups according to a policy."""
         command = str(task.kind)
         values: dict[str, Value] = {"backups_path": location_of(task.repository)} if task.repository else {}
+        if policy and task.kind in {Kind.BACKUP, Kind.VERIFY}:
+            values["database"] = policy.selection.databases
+            values["exclude_database"] = policy.selection.exclude_databases
+            values["exclude_table_data"] = policy.selection.exclude_table_data
         match task.kind:
             case Kind.NATIVE:
                 command, values = "backup", {"method": "native"}

@@ -16,6 +16,7 @@ from functools import lru_cache
 from hasteward.builtin.policies.schedule import UTC_ZONE, Schedule, time_zone
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.retention_policy import Policy as Retention
+from hasteward.domain.selection import WHOLE, Selection
 
 #: clusters with the same policy share the schedules of their repositories
 _parse = lru_cache(maxsize=4096)(Schedule.parse)
@@ -26,6 +27,7 @@ PREFIX = "clinic.hasteward.prplanit.com/"
 NEVER = "never"
 _KEPT = Retention()
 _COUNTS = ("last", "daily", "weekly", "monthly", "yearly")
+_SELECTION = ("databases", "exclude-databases", "exclude-table-data")
 #: the annotations that users set; the operator writes the others with this prefix
 SETTINGS = (
     "policy",
@@ -36,6 +38,7 @@ SETTINGS = (
     "triage-schedule",
     "verify-schedule",
     "repositories",
+    *_SELECTION,
     *(f"retention-keep-{count}" for count in _COUNTS),
     "heal-timeout",
     "delete-timeout",
@@ -139,6 +142,7 @@ class ClusterPolicy:
     problems: tuple[str, ...] = ()
     gaps: tuple[Gap, ...] = ()
     time_zone: str = UTC_ZONE
+    selection: Selection = WHOLE
 
     @property
     def active(self) -> bool:
@@ -171,6 +175,7 @@ def cluster_policy(
     if backup and not repositories and spec.method is not Method.NATIVE:
         given.problems.append(f"BackupPolicy {name}: no repository is set, so no backups are made")
         given.gap("policy.no_repository")
+    selection = _selection(given)
     given.find_misspelt()
     return ClusterPolicy(
         policy=name,
@@ -190,6 +195,7 @@ def cluster_policy(
         problems=tuple(dict.fromkeys(given.problems)),
         gaps=tuple(dict.fromkeys(given.gaps)),
         time_zone=zone,
+        selection=selection,
     )
 
 
@@ -340,6 +346,16 @@ def _repositories(given: _Annotations, spec: PolicySpec) -> tuple[str, ...]:
             "repositories", "is not a list of BackupRepositories; those of the policy are also used"
         )
     return tuple(dict.fromkeys(valid if valid and valid == names else (*valid, *spec.repositories)))
+
+
+def _selection(given: _Annotations) -> Selection:
+    """Names and patterns may contain spaces, so only commas and line breaks separate them."""
+    lists = (map(str.strip, re.split(r"[,\n]", given.text(name))) for name in _SELECTION)
+    selection = Selection(*(tuple(dict.fromkeys(filter(None, words))) for words in lists))
+    if not all(map(selection.holds, selection.databases)):
+        given.invalid("exclude-databases", "names a selected database; everything is backed up")
+        return WHOLE
+    return selection
 
 
 def _upkeep(given: _Annotations, spec: PolicySpec, zone: str, repository: str) -> Maintenance:

@@ -7,19 +7,25 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.backup.command import METHOD, require_dump
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.shared import CLUSTER, INSTANCE, REPOSITORY, SNAPSHOT, YES
+from hasteward.cli.shared import CLUSTER, DATABASE, INSTANCE, PART, REPOSITORY, SNAPSHOT, TABLE, YES
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-DATABASE = Setting(
-    "database",
-    Kind.LIST,
-    "Only this database; may be given several times.",
+FROM_CLUSTER = Setting(
+    "from_cluster",
+    Kind.TEXT,
+    "Restore a backup of this other cluster, given as [ENGINE/]NAMESPACE/CLUSTER.",
+    metavar="CLUSTER",
+    in_file=False,
+)
+AS = Setting(
+    "as",
+    Kind.TEXT,
+    "Restore the database, or the table, under this new name. Nothing is replaced.",
     metavar="NAME",
-    default=(),
     in_file=False,
 )
 KEEP_OLD = Setting(
@@ -37,26 +43,36 @@ AS_SUPERUSER = Setting(
     in_file=False,
 )
 #: settings that a command to repeat this restore needs, in addition to those that lead to the cluster
-_REPEATED = (*REPOSITORY, INSTANCE, DATABASE, KEEP_OLD, AS_SUPERUSER)
+_REPEATED = (*REPOSITORY, INSTANCE, FROM_CLUSTER, TABLE, AS, KEEP_OLD, AS_SUPERUSER)
 
 
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.restore.request import RestoreRequest
     from hasteward.builtin.restore.text import restore
+    from hasteward.domain.cluster import ClusterRef
+    from hasteward.domain.selection import WHOLE
     from hasteward.ports.context import RestoreOptions
 
     settings = inputs.settings
     require_dump(settings)
     cluster = inputs.cluster()
+    source, table, rename = ("".join(inputs.typed(one.name)) for one in (FROM_CLUSTER, TABLE, AS))
     options = RestoreOptions(
         instance=settings.integer("instance"),
-        databases=settings.items("database"),
+        databases=inputs.typed(DATABASE.name),
         keep_old=settings.flag("keep_old"),
         force=settings.flag("force"),
         as_superuser=settings.flag("as_superuser"),
+        rename=rename,
+        table=table,
+        from_cluster=ClusterRef.parse(source, cluster.cluster.engine) if source else None,
     )
-    again = inputs.flags(*(one.name for one in _REPEATED))
-    request = RestoreRequest(cluster, inputs.repository(), settings.text("snapshot"), options, again)
+    again = inputs.flags(*(one.name for one in _REPEATED), *([DATABASE.name] if options.databases else []))
+    # the selection in this cluster's table says nothing about the backups of another
+    selection = WHOLE if source else inputs.selection()
+    request = RestoreRequest(
+        cluster, inputs.repository(), settings.text("snapshot"), options, again, selection
+    )
     return Work(request, partial(restore, looks=inputs.has_triage(cluster)))
 
 
@@ -64,7 +80,19 @@ COMMAND = Command(
     _work,
     "Only proven snapshots are restored. The new data is loaded next to the live data, checked, and made live"
     " in a single step. Until then, the live data does not change.",
-    settings=(SNAPSHOT, DATABASE, KEEP_OLD, AS_SUPERUSER, METHOD, YES, *CLUSTER, *REPOSITORY),
+    settings=(
+        SNAPSHOT,
+        FROM_CLUSTER,
+        *PART,
+        TABLE,
+        AS,
+        KEEP_OLD,
+        AS_SUPERUSER,
+        METHOD,
+        YES,
+        *CLUSTER,
+        *REPOSITORY,
+    ),
     exit_codes={**WORK_CODES, ExitCode.UNPROVEN: "the stored data does not match its checksums"},
     notes={
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
@@ -73,7 +101,7 @@ COMMAND = Command(
     needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.restore.request:RestoreData",
     examples=(
-        "hasteward restore -c shop -n db --backups-path /backups --dry-run",
+        "hasteward restore -c shop -n staging --backups-path /backups --from-cluster db/shop --dry-run",
         "hasteward restore -c shop -n db --backups-path /backups --snapshot 4f2a9c1e --database orders --yes",
     ),
 )

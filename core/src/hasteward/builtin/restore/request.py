@@ -12,6 +12,7 @@ from hasteward.app import rights
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.pipelines import restore as operation
 from hasteward.pipelines.extract import choose, is_capture
 from hasteward.ports.context import RestoreOptions
@@ -28,7 +29,8 @@ if TYPE_CHECKING:
 class RestoreData(Result):
     """What was restored, where the replaced data is kept, and what was checked.
 
-    `undo` is the command that undoes the restore, empty if that is not possible.
+    `undo` is the command that undoes the restore, empty if that is not possible. `switched_off` names what
+    a copy does not run, each with the statement that switches it on.
     """
 
     cluster: ClusterData
@@ -40,6 +42,7 @@ class RestoreData(Result):
     seconds: float
     dry_run: bool
     plan: PlanData | None
+    switched_off: tuple[str, ...] = ()
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
@@ -55,7 +58,8 @@ class RestoreData(Result):
 @dataclass(frozen=True, slots=True)
 class RestoreRequest:
     """Restore `snapshot`: an id, or ``latest``. `flags` are the command-line flags that repeat this restore,
-    for suggested commands; by default those of the cluster.
+    for suggested commands; by default those of the cluster. `selection` is what the cluster's backups are
+    known to hold.
     """
 
     command: ClassVar[str] = "restore"
@@ -64,6 +68,7 @@ class RestoreRequest:
     snapshot: str = "latest"
     options: RestoreOptions = field(default_factory=RestoreOptions)
     flags: tuple[str, ...] | None = None
+    selection: Selection = WHOLE
 
     def perform(self, run: Execution) -> RestoreData:
         """Load the new data next to the live data, check it, and make it live in a single step."""
@@ -71,7 +76,7 @@ class RestoreRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         rights.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
-        if engine.info.capture is not None and self.options.instance is not None:
+        if engine.info.capture and self.options.instance is not None and not self.options.from_cluster:
             self._allowed_to_extract(run, engine, repository)
         request = operation.RestoreRequest(
             snapshot=self.snapshot,
@@ -79,9 +84,11 @@ class RestoreRequest:
             agreed=run.confirmation.agreed and not run.dry_run,
             command=self.cluster.command("restore", flags=self.flags),
             lineage=_lineage(),
+            selection=self.selection,
         )
         result = operation.restore(engine, run.context(self.cluster), cluster, repository, request)
-        undoes = result.outcome.kept and engine.supports("put_back")
+        copied = self.options.rename and self.options.keep_old and not result.dry_run
+        undoes = (result.outcome.kept or copied) and engine.supports("put_back")
         return RestoreData(
             cluster=ClusterData.of(cluster),
             snapshot=result.snapshot,
@@ -92,6 +99,7 @@ class RestoreRequest:
             seconds=result.seconds,
             dry_run=result.dry_run,
             plan=run.recorder.plan,
+            switched_off=result.outcome.switched_off,
         )
 
     def _allowed_to_extract(self, run: Execution, engine: Engine, repository: Repository) -> None:

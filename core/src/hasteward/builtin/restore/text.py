@@ -22,6 +22,7 @@ def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[
     yield from (f"  live now: {text}" for text in data.restored)
     yield from (f"  kept:     {text}" for text in data.kept)
     yield from (f"  checked:  {text}" for text in data.checks)
+    yield from (f"  off:      {text}" for text in data.switched_off)
     if data.undo:
         yield f"Undo it: {data.undo}"
     if looks:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.restore.command import AS_SUPERUSER
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.shared import CLUSTER, REPOSITORY, SNAPSHOT
+from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -104,7 +104,9 @@ def _work(inputs: Inputs) -> Work:
         user=chosen.integer("scratch_user"),
     )
     snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
-    request = VerifyRequest(inputs.cluster(), inputs.repository(), snapshot, instance, options)
+    request = VerifyRequest(
+        inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()
+    )
     return Work(request, _text)
 
 
@@ -121,6 +123,7 @@ COMMAND = Command(
         SCRATCH_SETTING,
         PROGRAMS,
         AS_SUPERUSER,
+        *SELECTION,
         *CLUSTER,
         *REPOSITORY,
     ),
@@ -129,7 +132,12 @@ COMMAND = Command(
         ExitCode.DEPENDENCY: "it could not be tried, and there is no verdict: the error says what to provide",
         ExitCode.UNPROVEN: "the backup does not load, or the restored data differs from what was dumped",
     },
-    notes={"instance": "Verify the diverged dump of this member."},
+    notes={
+        "instance": "Verify the diverged dump of this member.",
+        "database": "`latest` is the newest backup that holds this database.",
+        "exclude_database": "`latest` may be a backup without this database.",
+        "exclude_table_data": "`latest` may be a backup that was made with this pattern.",
+    },
     data="hasteward.builtin.verify.request:VerifyData",
     examples=(
         "hasteward verify -c shop -n db --backups-path /backups",

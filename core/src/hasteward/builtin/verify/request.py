@@ -11,6 +11,7 @@ from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, Unproven
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.verdict import VerdictResult
 from hasteward.pipelines import verify as operation
 from hasteward.ports.drill import DrillOptions
@@ -64,7 +65,9 @@ class VerifyData(Result):
 
 @dataclass(frozen=True, slots=True)
 class VerifyRequest:
-    """Restore `snapshot` into a scratch server, and compare. `options` say where the server runs."""
+    """Restore `snapshot` into a scratch server, and compare. `options` say where the server runs, and
+    `selection` what ``latest`` should hold.
+    """
 
     command: ClassVar[str] = "verify"
     cluster: ClusterRequest
@@ -72,6 +75,7 @@ class VerifyRequest:
     snapshot: str = "latest"
     instance: int | None = None
     options: DrillOptions = field(default_factory=DrillOptions)
+    selection: Selection = WHOLE
 
     def perform(self, run: Execution) -> VerifyData:
         """Verify it. The source cluster is not touched."""
@@ -81,7 +85,7 @@ class VerifyRequest:
         if self.cluster.via is None and not self.options.programs:
             rights.require(run, self.cluster, engine, Capability.DRILL, repository=repository)
             rights.require_scratch(run, self.cluster, self.options.namespace)
-        request = operation.VerifyRequest(self.snapshot, self.instance, self.options)
+        request = operation.VerifyRequest(self.snapshot, self.instance, self.options, self.selection)
         result = operation.verify(
             engine, run.context(self.cluster), self.cluster.cluster, repository, request
         )

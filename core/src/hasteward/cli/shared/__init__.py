@@ -24,6 +24,7 @@ from hasteward.cli.shared.cluster import (
 )
 from hasteward.cli.shared.output import BASIC
 from hasteward.cli.shared.repository import REPOSITORY, SNAPSHOT
+from hasteward.cli.shared.selection import DATABASE, PART, SELECTION, TABLE
 from hasteward.deprecated import moved_name
 
 if TYPE_CHECKING:
@@ -35,15 +36,19 @@ __all__ = [
     "BASIC",
     "CLUSTER",
     "COMMON",
+    "DATABASE",
     "DRY_RUN",
     "ENGINE",
     "FORCE",
     "INSTANCE",
     "NAME",
     "NAMESPACE",
+    "PART",
     "REPOSITORY",
+    "SELECTION",
     "SHARED",
     "SNAPSHOT",
+    "TABLE",
     "VIA",
     "WATCH",
     "YES",

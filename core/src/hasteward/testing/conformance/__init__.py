@@ -18,6 +18,7 @@ from hasteward.testing.conformance.base import HEALTHY, Conformance
 from hasteward.testing.conformance.discover import ChecksConformance, DiscoverConformance
 from hasteward.testing.conformance.drill import DrillConformance
 from hasteward.testing.conformance.dump import DumpConformance
+from hasteward.testing.conformance.elsewhere import ElsewhereConformance
 from hasteward.testing.conformance.extract import ExtractConformance
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward.testing.conformance.identify import IdentifyConformance
@@ -35,6 +36,7 @@ __all__ = [
     "DiscoverConformance",
     "DrillConformance",
     "DumpConformance",
+    "ElsewhereConformance",
     "EngineConformance",
     "ExtractConformance",
     "HealConformance",
@@ -53,6 +55,7 @@ class EngineConformance(
     TriageConformance,
     DumpConformance,
     RestoreConformance,
+    ElsewhereConformance,
     HealConformance,
     NativeConformance,
     ExtractConformance,

@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
+import fnmatch
 from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager
 from dataclasses import replace
 
-from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Right, Unsupported
+from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Feature, Right, Unsupported
 from hasteward.domain.check import Check
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, Refused, RunFailed
-from hasteward.domain.events import Event
+from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
+from hasteward.domain.events import Event, Warned
 from hasteward.domain.identity import Identity
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.reading import Known, Reading
 from hasteward.domain.repair import RepairPlan, Target, Treatment
 from hasteward.domain.report import Diagnosis, Health, Remediation, TriageReport
+from hasteward.domain.selection import Selection
 from hasteward.hookspecs import EngineSpec, hookimpl
 from hasteward.kit.clusters import list_clusters
 from hasteward.kit.drill import ServerKind, in_a_pod
@@ -30,6 +32,7 @@ from hasteward.ports.context import (
     DumpProof,
     DumpSink,
     EngineContext,
+    ExportOptions,
     HealRequest,
     NativeOutcome,
     PutBack,
@@ -44,6 +47,7 @@ from hasteward.ports.kubernetes import PODS, Resource
 from hasteward.streams.proof import Algorithm
 from hasteward.testing.toy.drill import ToyScratch
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT, acts, fence, handlers, tell
+from hasteward.testing.toy.parts import COPY, DATABASE, copies, one_table, require_known, tables_of
 from hasteward.testing.toy.servers import END
 from hasteward.testing.toy.triage import collect, fences, judge, pod
 
@@ -80,6 +84,7 @@ class ToyEngine(EngineSpec):
     checked: tuple[Check, ...] | None = None
     #: as in `EngineInfo`
     ignores: frozenset[str] = frozenset()
+    features: frozenset[Feature] = frozenset(Feature)
     captures: DumpLayout | None = DumpLayout(FILES, FILES_FORMAT)
 
     def __init__(
@@ -111,6 +116,7 @@ class ToyEngine(EngineSpec):
             via=True,
             capture=self.captures,
             ignores=self.ignores,
+            features=self.features,
         )
 
     @hookimpl
@@ -176,21 +182,19 @@ class ToyEngine(EngineSpec):
         self.contexts.append(context)
         self.given.append(options)
         place = _place(context, cluster, options.instance)
+        without = _left_out(context, place, options.selection)
         plan = Plan(f"back up {cluster}", (Step(f"dump {place}"),), notes=("the server stays online",))
         if not context.approve(plan):
             return DumpProof(str(place), "1", (), planned_only=True)
         for event in self.events:
             context.reporter.emit(event)
-        proof = self.dumped(context, sink, place)
+        proof = _dumped(context, sink, place, without) if without else self.dumped(context, sink, place)
         self._meet_trouble()
         return proof
 
     def dumped(self, context: EngineContext, sink: DumpSink, place: Place) -> DumpProof:
         """Write the dump of one server."""
-        writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
-        writer.text("head", "", HEAD)
-        writer.stream("body", "box", place, ["toydump"], end_marker=END)
-        return DumpProof(str(place), "1", writer.sections)
+        return _dumped(context, sink, place, [])
 
     @hookimpl
     def restore(
@@ -200,6 +204,8 @@ class ToyEngine(EngineSpec):
         self.contexts.append(context)
         self.given.append(options)
         place = _place(context, cluster)
+        if options.rename:
+            return _restore_beside(context, place, source, options)
         steps = (Step("load it beside", Reversal.REVERSIBLE), Step("swap it", Reversal.REVERSIBLE))
         if not context.approve(Plan(f"restore {cluster}", steps, self.gives_up)):
             return RestoreOutcome(planned_only=True)
@@ -216,13 +222,26 @@ class ToyEngine(EngineSpec):
         return RestoreOutcome(("box",), stays, ("the digest was compared in the pod",))
 
     @hookimpl
+    def export(
+        self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
+    ) -> bool:
+        """The rows of the database, or of one table."""
+        if options:
+            require_known(options.databases)
+            rows, table = _rows(source), options.table
+            sink.write(one_table(rows, table, table) if table else rows)
+        return bool(options)
+
+    @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
         """The names of the kept data tell which restores there were."""
         place = _place(context, cluster)
         names = tell(context, place, "toylist").split()
         if "new" in names:
             return self.clear(context, place)
-        kept = {name.split(".")[1]: name for name in names if name.endswith(".restore")}
+        kept = {
+            name.split(".")[1]: name for name in names if name.endswith(".restore") or name.startswith(COPY)
+        }
         chosen = run or max(kept, default="")
         if chosen not in kept:
             return PutBack()
@@ -232,7 +251,10 @@ class ToyEngine(EngineSpec):
         self._meet_trouble()
         context.check_lease()
         stays = f"kept.{context.run.id}.undo"
-        self.swap(context, place, kept[chosen], stays)
+        if kept[chosen].startswith(COPY):
+            tell(context, place, "toymove", kept[chosen], stays)
+        else:
+            self.swap(context, place, kept[chosen], stays)
         return PutBack(chosen, ("box is what it was before",), (stays,))
 
     def swap(self, context: EngineContext, place: Place, chosen: str, stays: str) -> None:
@@ -299,6 +321,56 @@ class ToyEngine(EngineSpec):
             raise RunFailed(f"what became of backup {name} is not known: {error.message}") from error
         started, stopped = (f"{one:%Y-%m-%dT%H:%M:%SZ}" for one in (begun, context.clock.now()))
         return NativeOutcome(name, "shelf", f"{cluster.name}-1", started, stopped, {"shelf": "the upper one"})
+
+
+def _tables(context: EngineContext, place: Place) -> list[str]:
+    return list(tables_of(tell(context, place, "toydump").encode()))
+
+
+def _left_out(context: EngineContext, place: Place, selection: Selection) -> list[str]:
+    """The tables whose rows are not dumped."""
+    require_known(selection.databases)
+    if not selection.holds(DATABASE):
+        raise InvalidInput("the selection leaves no database")
+    found = {one: fnmatch.filter(_tables(context, place), one) for one in selection.exclude_table_data}
+    for name in (*selection.exclude_databases, *(one for one in found if not found[one])):
+        context.reporter.emit(Warned("backup.no_match", f"{name} matches nothing"))
+    return sorted({table for tables in found.values() for table in tables})
+
+
+def _dumped(context: EngineContext, sink: DumpSink, place: Place, without: list[str]) -> DumpProof:
+    writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
+    writer.text("head", "", HEAD)
+    writer.stream("body", DATABASE, place, ["toydump", *without], end_marker=END)
+    catalog = {"without_rows": {DATABASE: without}} if without else {}
+    return DumpProof(str(place), "1", writer.sections, catalog)
+
+
+def _rows(source: RestoreSource) -> bytes:
+    return b"".join(bytes(piece) for _, pieces in source.read(["body:box"]) for piece in pieces)
+
+
+def _restore_beside(
+    context: EngineContext, place: Place, source: RestoreSource, options: RestoreOptions
+) -> RestoreOutcome:
+    """Load the database or the table under a temporary name, then give it its new one in one step."""
+    require_known(options.databases)
+    name, rows, run = options.rename, _rows(source), context.run.id
+    if options.table:
+        rows = one_table(rows, options.table, name)
+        taken, publish = _tables(context, place), ["toyadd", "new", f"kept.{run}.restore"]
+    else:
+        taken = [DATABASE, *copies(tell(context, place, "toylist").split())]
+        publish = ["toymove", "new", f"{COPY}{run}.{name}"]
+    if name in taken:
+        raise InvalidInput(f"{name} exists already")
+    if not context.approve(Plan(f"restore a copy as {name}", (Step("load it beside", Reversal.REVERSIBLE),))):
+        return RestoreOutcome(planned_only=True)
+    pieces = iter([memoryview(rows)])
+    upload(context, place, ["toyload", "new"], pieces, what="the load", algorithm=Algorithm.SHA256)
+    context.check_lease()
+    tell(context, place, *publish)
+    return RestoreOutcome((name,), switched_off=() if options.table else (f"its clock: toystart {name}",))
 
 
 def of_namespace(

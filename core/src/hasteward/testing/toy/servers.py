@@ -72,6 +72,9 @@ class ToyServers:
         if program == "toystart":
             self.stopped -= {pod.name} - self.stubborn
             return Result()
+        if program == "toydump" and words:
+            lines = files["live"].splitlines(keepends=True)
+            return Result(b"".join(one for one in lines if one.decode().split()[0] not in words))
         said = self._said(pod.name, files).get(program)
         return _changed(self, files, program, words, stdin) if said is None else Result(said)
 
@@ -103,6 +106,9 @@ def _changed(servers: ToyServers, files: Files, program: str, words: list[str], 
             if files is servers.primary:
                 servers.live = new
             files["live"] = new
+        case "toyadd", [source, kept] if source in files:
+            files[kept] = files["live"]
+            servers.live = files.pop(source) + files["live"]
         case "toywipe", kept:
             files.update(dict.fromkeys(kept, files["live"]) if files["live"] else {})
             files["live"] = b""

@@ -18,6 +18,7 @@ from hasteward.testing.host import FakeHost
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import BOXES, ToyEngine
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT
+from hasteward.testing.toy.parts import DATABASE, copies, tables_of
 from hasteward.testing.toy.servers import END, ROWS, ToyServers
 from hasteward.testing.toy.triage import FENCES, GARBLED
 from hasteward.testing.world import Picture, World
@@ -46,6 +47,7 @@ class ToyWorld(World):
             kubernetes=FakeKubernetes(self.servers, kubelet=True),
             content=lambda: self.servers.live,
             damage=self._damage,
+            read=self._read,
             residue=lambda: [
                 self.fences,
                 *("new" for files in self.servers.files.values() if "new" in files),
@@ -70,6 +72,11 @@ class ToyWorld(World):
 
     def _damage(self) -> None:
         self.servers.live = b"damaged\n" + END
+
+    def _read(self, database: str, table: str) -> Any:
+        files = self.servers.primary
+        rows = files.get("live" if database == DATABASE else copies(files).get(database, ""))
+        return tables_of(rows).get(table) if rows and table else rows
 
     def harm(self, state: str, *members: str) -> None:
         """Put members into one of `STATES`."""

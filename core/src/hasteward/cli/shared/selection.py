@@ -1,0 +1,47 @@
+"""Settings that select a part of a cluster. They belong to one cluster or job, so the top of the file and the
+environment cannot set them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward.config.setting import Kind, Setting
+
+DATABASE = Setting(
+    "database",
+    Kind.LIST,
+    "Only this database; may be given several times.",
+    metavar="NAME",
+    default=(),
+    in_file=False,
+)
+_EXCLUSIONS = (
+    Setting(
+        "exclude_database",
+        Kind.LIST,
+        "Leave out this database; may be given several times.",
+        metavar="NAME",
+        default=(),
+        in_file=False,
+    ),
+    Setting(
+        "exclude_table_data",
+        Kind.LIST,
+        "Leave out the rows of the tables that match, such as 'audit_*'; may be given several times.",
+        metavar="PATTERN",
+        default=(),
+        in_file=False,
+    ),
+)
+SELECTION = (DATABASE, *_EXCLUSIONS)
+#: for commands that take data out of a backup. They cannot leave anything out, but the table of a cluster
+#: tells them which of its backups are meant
+PART = (DATABASE, *(replace(one, has_flag=False) for one in _EXCLUSIONS))
+TABLE = Setting(
+    "table",
+    Kind.TEXT,
+    "Only this table of the database; SCHEMA.TABLE if the database has schemas.",
+    metavar="NAME",
+    in_file=False,
+)
