@@ -134,9 +134,9 @@ def test_a_namesake_that_is_still_backed_up_is_no_predecessor() -> None:
 def test_a_successor_is_later_known_to_be_smaller_and_another_cluster_of_the_series(
     old: dict[str, Any], new: dict[str, Any], succeeds: bool
 ) -> None:
-    made = backup("a", 0, identity="system=1", **old), backup("x", **{"identity": "system=2"} | new)
+    made = backup("a", 0, identity="system=1", **old), backup("A", **{"identity": "system=2"} | new)
 
-    assert successors(*made) == ({"x": "a"} if succeeds else {})
+    assert successors(*made) == ({"A": "a"} if succeeds else {})
 
 
 def test_of_several_predecessors_with_data_the_last_one_counts() -> None:

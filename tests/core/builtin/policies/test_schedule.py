@@ -346,3 +346,9 @@ def test_days_are_selected_as_by_a_cronjob(text: str, days: list[int]) -> None:
         found.append(moment.day)
 
     assert found == days
+
+
+@pytest.mark.parametrize("text", ["0 2 *,99 * MON", "0 2 5 * *,9"])
+def test_a_star_does_not_hide_an_invalid_day_beside_it(text: str) -> None:
+    with pytest.raises(InvalidInput, match="is not a schedule"):
+        Schedule.parse(text)
