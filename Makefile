@@ -11,7 +11,7 @@ unexport PYTHONDONTWRITEBYTECODE
 WORKERS ?= 4
 ENGINE ?= cnpg
 PYTEST_ARGS ?=
-PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS)
+PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 BENCH_ARGS ?=
 SOURCES := core/src $(wildcard engines/*/src) tests/lab/src $(wildcard tests/downstream/*/src) \
 	tests/compatibility/hasteward-ledger/src tools/whole.py
@@ -36,14 +36,14 @@ ifeq ($(PYTEST_ARGS),)
 	@$(PYTEST) -m "not long and not wide" --cov --cov-report=
 	@coverage report --fail-under=100 --include="$$(python tests/support/contracts.py)"
 else
-	@$(PYTEST) -m "not long and not wide"
+	@$(PYTEST) -m "not long and not wide" $(PYTEST_ARGS)
 endif
 
 test-wide: setup  ## more real servers, faults, the lab, the packages; CI runs it after `test`
-	@$(PYTEST) -m "wide and not long"
+	@$(PYTEST) -m "wide and not long" $(PYTEST_ARGS)
 
 test-long: setup  ## a sample of every sweep: kills, faults, walks, mutants (SEED=n repeats it, SWEEP=all takes all)
-	@$(PYTEST) -m long
+	@$(PYTEST) -m long $(PYTEST_ARGS)
 
 lint: setup  ## style, imports between the rooms, syntax of the scripts
 	@ruff check $(PYTHON)
