@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import platform
+import shlex
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -11,6 +13,7 @@ import pytest
 from toy_cli import Entry
 
 from hasteward import Check, ClusterRef, EngineInfo, FoundCluster, Known, Unread, hookimpl
+from hasteward.cli.main import main
 from hasteward.config import file
 from hasteward.domain.prefix import host_name
 from hasteward.hookspecs import ENGINE_GROUP
@@ -112,6 +115,49 @@ def test_flags_that_agree_keep_the_table(cli: Any, config: Path) -> None:
 def test_a_cluster_that_is_given_in_full_is_never_renamed_by_a_table(cli: Any, config: Path) -> None:
     assert settings(cli, "-c", "shop")["cluster"] == "box"
     assert settings(cli, "-c", "shop", "-e", "toy", "-n", "db")["cluster"] == "shop"
+
+
+def test_the_cluster_at_the_top_of_the_file_is_not_the_table_of_the_same_name(cli: Any, config: Path) -> None:
+    config.write_text(f'engine = "toy"\nnamespace = "live"\ncluster = "box"\n{TABLES}')
+
+    assert (settings(cli)["namespace"], settings(cli, "-c", "box")["namespace"]) == ("live", "db")
+
+
+def test_a_suggested_command_keeps_the_cluster_and_the_repository_of_its_table(
+    cli: Any, config: Path
+) -> None:
+    config.write_text(TABLES.replace('cluster = "box"\ncontext = "production"', 'cluster = "box"'))
+    printed = cli("restore", "-c", "shop").err
+    words = shlex.split(printed[printed.index("hasteward get backups") :].splitlines()[0])
+
+    found = settings(cli, *words[3:])
+
+    assert (found["cluster"], found["context"], found["backups_path"]) == ("box", None, "/near")
+    assert settings(cli, "-e", "toy", "-c", "box", "--context", "production")["backups_path"] == "/far"
+
+
+def test_the_command_that_confirms_a_plan_is_about_the_cluster_of_that_plan(cli: Any, config: Path) -> None:
+    cli("backup", "-c", "shop")
+
+    assert "next: hasteward restore --cluster shop --yes\n" in cli("restore", "-c", "shop").err
+
+
+def test_a_table_without_a_namespace_does_not_stand_for_all_namespaces(
+    cli: Any, config: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    config.write_text(TABLES.replace('namespace = "db"\n', ""))
+    assert cli("backup", "-e", "toy", "-n", "db", "-c", "box", "--backups-path", "/far").code == 0
+
+    assert "[clusters.box] has no namespace" in cli("prune", "-c", "box").err
+    in_staging = replace(cli.world, namespace_of=lambda _: "staging")
+    assert main(["get", "backups", "-c", "box", "--output", "json"], in_staging) == 0
+    assert json.loads(capsys.readouterr().out)["data"]["backups"] == []
+
+
+def test_init_takes_the_repository_of_a_named_cluster(cli: Any, config: Path) -> None:
+    cli("init", "-c", "shop")
+
+    assert [one.location for one in cli.asked] == ["/near"]
 
 
 def test_a_command_on_the_repository_selects_the_backups_of_that_host_only(cli: Any, config: Path) -> None:

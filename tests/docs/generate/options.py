@@ -168,7 +168,8 @@ What it sets overrides the environment. A password itself cannot stand in a tabl
 With `[clusters.wiki]`, `hasteward restore -c wiki` needs nothing else, and its plan names the table. The
 repository is `backups_path`, else the first one that a job names for the cluster, else the first of the file.
 The table is not used if a flag or a variable gives another engine, namespace, context or `--via`, or a flag
-another kubeconfig: that is another cluster of the same name, and a warning says so.
+another kubeconfig: that is another cluster of the same name, and a warning says so. Nor is it used
+with `-e` if it renames the cluster, or if the flags fit another table just as well.
 
 ## The cluster
 

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from hasteward.cli.command import Command
     from hasteward.cli.parser import Invocation
     from hasteward.cli.session import Session
+    from hasteward.domain.option import Value
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {one.name: one for one in CLUSTER if one.in_file or one is VIA}
@@ -38,7 +39,8 @@ def with_cluster(asked: Invocation, session: Session, environ: Mapping[str, str]
         given.pop(NAME.name, None)  # it named the table, which may give the cluster another name
         store = {}
         if "backups_path" in typed and not typed.text("backups_path") and (name := _repository(typed)):
-            store["backups_path"] = replace(typed.resolved("backups_path"), value=name, origin=Origin.FILE)
+            # as from a table, so that suggested commands name it: they do not name the cluster's table
+            store["backups_path"] = replace(typed.resolved("backups_path"), value=name, origin=Origin.TABLE)
         # the cluster's `context` and `kubeconfig` do not lead to the repository's Secret
         session.use(Settings(resolved(values | store).all(), typed.file, resolved(store)))
     elif _needs_engine(asked.verb, session):
@@ -68,42 +70,67 @@ def cluster_inputs(table: Table, run: Execution) -> Inputs:
 
 
 def _table_values(typed: Settings, run: Execution) -> dict[str, Resolved]:
-    """The values of the table that ``--cluster`` names. None if there is no such table, or if a flag or a
-    variable leads elsewhere: a cluster of the same name there is another cluster.
+    """The values of the table that ``--cluster`` names; none if there is no such table, or if another cluster
+    of the same name may be meant.
     """
-    table = tables(typed.file, "clusters").get(typed.text(NAME.name)) if NAME.name in typed else None
+    table = tables(typed.file, "clusters").get(typed.text(NAME.name))
     if table is None:
         return {}
     named = cluster_inputs(table, run)
-    values = {one.setting.name: one for one in named.settings.all() if one.origin is Origin.TABLE}
-    if named.via is not None and not named.settings.text(NAMESPACE.name):
-        # a command on a repository has no --via to derive it from
-        values[NAMESPACE.name] = replace(values[NAME.name], setting=NAMESPACE, value=named.namespace)
-    if other := _leads_elsewhere(typed, named):
-        run.warn("config.table_ignored", f"{table} of {typed.file.path} is not used: {other.place} differs")
+    other = _leads_elsewhere(typed, named)
+    if why := f"{other.place} differs" if other else _namesake(typed, named):
+        run.warn("config.table_ignored", f"{table} of {typed.file.path} is not used: {why}")
         return {}
+    values = {one.setting.name: one for one in named.settings.all() if one.origin is Origin.TABLE}
+    if NAMESPACE.name in typed and not named.settings.text(NAMESPACE.name):
+        # without one, a command on a repository would take the clusters of this name in all namespaces
+        if not named.namespace:
+            raise table.lacks(NAMESPACE.name)
+        values[NAMESPACE.name] = replace(values[NAME.name], setting=NAMESPACE, value=named.namespace)
     run.notes += (f"the cluster is {table} of {typed.file.path}",)
     return values
 
 
+def _given_in_full(typed: Settings) -> bool:
+    """Whether ``-c`` is the cluster's own name: with ``-e``, as in the commands that we print."""
+    return ENGINE.name in typed and typed.resolved(ENGINE.name).origin is Origin.FLAG
+
+
+def _where(named: Inputs) -> dict[str, Value]:
+    """What tells the cluster of a table from others of the same name."""
+    values = {name: named.settings.resolved(name).value for name in _WHERE}
+    return values | {ENGINE.name: named.settings.text(ENGINE.name).lower(), NAMESPACE.name: named.namespace}
+
+
 def _leads_elsewhere(typed: Settings, named: Inputs) -> Resolved | None:
-    """The first flag or variable that differs from the table."""
-    engine = typed.resolved(ENGINE.name) if ENGINE.name in typed else None
-    if engine and engine.origin is Origin.FLAG and named.settings.text(NAME.name) != typed.text(NAME.name):
-        return engine  # with -e, -c is the cluster's own name, as in the commands that we print
-    for given in (typed.resolved(name) for name in _WHERE if name in typed):
-        name = given.setting.name
+    """The first value that was given and differs from the table."""
+    if _given_in_full(typed) and named.settings.text(NAME.name) != typed.text(NAME.name):
+        return typed.resolved(ENGINE.name)
+    origins = {Origin.FLAG, Origin.ENVIRONMENT}
+    if typed.resolved(NAME.name).origin is Origin.FILE:
+        origins.add(Origin.FILE)  # the top of the file describes a cluster of its own
+    for name, meant in _where(named).items():
+        given = typed.resolved(name) if name in typed else None
         # KUBECONFIG is set for kubectl, and says nothing about this run
-        if given.origin is Origin.FLAG or (given.origin is Origin.ENVIRONMENT and name != "kubeconfig"):
-            meant = named.namespace if name == NAMESPACE.name else named.settings.resolved(name).value
-            same = (
-                str(meant).lower() == str(given.value).lower()
-                if name == ENGINE.name
-                else meant == given.value
-            )
-            if not same:
-                return given
+        if given is None or given.origin not in origins or given.place == "KUBECONFIG":
+            continue
+        if meant != (typed.text(name).lower() if name == ENGINE.name else given.value):
+            return given
     return None
+
+
+def _namesake(typed: Settings, named: Inputs) -> str:
+    """Why a cluster that is given in full is not known to be this one; "" if it is.
+
+    A command that we print for one table has no flag for what that table leaves out, and must not get the
+    `context` or `via` of another.
+    """
+    for table in tables(typed.file, "clusters").values() if _given_in_full(typed) else ():
+        if table.values.get(NAME.name) == typed.text(NAME.name):
+            other = cluster_inputs(table, named.execution)
+            if _where(other) != _where(named) and not _leads_elsewhere(typed, other):
+                return f"the flags also fit {table}; without --engine, --cluster names the table"
+    return ""
 
 
 def _repository(typed: Settings) -> str:

@@ -128,6 +128,8 @@ def _fail(
         _print(session, finished)
     if error.code == "gate.yes" and (again := again_with("--yes")):
         error.hint = f"{error.hint}: {again}"
+        # as it was typed: with --engine added, the name of a table would be taken for that of a cluster
+        session.console.complete = lambda command: command
     _say(session.console, error)
 
 

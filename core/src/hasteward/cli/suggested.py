@@ -47,6 +47,8 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
         if taken.every_setting
         else {one.name for one in (*taken.settings, *BASIC)}.intersection(_PLACE)
     )
+    if "namespace" not in place:
+        place.discard("cluster")  # there it only stands for a repository, which is named already
     if _names_another_repository(settings, words):
         place -= _OF_REPOSITORY
     more: list[str] = []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
-from hasteward.cli.shared import DRY_RUN, FORCE, REPOSITORY
+from hasteward.cli.shared import DRY_RUN, FORCE, NAME, REPOSITORY
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
@@ -36,14 +36,15 @@ COMMAND = Command(
     _work,
     "No other command creates a repository, so there a missing volume or a misspelt path is an error. If"
     " another repository was at this location before, it refuses, because the volume may not be mounted.",
-    settings=(FROM, DRY_RUN, FORCE, *REPOSITORY),
+    settings=(FROM, DRY_RUN, FORCE, NAME, *REPOSITORY),
     exit_codes={
         **{code: text for code, text in STORE_CODES.items() if code is not ExitCode.NO_REPOSITORY},
         ExitCode.INVALID: "a value is invalid, or the repository exists",
     },
     notes={
         "force": "Give up the repository that was at this location before: create a new one, or accept the"
-        " one that is there now."
+        " one that is there now.",
+        "cluster": "Create the repository of this [clusters.NAME] of the configuration file.",
     },
     data="hasteward.builtin.init.request:InitData",
     examples=(
