@@ -30,11 +30,6 @@ def command_for(location: str, named: Sequence[str], *words: str) -> str:
     return shlex.join(["hasteward", *words[:1], *place, *words[1:]])
 
 
-def init_command(location: str, *flags: str) -> str:
-    """The command that creates a repository there."""
-    return command_for(location, (), "init", *flags)
-
-
 def backend_of(location: str) -> str:
     """The backend of a remote location, for example ``s3``; "" for a directory."""
     found = _REMOTE.match(location)

@@ -6,20 +6,10 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.cli.shared.repository import SELECTING, TYPE
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-
-TYPE = Setting(
-    "type",
-    Kind.CHOICE,
-    "Type of snapshots.",
-    short="-t",
-    default="all",
-    choices=("backup", "diverged", "all"),
-    in_file=False,
-)
 
 
 def _work(inputs: Inputs) -> Work:
@@ -44,11 +34,7 @@ COMMAND = Command(
     " other tools are listed too, and can be exported.",
     settings=(TYPE, ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, *REPOSITORY),
     exit_codes=STORE_CODES,
-    notes={
-        "engine": "Only backups of this engine.",
-        "cluster": "Only backups of this cluster.",
-        "namespace": "Only backups of this namespace.",
-    },
+    notes=SELECTING,
     data="hasteward.builtin.backups.request:BackupsData",
     metrics="hasteward.builtin.backups.text:metrics",
     examples=(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY
+from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -26,15 +27,6 @@ TO = Setting(
 )
 WITHIN = Setting(
     "within", Kind.TEXT, "Only backups of this last period, for example 14d or 1y5m7d2h.", metavar="TIME"
-)
-TYPE = Setting(
-    "type",
-    Kind.CHOICE,
-    "Type of snapshots.",
-    short="-t",
-    default="all",
-    choices=("backup", "diverged", "all"),
-    in_file=False,
 )
 
 
@@ -95,9 +87,7 @@ COMMAND = Command(
         ExitCode.REPOSITORY_LOCKED: "a prune is running",
     },
     notes={
-        "engine": "Only backups of this engine.",
-        "cluster": "Only backups of this cluster.",
-        "namespace": "Only backups of this namespace.",
+        **SELECTING,
         "backups_path": "Restic repository to copy from: a path or a URL.",
     },
     data="hasteward.builtin.copy.request:CopyData",

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Argument, Command, Work
 from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, REPOSITORY
+from hasteward.cli.shared.repository import SELECTING
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -30,11 +31,7 @@ COMMAND = Command(
     settings=(ENGINE, NAME, NAMESPACE, *REPOSITORY),
     arguments=(Argument("snapshot", required=False, several=True),),
     exit_codes={**STORE_CODES, ExitCode.INVALID: "a value is invalid, or fewer than two backups match"},
-    notes={
-        "engine": "Only backups of this engine.",
-        "cluster": "Only backups of this cluster.",
-        "namespace": "Only backups of this namespace.",
-    },
+    notes=SELECTING,
     data="hasteward.builtin.diff.request:DiffData",
     examples=(
         "hasteward diff -c shop --backups-path /backups",

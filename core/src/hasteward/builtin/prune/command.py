@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
+from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.retention_policy import Policy
@@ -35,15 +37,7 @@ KEEP = (
     ),
     _count("min_backups", "Keep N proven backups of a cluster, whatever the other options say."),
 )
-TYPE = Setting(
-    "type",
-    Kind.CHOICE,
-    "Type of snapshots.",
-    short="-t",
-    default="backup",
-    choices=("backup", "diverged", "all"),
-    in_file=False,
-)
+_TYPE = replace(TYPE, default="backup")
 BY_POLICY = Setting(
     "by_policy",
     Kind.BOOLEAN,
@@ -99,7 +93,7 @@ COMMAND = Command(
     " count as one backup, and each selection of a cluster, such as a directory, is counted separately. Its"
     " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
     " takes the place of a sound one. A --keep option that is not given has its default; 0 disables it.",
-    settings=(*KEEP, BY_POLICY, TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
+    settings=(*KEEP, BY_POLICY, _TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
         ExitCode.PARTIAL: "pruned, but the object locks of the files that stay were not extended",
@@ -107,9 +101,7 @@ COMMAND = Command(
         ExitCode.REPOSITORY_LOCKED: "a backup or another prune is running",
     },
     notes={
-        "engine": "Only backups of this engine.",
-        "cluster": "Only backups of this cluster.",
-        "namespace": "Only backups of this namespace.",
+        **SELECTING,
         "dry_run": "List the snapshots that would be removed and kept, with the reasons. Change nothing.",
         "yes": "Confirm that several clusters are pruned.",
     },

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY
+from hasteward.cli.shared.repository import SELECTING
 from hasteward.config.setting import Kind, Setting
 
 if TYPE_CHECKING:
@@ -40,11 +41,7 @@ COMMAND = Command(
     " it stores unchanged data only once, and compressed. On a terminal, a chart shows the last 30 days.",
     settings=(ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, TOTAL, *REPOSITORY),
     exit_codes=STORE_CODES,
-    notes={
-        "engine": "Only backups of this engine.",
-        "cluster": "Only backups of this cluster.",
-        "namespace": "Only backups of this namespace.",
-    },
+    notes=SELECTING,
     data="hasteward.builtin.stats.request:StatsData",
     metrics="hasteward.builtin.stats.text:metrics",
     examples=(

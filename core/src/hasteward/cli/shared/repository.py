@@ -66,6 +66,17 @@ REPOSITORY = (
     *ACCESS,
 )
 
+#: the notes of a command that selects backups by their cluster
+SELECTING = {name: f"Only backups of this {name}." for name in ("engine", "cluster", "namespace")}
+TYPE = Setting(
+    "type",
+    Kind.CHOICE,
+    "Type of snapshots.",
+    short="-t",
+    default="all",
+    choices=("backup", "diverged", "all"),
+    in_file=False,
+)
 SNAPSHOT = Setting(
     "snapshot",
     Kind.TEXT,

@@ -7,7 +7,6 @@ if that cannot be determined, the repair refuses, even with --force. The one exc
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 
 from hasteward.domain.repair import RepairRequest, Target
@@ -357,9 +356,6 @@ def _target(
         capture=own and not discarded,
         gives_up=gives_up,
     )
-
-
-Gate = Callable[[TriageReport, RepairRequest, Assessment, Remediation], Refusal | None]
 
 
 def _primary_gate(
