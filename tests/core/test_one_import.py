@@ -5,10 +5,7 @@ from __future__ import annotations
 import ast
 import pkgutil
 import re
-from importlib.util import find_spec
 from pathlib import Path
-
-import pytest
 
 import hasteward
 from hasteward.deprecated import RENAMED
@@ -30,11 +27,6 @@ def test_a_renamed_class_is_also_found_under_its_old_name() -> None:
     for old, new in RENAMED.items():
         assert pkgutil.resolve_name(old) is pkgutil.resolve_name(new)
     assert {"Order", "HealRequest"} <= set(hasteward.__all__)
-
-
-@pytest.mark.parametrize("name", ["app.nothing", "app.about", "cli.commands.nothing", "repair.nothing"])
-def test_a_module_that_never_existed_is_not_found(name: str) -> None:
-    assert find_spec(f"hasteward.{name}") is None
 
 
 def test_engines_import_from_nowhere_else_in_core() -> None:

@@ -4,7 +4,7 @@ Engines and plugins are written with what is here, and tested with `hasteward.te
 
     from hasteward import Capability, EngineInfo, EngineSpec, hookimpl
 
-Each name is documented in its own module. Engines import from nowhere else in core.
+Each name is documented in its own module (see `_HOMES`). Engines import from nowhere else in core.
 """
 
 from __future__ import annotations
@@ -179,15 +179,84 @@ __version__ = "0.1.0"
 
 sys.meta_path.append(Finder())
 
-
-def homes_in(path: str) -> dict[str, str]:
-    """The module of each name that a file offers to type checkers as ``from MODULE import NAME as NAME``."""
-    with open(path, encoding="utf-8") as source:  # noqa: PTH123  pathlib is slow to import
-        lines = [line.split() for line in source]
-    return {words[5]: words[1] for words in lines if words[::2] == ["from", "import", "as"]}
-
-
-HOMES = homes_in(__file__)
+#: the module below this one that each name is from
+_HOMES = {
+    # the contract
+    "hookspecs": "CommandSpec EngineSpec ObserverSpec PluginSpec hookimpl",
+    "ports.command": "CommandContext CommandOutcome",
+    # commands and observers of a plugin
+    "cli.command": "Argument Command Work",
+    "cli.inputs": "Inputs",
+    "cli.shared": "CLUSTER DRY_RUN REPOSITORY YES",
+    "config.setting": "Setting",
+    "app.document": "Result",
+    "app.execution": "Execution",
+    "cli.render.console": "Paint",
+    "cli.render.prometheus": "gauge",
+    "ports.request": "Access ClusterRequest RepositoryRequest",
+    "domain.run": "RunInfo RunOutcome",
+    # how an engine describes itself
+    "domain.capability": "Capability DumpLayout EngineInfo Right Supported Unsupported",
+    "domain.option": "Kind OptionSpec Value",
+    # arguments and results of hooks
+    "domain.cluster": "ClusterRef",
+    "ports.context": (
+        "Captures Depth DumpOptions DumpProof DumpSink EngineContext NativeOutcome HealRequest PutBack "
+        "RestoreOptions RestoreOutcome RestoreSource SectionBytes"
+    ),
+    "ports.host": "HostRef Place",
+    # the API server
+    "ports.kubernetes": (
+        "ApiConflict ApiForbidden ApiNotFound Json PERSISTENT_VOLUME_CLAIMS PODS PodRef Resource SECRETS"
+    ),
+    # facts that were read, or could not be read
+    "domain.reading": "Absent Forbidden Known Reading Unread why_not",
+    "kit.reading": "attempt short",
+    "kit.answers": "Answer split_answers",
+    "domain.identity": "Identity",
+    # discovery of clusters, and the checks of `doctor`
+    "ports.discovery": "ClusterObject FoundCluster",
+    "kit.clusters": "list_clusters",
+    "domain.check": "Check Verdict",
+    "kit.programs": "check_programs",
+    # a restore drill
+    "ports.drill": "DrillOptions Inventory Rewording ScratchServer",
+    "domain.inventory": "DumpObject",
+    "kit.drill": "ServerKind helper_like in_a_pod on_this_machine",
+    "kit.scratch": "ScratchLocation",
+    # the answer of triage
+    "domain.report": "Assessment Authority Branch Diagnosis Health Remediation Severity TriageReport",
+    # plans, and the execution of a repair
+    "domain.plan": "Plan Reversal Step",
+    "domain.repair": (
+        "Act ActState CAPTURE Entry HOLD MANIFEST RELEASE Record RepairPlan RepairRequest Target Treatment"
+    ),
+    "kit.steps": "Memo StepHandler walk",
+    "kit.undo": "KeptBy last_restore",
+    "kit.admission": "Provisions",
+    "kit.small_file": "read_small",
+    "kit.helperpod": (
+        "Helper Mount Scratch SecretMount end_helper helper_pod is_helper manifest start_helper"
+    ),
+    # commands and streams, with proof
+    "kit.streaming": "Captured Question capture capture_each download upload",
+    "kit.sections": "SectionWriter require_end",
+    "kit.orphans": "end_orphans",
+    "streams.proof": "Algorithm StreamProof TAIL_BYTES",
+    "streams.wrapper": "FED_DESCRIPTOR",
+    "domain.manifest": "Manifest Section",
+    # events, errors and text
+    "domain.events": "PhaseStarted Progress StepDone Warned",
+    "domain.errors": (
+        "DependencyError ExitCode HastewardError InvalidInput PermissionDenied Refused RunFailed Unproven"
+        " SourceLost Untried"
+    ),
+    "kit.notes": "noted",
+    "domain.saved": "NotText text_of",
+    "domain.units": "size",
+}
+#: the same by name
+HOMES = {name: home for home, names in _HOMES.items() for name in names.split()}
 _OLD_NAMES = [old.rpartition(".")[2] for old in RENAMED if old.count(".") == 1]
 __all__ = ["__version__", *HOMES, *_OLD_NAMES]  # noqa: PLE0604 - strings, made from the lists above
 
@@ -198,6 +267,6 @@ def __getattr__(name: str) -> Any:
         name = renamed.rpartition(".")[2]
     if name not in HOMES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    found = getattr(importlib.import_module(HOMES[name]), name)
+    found = getattr(importlib.import_module(f"hasteward.{HOMES[name]}"), name)
     globals()[name] = found
     return found

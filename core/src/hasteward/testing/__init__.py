@@ -13,8 +13,6 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any
 
-from hasteward import homes_in
-
 if TYPE_CHECKING:
     from hasteward.testing.clock import VirtualClock as VirtualClock
     from hasteward.testing.conformance import HEALTHY as HEALTHY
@@ -40,14 +38,28 @@ if TYPE_CHECKING:
     from hasteward.testing.world import Picture as Picture
     from hasteward.testing.world import World as World
 
-_HOMES = homes_in(__file__)
-__all__ = [*_HOMES]  # noqa: PLE0604 - strings, made from the one list above
+#: the module below this one that each name is from
+_HOMES = {
+    "clock": ("VirtualClock",),
+    "conformance": ("HEALTHY", "EngineConformance"),
+    "entry": ("FakeEntryPoint", "load_engine"),
+    "faults": ("FAILURES", "FailNth", "KillNth", "Killed"),
+    "host": ("FakeHost",),
+    "kubernetes": ("FakeKubernetes",),
+    "reporter": ("Approval", "RecordingReporter"),
+    "repository": ("FakeRepository",),
+    "streams": ("Loss", "Program", "Result", "StreamFault"),
+    "toy": ("ToyEngine", "ToyServers", "ToyWorld"),
+    "world": ("Picture", "World"),
+}
+_HOME = {name: home for home, names in _HOMES.items() for name in names}
+__all__ = [*_HOME]  # noqa: PLE0604 - strings, made from the one list above
 
 
 def __getattr__(name: str) -> Any:
     """Import a module when one of its names is used, because every pytest run imports this package for its
     plugin.
     """
-    if name not in _HOMES:
+    if name not in _HOME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(importlib.import_module(_HOMES[name]), name)
+    return getattr(importlib.import_module(f"{__name__}.{_HOME[name]}"), name)

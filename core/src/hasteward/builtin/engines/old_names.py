@@ -23,7 +23,7 @@ _SUSPECT = re.compile(
 
 def old_names(module: str) -> dict[str, str]:
     """The old names in the package of `module`, with their new names."""
-    now = {f"{home}.{name}": f"hasteward.{name}" for name, home in hasteward.HOMES.items()}
+    now = {f"hasteward.{home}.{name}": f"hasteward.{name}" for name, home in hasteward.HOMES.items()}
     now |= RENAMED
     used = {name for path in _files(module) for name in _used(path.read_text(encoding="utf-8"))}
     return {name: now[name] for name in sorted(used & now.keys())}
