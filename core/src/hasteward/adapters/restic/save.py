@@ -317,6 +317,8 @@ def backup_arguments(
         "backup",
         "--json",
         "--quiet",
+        # no parent: a stream gains nothing from one, and restic fails if the parent is damaged
+        "--force",
         *("--host", HOST),
         *("--stdin-filename", path),
         *("--time", time.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S")),
