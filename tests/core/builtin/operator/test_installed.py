@@ -112,7 +112,9 @@ def test_hasteward_is_a_plugin_of_kubectl(lab: Lab) -> None:
     assert [(row["cluster"]["name"], row["state"]) for row in rows] == [(lab.cluster, "healthy")]
 
 
-def test_a_database_that_names_a_policy_is_backed_up_and_triaged(lab: Lab) -> None:
+@pytest.fixture(scope="module")
+def installed(lab: Lab) -> None:
+    """The operator as the manual installs it, and a policy for the database."""
     password = ["secret", "generic", "restic-password", "-n", "hasteward", "--from-literal=password=x"]
     kubectl(lab, "apply", "--server-side", "-k", str(DEPLOY / "operator"))
     kubectl(lab, "create", *password)
@@ -120,6 +122,8 @@ def test_a_database_that_names_a_policy_is_backed_up_and_triaged(lab: Lab) -> No
     kubectl(lab, "apply", "--server-side", "-f", "-", stdin=POLICY)
     annotate(lab, "policy=default")
 
+
+def test_a_database_that_names_a_policy_is_backed_up_and_triaged(lab: Lab, installed: None) -> None:
     lab.wait(lambda: {f"{OURS}last-backup", f"{OURS}last-triage-result"} <= annotations(lab).keys(), 400)
 
     assert annotations(lab)[f"{OURS}last-triage-result"] == "healthy"
@@ -133,7 +137,7 @@ def test_a_database_that_names_a_policy_is_backed_up_and_triaged(lab: Lab) -> No
 
 
 @pytest.mark.long
-def test_the_operator_may_read_the_lease_and_the_journal_of_a_cluster(lab: Lab) -> None:
+def test_the_operator_may_read_the_lease_and_the_journal_of_a_cluster(lab: Lab, installed: None) -> None:
     """A role may grant a right only in another namespace than that of the database."""
     replica = next(pod for pod in lab.pods if pod != lab.primary)
     # The Lease is not read while one of the operator's own backups holds it.

@@ -45,7 +45,7 @@ def check(location: str, credentials: Mapping[str, str]) -> RepositoryCheckData:
     request = RepositoryRequest(location, PasswordText(PASSWORD), credentials=credentials)
     finished = run(CheckRequest(request, everything=True))
     data: RepositoryCheckData = finished.result()
-    assert '"warnings": []' in finished.report()
+    assert [one.message for one in finished.answer().warnings] == []
     return data
 
 
