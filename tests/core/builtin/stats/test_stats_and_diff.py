@@ -18,8 +18,10 @@ from hasteward.builtin.check.request import (
     ShareData,
 )
 from hasteward.builtin.check.text import check
+from hasteward.builtin.check.text import metrics as check_metrics
 from hasteward.builtin.stats.request import ClusterStatsData, SizeData, StatsData
 from hasteward.builtin.stats.text import bars, stats, total
+from hasteward.builtin.stats.text import metrics as stats_metrics
 from hasteward.cli.render import prometheus
 from hasteward.cli.render.console import Paint
 from hasteward.domain.manifest import Manifest, Section
@@ -121,7 +123,7 @@ def test_a_command_without_metrics_refuses_before_the_run(cli: Any, there: tuple
 
     assert (done.code, done.out, cli.repository.listed) == (3, "", [])
     assert "backup has no metrics" in done.err
-    assert "check, stats, get backups" in done.err
+    assert "get backups, stats, check" in done.err
 
 
 def test_an_error_prints_no_metrics(cli: Any, store: tuple[str, ...]) -> None:
@@ -171,7 +173,7 @@ def test_check_reports_damage_that_affects_no_backup() -> None:
 
 
 def test_metrics_of_a_check_say_the_result() -> None:
-    lines = [line for line in prometheus.check(whole(whole=False)) if "_result{" in line]
+    lines = [line for line in check_metrics(whole(whole=False)) if "_result{" in line]
     assert lines == ['hasteward_repository_check_result{repository="/backups"} 0']
 
 
@@ -186,7 +188,7 @@ def test_stats_on_a_terminal_have_a_chart() -> None:
     )
     assert charted[1] == f"{plain[1]}  ▁▃▅█"
     assert plain[-1] == "/backups: 4 backups of 8.0 KiB in 4.0 KiB, 50 % saved"
-    assert all(SAMPLE.fullmatch(line) for line in prometheus.stats(data) if not line.startswith("#"))
+    assert all(SAMPLE.fullmatch(line) for line in stats_metrics(data) if not line.startswith("#"))
     assert list(stats(StatsData("", "", 0, 0, 0, ()), Paint())) == ["No backup matches."]
     assert list(total(replace(data, clusters=()), Paint())) == plain[-1:]
     assert bars([0, 0]) == "▁▁"
