@@ -200,7 +200,9 @@ def test_a_plan_that_destroys_before_the_capture_is_not_followed(
         for kind in order
     )
     monkeypatch.setattr(
-        world.toy, "plan", lambda targets, **_: RepairPlan(tuple(Treatment(t, acts) for t in targets))
+        world.engine.hooks,
+        "plan",
+        lambda targets, **_: RepairPlan(tuple(Treatment(t, acts) for t in targets)),
     )
 
     with pytest.raises(RunFailed) as error:
