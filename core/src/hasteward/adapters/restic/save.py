@@ -322,6 +322,8 @@ def backup_arguments(
         "backup",
         "--json",
         "--quiet",
+        # no parent: a stream gains nothing from one, and restic fails if the parent is damaged
+        "--force",
         *("--stdin-filename", path),
         *snapshot_flags(tags, time),
         "--stdin-from-command",
