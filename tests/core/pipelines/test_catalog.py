@@ -9,12 +9,13 @@ from typing import Any
 
 import pytest
 
+from hasteward.domain import records
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.report import Authority, TriageReport
-from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.snapshot import SnapshotFilter, SnapshotTags, SnapshotType
 from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import find, manifest_of
+from hasteward.pipelines.catalog import find, manifest_of, with_selection
 from hasteward.pipelines.export import export
 from hasteward.pipelines.repair.stopped import triage
 from hasteward.pipelines.restore import RestoreRequest, restore
@@ -196,3 +197,24 @@ def test_triage_is_the_engines_answer_and_writes_nothing(world: Any, cluster: An
 
     assert triage(Engine(info, spec, frozenset({"triage"})), world.context(), cluster) is report
     assert world.kubernetes.writes == []
+
+
+def test_the_latest_backup_comes_with_a_warning_if_it_is_newer_than_known_damage(saved: Any) -> None:
+    (tags,) = records.record_tags(records.DAMAGED, (), ["3f"], ())
+    record = SnapshotTags("", "", "", SnapshotType.DAMAGE, run="r", **tags)
+    saved.repository.listed.append(replace(newest(saved).snapshot, id="d" * 64, tags=record))
+    warnings: list[Any] = []
+
+    find(saved.repository, "latest", ANY, tell=warnings.append)
+
+    assert [warning.code for warning in warnings] == ["repository.damaged"]
+
+
+def test_a_selection_is_read_from_the_manifest_unless_that_is_damaged(saved: Any) -> None:
+    entry = newest(saved)
+    selections = {entry.snapshot.tags.format: lambda _manifest: ("/a",)}
+    assert with_selection(saved.repository, entry, selections).snapshot.selection == ("/a",)
+
+    change_manifest(saved, lambda document: document.update(run="another"))
+
+    assert with_selection(saved.repository, entry, selections) == entry

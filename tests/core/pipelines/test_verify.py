@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -276,3 +278,41 @@ def test_a_snapshot_in_another_format_is_refused(world: ToyWorld) -> None:
 
     with pytest.raises(Refused, match=f"{newest(world).snapshot.short_id} has format toy-1"):
         verify(world)
+
+
+def test_a_guard_of_the_engine_refuses_a_drill_under_its_own_code(
+    world: ToyWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    @contextlib.contextmanager
+    def guarded(**_: object) -> Iterator[None]:
+        raise Refused("it is the namespace of the cluster", code="drill.namespace")
+        yield
+
+    engine = world.engine
+    monkeypatch.setattr(engine.hooks, "drill", guarded)
+
+    with pytest.raises(Refused) as caught:
+        world.verify(engine)
+
+    assert caught.value.code == "drill.namespace"
+
+
+def test_what_the_server_has_only_reworded_is_no_difference(
+    world: ToyWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    engine = world.engine
+    drill = engine.hooks.drill
+
+    @contextlib.contextmanager
+    def rewording(**arguments: Any) -> Iterator[Any]:
+        with drill(**arguments) as server:
+            monkeypatch.setattr(
+                type(server), "reworded", lambda _, was, _now: list(was.things()), raising=False
+            )
+            yield server
+
+    restores(world, b"a 1\na 9\nb 3\n" + END)
+    assert world.verify(engine).differences
+    monkeypatch.setattr(engine.hooks, "drill", rewording)
+
+    assert world.verify(engine).differences == ()

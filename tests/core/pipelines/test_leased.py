@@ -1,0 +1,20 @@
+"""The Lease is taken when a plan is approved."""
+
+from __future__ import annotations
+
+import contextlib
+
+from hasteward.domain.plan import Plan
+from hasteward.pipelines.leased import leased_on_approval
+from hasteward.testing import ToyWorld
+
+
+def test_a_second_plan_runs_under_the_lease_of_the_first(world: ToyWorld) -> None:
+    with contextlib.ExitStack() as stack:
+        context = leased_on_approval(world.context(), world.cluster, stack)
+        assert context.approve(Plan("first", ()))
+        writes = list(world.kubernetes.writes)
+
+        assert context.approve(Plan("second", ()))
+
+        assert world.kubernetes.writes == writes != []
