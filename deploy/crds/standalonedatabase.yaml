@@ -72,6 +72,9 @@ spec:
                 dbUser:
                   description: Database user; postgres or root if not given.
                   type: string
+                authDatabase:
+                  description: Database that holds dbUser, for mongo; admin if not given.
+                  type: string
                 host:
                   description: Host of a database elsewhere; target is then a pod with its client programs.
                   type: string

@@ -44,7 +44,6 @@ def sources() -> list[Path]:
 
 #: Phrases that look like commands but are prose.
 PROSE = {
-    "hasteward cannot restore MongoDB",
     "hasteward init --from",
     "hasteward key remove",
     "hasteward mount",

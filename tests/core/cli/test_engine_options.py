@@ -33,7 +33,11 @@ class Optional(EngineSpec):
     @hookimpl
     def info(self) -> EngineInfo:
         return EngineInfo(
-            self.name, "it has options", capabilities={Capability.TRIAGE: Supported()}, via=self.can_via
+            self.name,
+            "it has options",
+            capabilities={Capability.TRIAGE: Supported()},
+            via=self.can_via,
+            local=lambda options: options.get("token") == "here",
         )
 
     @hookimpl
@@ -219,6 +223,12 @@ def test_via_is_refused_for_engines_that_need_kubernetes(cli: Any, one: Optional
     done = cli("triage", "-e", "two", "-n", "db", "-c", "box", "--via", "")
     assert (done.code, "works through Kubernetes only" in done.err) == (3, True)
     assert "cannot be split into words" in cli(*ONE, "--via", "it's").err
+
+
+def test_an_engine_may_take_its_options_to_mean_this_machine(cli: Any, one: Optional) -> None:
+    for more in (("--token", "here"), ("--token", "here", "--via", "ssh db1"), ("--token", "there")):
+        assert cli(*ONE, *more).code == 0
+    assert [via and via.prefix for via in one.via] == [(), ("ssh", "db1"), None]
 
 
 def test_a_suggested_command_repeats_engine_options_but_no_secret(cli: Any, one: Optional) -> None:

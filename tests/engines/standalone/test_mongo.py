@@ -1,80 +1,428 @@
-"""MongoDB against a FAKE mongodump: no real server was ever at hand, and every run says so."""
+"""MongoDB on real servers: one moment, restore beside the live data, undo, verify, and death."""
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
+import itertools
+import os
+import shlex
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+import bson
 import pytest
-import standalone_kit
+import sweeps
+from local_servers import make_certificate
+from mongo_kit import PREFIX, PROGRAMS, Mongo, connected, mongod, needs_mongo, replica_set
+from standalone_kit import CLUSTER, PASSWORD, Death, DyingHost, Steward, Watched, local
 
-from hasteward.domain.errors import DependencyError, InvalidInput, RunFailed, Unproven
+from hasteward import (
+    DependencyError,
+    DumpProof,
+    DumpSink,
+    HostRef,
+    InvalidInput,
+    Refused,
+    RunFailed,
+    Section,
+    Unproven,
+)
+from hasteward.domain.inventory import differences
+from hasteward.domain.snapshot import PROOF, SnapshotTags, SnapshotType
+from hasteward.pipelines.backup import save
+from hasteward_lab.conformance import Hasteward, cheap_repository
+from hasteward_standalone.collect.checks import checks
+from hasteward_standalone.collect.mongo.archive import Reader, Writer
+from hasteward_standalone.drill.mongo_inventory import ArchiveInventory, Changes
 
-#: a stand-in for mongodump: it writes its input and its arguments where the archive would be
-FAKE_MONGODUMP = """#!/bin/sh
-[ "$1" = --version ] && { echo "mongodump version: fake"; exit 0; }
-printf 'archive of %s\\n' "$*"
-cat
-printf '%b' "$END"
-"""
+pytestmark = [needs_mongo, pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+
+LONG = "ü" * 122
 
 
-def fake(folder: Path, end: str = r"\0377\0377\0377\0377") -> standalone_kit.HostRef:
-    program = folder / "mongodump"
-    program.write_text(FAKE_MONGODUMP)
-    program.chmod(0o755)
-    return standalone_kit.HostRef(("env", f"PATH={folder}:/usr/bin:/bin", f"END={end}"))
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("mongo")
+
+
+@pytest.fixture(scope="module")
+def running(folder: Path) -> Iterator[Mongo]:
+    with replica_set(folder) as server:
+        yield server
 
 
 @pytest.fixture
-def mongo(tmp_path: Path) -> Any:
-    secret = tmp_path / "secret"
-    secret.write_text('a "b" \\ c')
-    options = {"db_type": "mongo", "secret_file": str(secret), "db_user": "keeper"}
-    return standalone_kit.Steward(standalone_kit.local(tmp_path / "locks"), fake(tmp_path), options)
+def server(running: Mongo) -> Mongo:
+    """With two small collections and a view."""
+    running.wipe()
+    shop = running.client.shop
+    shop.orders.insert_many({"_id": number, "n": number} for number in range(3))
+    shop.orders.create_index("n", unique=True)
+    shop.totals.insert_one({"_id": 1, "n": 3})
+    shop.create_collection("first", viewOn="orders", pipeline=[{"$sort": {"n": 1, "_id": -1}}, {"$limit": 1}])
+    return running
 
 
-def test_an_archive_is_saved_with_the_password_on_standard_input_and_said_to_be_experimental(
-    mongo: Any,
+@pytest.fixture
+def keeper(server: Mongo, tmp_path: Path) -> Steward:
+    """hasteward on that server. It fails the test if the password is in an argument."""
+
+    def check(argv: Any) -> None:
+        assert "% password" not in " ".join(argv)
+
+    (tmp_path / "secret").write_text(PASSWORD)
+    options = {"db_type": "mongo", "db_port": server.port, "secret_file": str(tmp_path / "secret")}
+    return Steward(Watched(local(tmp_path / "locks"), check), HostRef(PREFIX), options)
+
+
+@pytest.fixture(scope="module")
+def programs() -> Iterator[str]:
+    """A copy that the user of a scratch server can reach; the project's folder may be closed to it."""
+    with tempfile.TemporaryDirectory() as shared:
+        Path(shared).chmod(0o755)
+        copy = "cp -alT $0 $1 2>/dev/null || cp -afT $0 $1"
+        subprocess.run(["sh", "-c", copy, PROGRAMS.parent.resolve(), f"{shared}/mongodb"], check=True)
+        yield f"{shared}/mongodb/bin"
+
+
+def damage(server: Mongo) -> dict[str, Any]:
+    shop = server.client.shop
+    shop.orders.delete_one({"_id": 0})
+    shop.totals.drop()
+    shop.later.insert_one({"_id": 1})
+    shop.command("collMod", "first", viewOn="orders", pipeline=[])
+    return server.content()
+
+
+def test_everything_comes_back_is_verified_and_can_be_undone(
+    server: Mongo, keeper: Steward, programs: str
 ) -> None:
-    result = mongo.backup()
-    said = mongo.repository.files[result.snapshot].split(b"\n")
-    assert said[0] == (
-        b"archive of --archive --username=keeper --authenticationDatabase=admin --config=/dev/stdin"
-    )
-    assert said[1] == b'password: "a \\"b\\" \\\\ c"'
-    assert result.path == "here/shop-db/mongodump.archive"
-    assert mongo.reporter.warnings() == ["mongo.experimental"]
-    assert "never tested against a real server" in mongo.approval.plans[0].notes[0]
+    shop, odd = server.client.shop, server.client["ö-d%b"]
+    shop["system.js"].insert_one({"_id": "f", "value": bson.Code("function () {}")})
+    shop.create_collection("log", capped=True, size=4096, collation={"locale": "de"})
+    shop.log.insert_one({"big": bson.Int64(1), "exact": bson.Decimal128("0.1"), "bytes": b"\xff" * 4})
+    shop.command("collMod", "totals", validator={"absent": {"$exists": True}})
+    odd['a "b" */.c'].insert_one({"_id": {"b": 1, "a": 2}})
+    odd[LONG[:-2]].insert_one({})
+    odd[LONG[:-3]].insert_one({})
+    for user in ("clerk", "kept"):
+        shop.command("createUser", user, pwd="old", roles=["read"])
+    saved = server.content()
+    snapshot = keeper.backup().snapshot
+    assert keeper.approval.plans[0].notes == ("with the oplog: all databases are of one moment",)
+    shop.command("dropUser", "clerk")
+    shop.command("updateUser", "kept", pwd="new")
+    server.client.other.t.insert_one({"_id": 1})
+    damaged = damage(server)
+
+    keeper.approval.answer = False
+    keeper.restore()
+    assert len(server.names()) == len(damaged) + 1, "a dry run leaves only system.views beside them"
+    keeper.approval.answer = True
+    outcome = keeper.restore().outcome
+
+    assert server.content() == saved | {"other.t": damaged["other.t"]}
+    assert outcome.restored == ("shop", "ö-d%b")
+    for user, password in (("clerk", "old"), ("kept", "new")):
+        with connected(server.port, username=user, password=password, authSource="shop") as client:
+            assert client.shop.orders.count_documents({}) == 3
+    assert b"hasteward_" not in keeper.repository.files[keeper.backup().snapshot]
+    keeper.options["db_port"] = 1  # a drill does not connect to the source
+    verdict = keeper.verify(programs=programs)
+    assert (verdict.result, verdict.differences) == ("verified", ())
+    keeper.options["db_port"] = server.port
+
+    keeper.undo()
+    assert server.content() == damaged
+    keeper.undo()
+    assert server.content() == damaged, "a second undo goes no further"
+    with pytest.raises(InvalidInput, match="has no database nope; it has shop, ö-d%b"):
+        keeper.restore("nope", snapshot=snapshot)
+    kept = server.names()
+    keeper.restore("shop", snapshot=snapshot, keep_old=False)
+    assert {name for name in server.names() if "hasteward" in name} <= set(kept)
+    with pytest.raises(Refused, match="were dropped"):
+        keeper.undo()
+    shop.command("dropAllUsersFromDatabase")
 
 
-def test_an_archive_without_its_terminator_is_not_a_backup(mongo: Any, tmp_path: Path) -> None:
-    mongo.via = fake(tmp_path, end="")
-    with pytest.raises(Unproven):
-        mongo.backup()
+def test_a_replica_set_is_restored_as_it_was_at_the_end_of_the_dump(
+    server: Mongo, keeper: Steward, programs: str
+) -> None:
+    client, shop = server.client, server.client.shop
+    point = {"configureFailPoint": "waitAfterCommandFinishesExecution"}
+
+    def write_meanwhile(times: int) -> None:
+        """While mongodump waits, after it has listed the collections and before it reads them."""
+        waiting = {"waitForFailPoint": point["configureFailPoint"], "timesEntered": times + 1}
+        client.admin.command({**waiting, "maxTimeMS": 120000})
+        with client.start_session() as session, session.start_transaction():
+            shop.orders.insert_one({"_id": 3, "n": 3}, session=session)
+            shop.totals.update_one({}, {"$inc": {"n": 1}}, session=session)
+        shop.totals.create_index("n")
+        shop.brief.insert_one({"_id": 1})
+        shop.brief.update_one({}, {"$set": {"n": 1}})
+        shop.create_collection("second", viewOn="totals", pipeline=[])
+        shop.orders.update_one({"_id": 1}, {"$set": {"paid": True}})
+        shop.orders.delete_one({"_id": 1})
+        client.new.t.insert_many([{"_id": 1}, {"_id": 2}])
+        client.passing.t.insert_one({})
+        client.drop_database("passing")
+        client.admin.command({**point, "mode": "off"})
+
+    with ThreadPoolExecutor() as pool:
+
+        def before_the_dump(argv: Any) -> None:
+            if "--numParallelCollections=1" in argv:
+                data = {"ns": "admin.system.users", "commands": ["find"]}
+                times = client.admin.command({**point, "mode": "alwaysOn", "data": data})["count"]
+                writes.append(pool.submit(write_meanwhile, times))
+
+        writes: list[Any] = []
+        host, keeper.host = keeper.host, Watched(keeper.host, before_the_dump)
+        keeper.backup()
+        keeper.host = host
+        writes[0].result()
+    saved = server.content()
+    client.drop_database("new")
+    client.passing.mine.insert_one({"_id": 1})
+    damaged = damage(server)
+
+    keeper.restore()
+
+    assert server.content() == saved
+    keeper.undo()
+    assert server.content() == damaged, "the oplog was not replayed on the live collections"
+    verdict = keeper.verify(programs=programs)
+    assert (verdict.result, verdict.differences) == ("verified", ())
 
 
-def test_a_refused_login_is_named_with_the_option_for_the_password(mongo: Any, tmp_path: Path) -> None:
-    said = "Failed: can't create session: (AuthenticationFailed) Authentication failed."
-    failing = f'echo "[....] shop.orders 0/100" >&2; echo "{said}" >&2; exit 1\n'
-    (tmp_path / "mongodump").write_text(FAKE_MONGODUMP + failing)
+def test_a_time_series_is_replaced_only_by_force(server: Mongo, keeper: Steward, programs: str) -> None:
+    shop = server.client.shop
+    shop.create_collection("visits", timeseries={"timeField": "at"}, expireAfterSeconds=10**9)
+    shop.visits.insert_one({"at": datetime(2026, 1, 1, tzinfo=UTC)})
+    saved = server.content()
+    keeper.backup()
+    shop.visits.insert_one({"at": datetime(2026, 2, 1, tzinfo=UTC)})
 
-    with pytest.raises(RunFailed) as caught:
-        mongo.backup()
+    with pytest.raises(Refused, match=r"cannot be kept for an undo: shop\.visits"):
+        keeper.restore()
+    keeper.restore(force=True)
 
-    assert caught.value.message.endswith(f"exited with 1: {said}")
-    assert caught.value.hint == "check the password in --secret-file FILE; --db-user NAME is its user"
-
-
-def test_a_restore_is_refused_with_the_way_that_there_is(mongo: Any) -> None:
-    mongo.backup()
-    with pytest.raises(InvalidInput, match="hasteward cannot restore MongoDB") as caught:
-        mongo.restore()
-    assert "mongorestore --archive" in caught.value.hint
-    assert mongo.reporter.warnings() == ["mongo.experimental"] * 2
+    assert "time series shop.visits (DROPPED before the load)" in keeper.approval.plans[-1].gives_up
+    assert server.content() == saved
+    assert keeper.verify(programs=programs).result == "verified"
 
 
-def test_a_place_without_mongodump_is_named(mongo: Any) -> None:
-    mongo.via = standalone_kit.HostRef(("env", "PATH=/usr/bin:/bin"))
+def test_tls_and_a_user_of_another_database_and_what_may_be_wrong_with_them(
+    server: Mongo, keeper: Steward, folder: Path, tmp_path: Path
+) -> None:
+    roles = [{"role": role, "db": "admin"} for role in ("backup", "restore")]
+    server.client.staff.command("createUser", "keeper", pwd=PASSWORD, roles=roles)
+    server.client.staff.command("createUser", "reader", pwd=PASSWORD, roles=[{"role": "read", "db": "shop"}])
+    (ca := tmp_path / "the CA & key.crt").write_bytes((folder / "server.crt").read_bytes())
+    keeper.options |= {"db_host": "127.0.0.2", "db_ca": str(ca)}
+    keeper.options |= {"db_user": "keeper", "auth_database": "staff"}
+    saved = server.content()
+    keeper.backup()
+    damaged = damage(server)
+    assert [one.verdict for one in checks(keeper.context(), CLUSTER)] == ["ok", "ok"]
+
+    for wrong, cause, hint in (
+        ({"auth_database": None}, "Authentication failed", "--auth-database"),
+        ({"db_ca": str(make_certificate(tmp_path, "other"))}, "certificate", "--db-ca"),
+        ({"db_port": 1}, "connection refused", "--db-host"),
+        ({"db_user": "reader"}, "not authorized", "role restore"),
+    ):
+        with pytest.raises(RunFailed, match=cause) as caught:
+            keeper.restore(**wrong)
+        assert hint in caught.value.hint
+    with pytest.raises(InvalidInput, match="needs a password"):
+        keeper.restore(secret_file=None)
+    assert server.content() == damaged
+
+    keeper.restore(db_ca=None, db_tls="require")
+    assert server.content() == saved
+    keeper.backup(db_user="reader")
+    assert "dump.oplog" in keeper.reporter.warnings()
+    server.client.staff.command("dropAllUsersFromDatabase")
+    keeper.via = HostRef(("env", "PATH=/usr/bin:/bin"))
     with pytest.raises(DependencyError, match="there is no mongodump in env PATH=/usr/bin:/bin"):
-        mongo.backup()
+        keeper.backup()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("act", ["restore", "undo"])
+def test_after_a_death_at_any_command_undo_leads_to_the_old_data(
+    server: Mongo, keeper: Steward, act: str
+) -> None:
+    keeper.backup()
+    saved, damaged, host = server.content(), damage(server), keeper.host
+    for at in itertools.count(6):  # the commands before only read
+        if act == "undo":
+            keeper.restore()
+        keeper.host = doomed = DyingHost(host, at, done=False)
+        with contextlib.suppress(Death):
+            getattr(keeper, act)()
+        keeper.host = host
+        assert server.content() in (saved, damaged), at
+
+        keeper.undo()
+
+        assert server.content() == damaged, at
+        assert not [name for name in server.names() if ".hasteward_new" in name]
+        if not doomed.dead:
+            break
+    assert at > 9
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+def test_after_kill_9_at_a_random_moment_the_restore_or_the_command_that_it_names_succeeds(
+    server: Mongo, tmp_path: Path
+) -> None:
+    (tmp_path / "word").write_text(PASSWORD)
+    (tmp_path / "word").chmod(0o600)
+    where = (
+        "-e",
+        "standalone",
+        "-n",
+        "here",
+        "-c",
+        "shop-db",
+        "--db-type",
+        "mongo",
+        "--db-host",
+        "127.0.0.2",
+    )
+    where += ("--db-port", str(server.port), "--secret-file", str(tmp_path / "word"))
+    saved, dice, command = server.content(), sweeps.dice(), ("restore", *where, "--yes", "--no-keep-old")
+    with Hasteward.at(tmp_path, password="x", PATH=f"{PROGRAMS}:{os.environ['PATH']}") as tool:
+        cheap_repository(tool.repository, "x")
+        tool.told("backup", *where)
+        begun = time.monotonic()
+        tool.told(*command)
+        span = time.monotonic() - begun
+        for _ in range(sweeps.size(3, 20)):
+            damaged = damage(server)
+            tool.killed(*command, after=dice.uniform(0.4, 1.0) * span)
+            if (again := tool(*command)).returncode:
+                tool.told(*shlex.split(again.stderr.partition("next: hasteward ")[2]), "--yes")
+                assert server.content() == damaged
+                tool.told(*command)
+            assert server.content() == saved
+
+
+def test_what_a_dead_or_failed_load_has_left_is_dropped(server: Mongo, keeper: Steward) -> None:
+    def die_after_the_load(_argv: Any) -> None:
+        if any("hasteward_new" in name for name in server.names()):
+            raise Death
+
+    snapshot = keeper.backup().snapshot
+    saved, damaged, host = server.content(), damage(server), keeper.host
+    before, archive = server.names(), keeper.repository.files[snapshot]
+    keeper.repository.files[snapshot] = archive.replace(b"n_1", b"n_2")
+    with pytest.raises(Unproven, match="does not match its digest"):
+        keeper.restore()
+    assert server.names() == before
+    keeper.repository.files[snapshot] = archive
+    keeper.host = Watched(host, die_after_the_load)
+    with pytest.raises(Death):
+        keeper.restore()
+    keeper.host = host
+    assert server.content() == damaged
+
+    keeper.restore()
+
+    assert keeper.approval.plans[-1].steps[0].text.startswith("drop what the interrupted run")
+    assert server.content() == saved
+    assert not [name for name in server.names() if ".hasteward_new" in name]
+
+
+def test_half_a_swap_stops_backups_and_restores_until_it_is_undone(server: Mongo, keeper: Steward) -> None:
+    keeper.backup()
+    saved, damaged = server.content(), damage(server)
+    fail = {"configureFailPoint": "failCommand", "data": {"failCommands": ["applyOps"], "errorCode": 8}}
+    # this lets the journal be written, the view be dropped, and the first renames pass
+    server.client.admin.command({**fail, "mode": {"skip": 7}})
+    with pytest.raises(RunFailed, match="the swap is half done") as caught:
+        keeper.restore()
+    assert server.content() not in (saved, damaged)
+    assert caught.value.hint == "hasteward undo"
+    for run in (keeper.backup, keeper.restore):
+        with pytest.raises(Refused, match="shop may be half restored"):
+            run()
+    server.client.admin.command({**fail, "mode": {"skip": 3}})
+    with pytest.raises(RunFailed, match="the swap is half done"):
+        keeper.undo()
+    server.client.admin.command({**fail, "mode": "off"})
+
+    keeper.undo()
+
+    assert server.content() == damaged
+
+
+def save_as_0_1_0(keeper: Steward, archive: bytes) -> str:
+    """It stored what mongodump wrote, with the version of that program and no catalog."""
+
+    def produce(sink: DumpSink) -> DumpProof:
+        sink.write(archive)
+        section = Section("archive", "", 0, len(archive), "sha256", hashlib.sha256(archive).hexdigest())
+        return DumpProof("this host", "mongodump version: 100.13.0", (section,))
+
+    context = keeper.context()
+    names = {"engine": CLUSTER.engine, "cluster": CLUSTER.name, "namespace": CLUSTER.namespace}
+    run = {"job": context.run.job, "run": context.run.id, "format": "mongo-archive-1", "proof": PROOF}
+    tags = SnapshotTags(**names, type=SnapshotType.BACKUP, **run)
+    return save(context, keeper.repository, "here/shop-db/mongodump.archive", tags, produce).snapshot
+
+
+def test_a_server_without_an_oplog_and_a_backup_of_an_earlier_version(tmp_path: Path, programs: str) -> None:
+    with mongod(tmp_path) as port, connected(port) as client:
+        server = Mongo(port, client)
+        keeper = Steward(local(tmp_path / "locks"), HostRef(PREFIX), {"db_type": "mongo", "db_port": port})
+        with pytest.raises(Refused, match="has no collection of a user"):
+            keeper.backup()
+        client.shop.orders.insert_many({"n": number} for number in range(100))
+        saved = server.content()
+        first = keeper.backup().snapshot
+        assert "no member of a replica set" in keeper.approval.plans[0].notes[0]
+        words = [PROGRAMS / "mongodump", f"--port={port}", "--archive"]
+        plain = subprocess.run(words, capture_output=True, check=True).stdout
+        snapshot = save_as_0_1_0(keeper, plain)
+        client.shop.orders.delete_many({})
+
+        keeper.restore(snapshot=snapshot)
+
+        assert server.content() == saved
+        assert keeper.verify(programs=programs).result == "verified"
+        client.shop.orders.update_one({"n": 7}, {"$set": {"n": -7}})
+        client.shop.orders.create_index("n")
+        inventories = [ArchiveInventory(Changes()), ArchiveInventory(Changes())]
+        for inventory, one in zip(inventories, (first, keeper.backup().snapshot), strict=True):
+            inventory.write(keeper.repository.files[one])
+    assert sorted(differences(*(one.things() for one in inventories))) == [
+        "documents of shop.orders: not the same",
+        "index n_1 of shop.orders is not in the snapshot",
+    ]
+
+
+def test_an_archive_is_read_in_pieces_of_any_size_and_never_whole_if_it_is_cut(
+    server: Mongo, keeper: Steward
+) -> None:
+    archive = keeper.repository.files[keeper.backup().snapshot]
+    reader, writer, again = Reader(), Writer(), b""
+    for byte in archive:
+        with pytest.raises(Unproven):
+            reader.finish()
+        again += b"".join(map(writer.encode, reader.feed(bytes([byte]))))
+    reader.finish()
+    assert again == archive

@@ -38,6 +38,11 @@ class TestPostgresInAPod(LabConformance):
         assert "database shop is as before the restore" in undone.stdout
         hasteward.json("restore", *site.where, *site.part, "--yes")
 
+    def test_a_host_is_reached_from_the_pod_that_is_named(self, site: PostgresPod, hasteward: Any) -> None:
+        far = ("--pod", site.pod, "--db-host", "127.0.0.1", "-c", "far")
+        data = hasteward.json("backup", *site.where[:2], *site.where[4:], *far)["data"]
+        assert (data["path"], data["member"]) == ("db/far/pgdumpall.sql", "127.0.0.1 (from db/shop-5d4b)")
+
     @pytest.mark.usefixtures("journey")
     def test_the_server_that_is_process_1_buries_nobody_of_ours(self, site: PostgresPod) -> None:
         log = site.lab.exec(site.pod, ["cat", "/tmp/log"], b"").stdout.decode()

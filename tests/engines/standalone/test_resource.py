@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
 
-from hasteward import PODS, Known, PodRef
+from hasteward import PODS, ClusterRef, DrillOptions, EngineContext, Known, Manifest, PodRef, Refused
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.domain.errors import InvalidInput
+from hasteward.ports.context import Run
 from hasteward.ports.request import Access, Confirmation
-from hasteward.testing.kubernetes import FakeKubernetes
+from hasteward.testing.clock import VirtualClock
+from hasteward.testing.kubernetes import FakeKubernetes, Result
+from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_sql.address import Address, Tls
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.clusters import DATABASES, discover
+from hasteward_standalone.drill import drill
 from hasteward_standalone.evidence import SecretRef, StandaloneDatabaseSpec, read
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import OPTIONS, DbType
@@ -46,7 +52,7 @@ def test_an_object_stands_for_the_options_of_the_command_line() -> None:
         {"spec": {"dbType": "mariadb", "secretRef": {"name": "login", "key": "root"}, "dbUser": "keeper"}}
     )
     options = spec.options()
-    assert sorted(options) == sorted(option.name for option in OPTIONS)
+    assert sorted(options) == sorted(option.name for option in OPTIONS if not option.verbs)
     found = choice(options)
     assert (found.db_type, found.secret_name, found.secret_key, found.user) == (
         DbType.MARIADB,
@@ -132,3 +138,22 @@ def test_an_address_that_is_none_is_refused(options: dict[str, Any], message: st
     with pytest.raises(InvalidInput, match=message) as caught:
         choice({"db_type": "mariadb", **options})
     assert "secret" not in caught.value.message
+
+
+def test_a_scratch_pod_that_can_reach_the_host_is_refused() -> None:
+    def open_network(_pod: PodRef, argv: Sequence[str], _stdin: bytes) -> Result:
+        return Result("\n".join(word for word in argv if word.startswith("shop.example")).encode())
+
+    api = FakeKubernetes(program=open_network, kubelet=True)
+    pod = {"metadata": {"name": "clients", "namespace": "web"}, "status": {"phase": "Running"}}
+    api.add(PODS, pod | {"spec": {"containers": [{"name": "main", "image": "postgres:15"}]}})
+    started = datetime(2026, 1, 2, tzinfo=UTC)
+    options = {"db_type": "postgres", "pod": "clients", "db_host": "shop.example"}
+    asked = (api, VirtualClock(started), RecordingReporter(), Run("0" * 16, started), Approval())
+    manifest = Manifest(*[""] * 8, 0, (), "", "15.4", "", "", "")
+    cluster, there = ClusterRef("standalone", "web", "shop"), DrillOptions(namespace="drills")
+
+    scratch = drill(EngineContext(*asked, options=options), cluster, manifest, there)
+
+    with pytest.raises(Refused, match=r"can reach shop\.example:5432"), scratch:
+        pass

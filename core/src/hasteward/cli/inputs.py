@@ -128,9 +128,13 @@ class Inputs:
     @property
     def via(self) -> HostRef | None:
         """The host that ``--via`` leads to; None when the run goes through Kubernetes."""
-        prefix = self.settings.resolved("via").value if "via" in self.settings else None
-        if prefix is None:
+        if "via" not in self.settings:
             return None
+        prefix = self.settings.resolved("via").value
+        if prefix is None:
+            engine = self.execution.plugins.engines.get(self.settings.text("engine"))
+            local = engine and engine.info.local and engine.info.local(self.settings.options())
+            return HostRef() if local else None
         try:
             words = tuple(shlex.split(str(prefix)))
         except ValueError as error:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from hasteward.domain.manifest import Manifest
+    from hasteward.domain.option import Value
 
 
 class Capability(StrEnum):
@@ -114,7 +115,8 @@ class EngineInfo:
     `ignores` names settings of core that have no meaning for the engine (``as_superuser``): such an option is
     refused on the command line. `selections` is for backups from before the engine gave a selection: by
     format, a function that finds it in the manifest. `features` is as in `DumpLayout`, for an engine without
-    the hook `layout`.
+    the hook `layout`. `local` tells from the engine's options that a run without ``--via`` is meant for this
+    machine, and not for Kubernetes.
     """
 
     name: str
@@ -128,6 +130,7 @@ class EngineInfo:
     ignores: frozenset[str] = frozenset()
     selections: Mapping[str, Callable[[Manifest], tuple[str, ...]]] = field(default_factory=dict)
     features: frozenset[Feature] = frozenset()
+    local: Callable[[Mapping[str, Value]], bool] | None = None
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""

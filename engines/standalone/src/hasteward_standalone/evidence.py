@@ -39,6 +39,11 @@ class StandaloneDatabaseSpec(BaseModel):
     db_user: str = Field(
         default="", alias="dbUser", description="Database user; postgres or root if not given."
     )
+    auth_database: str = Field(
+        default="",
+        alias="authDatabase",
+        description="Database that holds dbUser, for mongo; admin if not given.",
+    )
     host: str = Field(
         "", description="Host of a database elsewhere; target is then a pod with its client programs."
     )
@@ -65,6 +70,7 @@ class StandaloneDatabaseSpec(BaseModel):
             "secret_key": secret.key if secret else "password",
             "secret_file": None,
             "db_user": self.db_user or None,
+            "auth_database": self.auth_database or None,
             "db_host": self.host or None,
             "db_port": self.port,
             "db_tls": self.tls.value if self.tls else None,

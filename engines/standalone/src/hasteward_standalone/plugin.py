@@ -12,7 +12,16 @@ from hasteward import (
     Unsupported,
     hookimpl,
 )
-from hasteward_standalone.resources import GROUP, LAYOUTS, OPTIONS, PLURAL, DbType, layout, saved_folders
+from hasteward_standalone.resources import (
+    GROUP,
+    LAYOUTS,
+    OPTIONS,
+    PLURAL,
+    DbType,
+    is_local,
+    layout,
+    saved_folders,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -75,6 +84,7 @@ class StandaloneEngine(EngineSpec):
                 Capability.DRILL: (Right("list", "", "pods"),),
             },
             via=True,
+            local=is_local,
             selections={LAYOUTS[DbType.FILES].format: saved_folders},
         )
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from enum import StrEnum
 
-from hasteward import DumpLayout, InvalidInput, Kind, Manifest, OptionSpec, Value
+from hasteward import DumpLayout, Feature, InvalidInput, Kind, Manifest, OptionSpec, Value
 
 #: of the custom resource that declares a database without an operator
 GROUP, PLURAL = "clinic.hasteward.prplanit.com", "standalonedatabases"
@@ -37,7 +37,9 @@ LAYOUTS = {
     DbType.POSTGRES: DumpLayout("pgdumpall.sql", "postgresql-sections-2"),
     DbType.MYSQL: DumpLayout("mysqldump.sql", "mysql-sections-1"),
     DbType.MARIADB: DumpLayout("mysqldump.sql", "mysql-sections-1"),
-    DbType.MONGO: DumpLayout("mongodump.archive", "mongo-archive-1"),
+    DbType.MONGO: DumpLayout(
+        "mongodump.archive", "mongo-archive-1", features=frozenset({Feature.FROM_CLUSTER})
+    ),
     DbType.FILES: DumpLayout("files.tar", "tar-sections-1", tree_format="restic-tree-1"),
 }
 
@@ -62,6 +64,11 @@ def _paths(options: Mapping[str, Value], name: str) -> tuple[str, ...]:
     return tuple(map(folder, given)) if isinstance(given, tuple | list) else ()
 
 
+def is_local(options: Mapping[str, Value]) -> bool:
+    """Whether the options name a host, and nothing in Kubernetes."""
+    return bool(options.get("db_host")) and not any(map(options.get, ("pod", "container", "secret_name")))
+
+
 def saved_folders(manifest: Manifest) -> tuple[str, ...]:
     """The directories in a backup."""
     streamed = tuple(folder(one.name) for one in manifest.sections if one.kind == "files")
@@ -72,12 +79,9 @@ USERS = {
     DbType.POSTGRES: "postgres",
     DbType.MYSQL: "root",
     DbType.MARIADB: "root",
-    DbType.MONGO: "",
+    DbType.MONGO: "root",
     DbType.FILES: "",
 }
-
-#: shown on every run with MongoDB
-EXPERIMENTAL = "MongoDB is experimental: never tested against a real server, only against a fake mongodump"
 
 OPTIONS = (
     OptionSpec("db_type", "What runs there.", Kind.CHOICE, choices=tuple(DbType)),
@@ -94,8 +98,11 @@ OPTIONS = (
     OptionSpec("secret_file", "File on this machine that holds the database password.", metavar="FILE"),
     OptionSpec("db_user", "Database user; postgres or root if not given.", metavar="NAME"),
     OptionSpec(
+        "auth_database", "Database that holds --db-user, for mongo; admin if not given.", metavar="NAME"
+    ),
+    OptionSpec(
         "db_host",
-        "Host or socket of the database, if it does not run where its client programs do.",
+        "Host or socket of the database; the client programs are this machine's, or those of --via or --pod.",
         metavar="HOST",
     ),
     OptionSpec("db_port", "Port of the database.", Kind.INTEGER, metavar="PORT"),

@@ -16,10 +16,10 @@ from hasteward import (
 )
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.files import measure
-from hasteward_standalone.collect.servers import mysql_server, postgresql_server
+from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
 from hasteward_standalone.collect.tar import find_tar
 from hasteward_standalone.facts import Choice, choice
-from hasteward_standalone.resources import EXPERIMENTAL, DbType
+from hasteward_standalone.resources import DbType
 
 _TROUBLES = {
     "absent": "does not exist",
@@ -53,8 +53,9 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             yield Check("database", f"{found.flavour} {found.version} answers to {wanted.user}")
             yield Check("programs", f"{where} has {found.client} and {found.dumper}")
         case DbType.MONGO:
-            yield Check("database", EXPERIMENTAL, Verdict.WARNING)
-            yield check_programs(context, where, "mongodump")
+            client = mongo_client(context, cluster, wanted, where)
+            yield Check("database", f"MongoDB {client.listing(context).version} answers in {client}")
+            yield check_programs(context, where, "mongodump", "mongorestore")
         case DbType.FILES:
             yield from _files(context, where, wanted)
 

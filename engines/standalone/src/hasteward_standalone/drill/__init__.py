@@ -10,7 +10,6 @@ from hasteward import (
     ClusterRef,
     DrillOptions,
     EngineContext,
-    InvalidInput,
     Manifest,
     PodRef,
     ScratchServer,
@@ -38,13 +37,12 @@ def drill(
 ) -> AbstractContextManager[ScratchServer | None]:
     """Start the server on this machine with ``--via`` or ``--programs``, otherwise in a pod."""
     wanted = choice(context.options)
-    kind = _KINDS.get(wanted.db_type)
-    if kind is None:
-        raise InvalidInput(
-            f"a backup of {wanted.db_type} cannot be verified, because hasteward cannot restore it",
-            hint="hasteward export -o -   (writes the archive; load it with mongorestore --archive)",
-            code="engine.unsupported",
-        )
+    if wanted.db_type is DbType.MONGO:
+        from hasteward_standalone.drill.mongo import MONGO
+
+        kind = MONGO
+    else:
+        kind = _KINDS[wanted.db_type]
     check_superuser(wanted, as_superuser=options.as_superuser)
     if options.programs or context.via is not None or manifest.tree:
         return on_this_machine(kind, context, cluster, manifest, options)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, InvalidInput
 from hasteward_sql import mysql
-from hasteward_standalone.collect import password, place
-from hasteward_standalone.collect.servers import mysql_server, postgresql_server
-from hasteward_standalone.dump import files, mongo, postgres
+from hasteward_standalone.collect import place
+from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
+from hasteward_standalone.dump import files, postgres
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
 
@@ -28,10 +28,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
                 context, cluster, where, sink, wanted.path, exclude=wanted.exclude_path, trees=options.trees
             )
         case DbType.MONGO:
-            if wanted.address:
-                raise InvalidInput("--db-host and --db-port are not for MongoDB", code="option.invalid")
-            secret = password(context, cluster, wanted)
-            return mongo.dump(context, cluster, where, sink, user=wanted.user, password=secret)
+            from hasteward_standalone.dump import mongo
+
+            return mongo.dump(context, cluster, mongo_client(context, cluster, wanted, where), sink)
         case DbType.POSTGRES:
             found = postgresql_server(context, cluster, wanted, where)
             return postgres.dump(context, cluster, found, sink)

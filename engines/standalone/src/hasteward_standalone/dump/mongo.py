@@ -1,68 +1,129 @@
-"""Backs up MongoDB with `mongodump --archive`. Experimental: never tested against a real server."""
+"""Backs up MongoDB as one archive of mongodump, without what restores keep in the server."""
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
 import re
+from collections import Counter
+from typing import Any
 
 from hasteward import (
+    Algorithm,
     ClusterRef,
-    DependencyError,
     DumpProof,
     DumpSink,
     EngineContext,
-    Place,
     Plan,
+    Refused,
     RunFailed,
-    SectionWriter,
+    Section,
     Step,
+    StepDone,
     Warned,
-    capture,
     end_orphans,
 )
-from hasteward_sql.login import login_hint
-from hasteward_standalone.resources import EXPERIMENTAL
+from hasteward_sql import SIZED
+from hasteward_standalone.collect.mongo.archive import OPLOG, Documents, Name, Piece, Prelude, Writer
+from hasteward_standalone.collect.mongo.client import Client
+from hasteward_standalone.collect.mongo.journal import Phase, is_live, is_ours, read_state, refuse_unfinished
+from hasteward_standalone.collect.mongo.oplog import Renamer, entries_of, operations
 
-#: ends every part of an archive, including the last
-END_MARKER = b"\xff\xff\xff\xff"
-#: With --quiet, mongodump does not say why it fails. Without, its progress bar would hide a stall.
-_QUIETLY = """{ said=$("$@" 2>&1 >&3); } 3>&1 && exit
-status=$?
-printf '%s\\n' "$said" | tail -n 1 >&2
-exit "$status"
-"""
-_NO_LOGIN = re.compile(r"AuthenticationFailed|Authentication failed|Unauthorized")
+#: why mongodump refuses --oplog
+_NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
+_NO_RIGHT = re.compile(r"oplog.*not authorized")
+_NO_MOMENT = "writes during the dump are in it only in part"
 
 
-def dump(
-    context: EngineContext, cluster: ClusterRef, where: Place, sink: DumpSink, *, user: str, password: str
-) -> DumpProof:
-    """Save the whole server as one archive. The password is passed as configuration on standard input."""
-    context.reporter.emit(Warned("mongo.experimental", EXPERIMENTAL))
-    version = capture(context, where, ["mongodump", "--version"])
-    if version.exit_status != 0:
-        raise DependencyError(f"there is no mongodump in {where}", code="mongo.no_client")
-    plan = Plan(
-        f"dump {cluster} with mongodump in {where}",
-        (Step("write every database into one archive"),),
-        notes=(EXPERIMENTAL,),
-    )
-    found = version.stdout.decode("utf-8", "replace").split("\n")[0]
-    if not context.approve(plan):
-        return DumpProof(str(where), found, (), planned_only=True)
-    end_orphans(context, where)
-    argv = ["sh", "-c", _QUIETLY, "sh", "mongodump", "--archive"]
-    if user:
-        argv += [f"--username={user}", "--authenticationDatabase=admin"]
-    if password:
-        argv.append("--config=/dev/stdin")
-    quoted = password.replace("\\", "\\\\").replace('"', '\\"')
-    feed = f'password: "{quoted}"' if password else ""
-    writer = SectionWriter(context, sink, version.algorithm)
+def dump(context: EngineContext, cluster: ClusterRef, client: Client, sink: DumpSink) -> DumpProof:
+    """Save the whole server; a replica set as it is at the end of the dump."""
+    listing, note = _listing(context, client)
+    record = read_state(context, client, listing).unfinished
+    if record and (record.phase is Phase.SWAPPING or record.in_place):
+        raise refuse_unfinished(record, client)
+    databases = sorted({one.name.database for one in listing.collections if is_live(one.name)})
+    if not databases:
+        raise Refused(
+            f"the server in {client} has no collection of a user: a backup of it would hide a data loss",
+            hint="check whether it is the right server, and whether its volume is mounted",
+            code="dump.empty",
+        )
+    steps = tuple(Step(f"dump database {name}") for name in databases)
+    title = f"dump {cluster} from MongoDB {listing.version} in {client}"
+    if not context.approve(Plan(title, steps, notes=(note,))):
+        return DumpProof(str(client), listing.version, (), planned_only=True)
+    end_orphans(context, client.place)
+    return write(context, client, sink, listing)
+
+
+def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
+    """What can be dumped, and how consistent that is."""
     try:
-        writer.stream("archive", "", where, argv, end_marker=END_MARKER, feed=feed)
+        return client.listing(context, "--oplog"), "with the oplog: all databases are of one moment"
     except RunFailed as error:
-        if _NO_LOGIN.search(error.message):
-            hint = login_hint(where, given=bool(password))
-            raise RunFailed(error.message, hint=hint, code=error.code) from error
-        raise
-    return DumpProof(str(where), found, writer.sections)
+        if _NO_REPLICA_SET.search(error.message):
+            return client.listing(context), f"the server is no member of a replica set: {_NO_MOMENT}"
+        if not _NO_RIGHT.search(error.message):
+            raise
+    text = f"{client.user} lacks the role backup: only what it may read is dumped, and {_NO_MOMENT}"
+    context.reporter.emit(Warned("dump.oplog", text))
+    return client.listing(context), text
+
+
+def write(context: EngineContext, client: Client, sink: DumpSink, listing: Prelude) -> DumpProof:
+    """Write the archive as the only section."""
+    writer, digest, contents = Writer(), hashlib.sha256(), _Contents()
+    renamer = Renamer(_unless_ours, lambda operation: _unless_ours(operation.name))
+    filtered = any(is_ours(one.name) for one in listing.collections)
+
+    def take(found: Piece) -> None:
+        for piece in renamer.rename(found) if filtered else (found,):
+            contents.note(piece)
+            data = writer.encode(piece)
+            digest.update(data)
+            sink.write(data)
+
+    # collections that are not interleaved give the same bytes each time, which the repository stores once
+    options = ["--numParallelCollections=1", *(["--oplog"] if listing.has_oplog else [])]
+    with contextlib.closing(renamer):
+        client.dump(context, take, *options)
+    context.reporter.emit(StepDone("dump", f"archive: {sink.position} bytes, digest compared"))
+    section = Section("archive", "", 0, sink.position, Algorithm.SHA256, digest.hexdigest())
+    return DumpProof(str(client), listing.version, (section,), contents.catalog())
+
+
+def _unless_ours(name: Name) -> Name | None:
+    return None if is_ours(name) else name
+
+
+class _Contents:
+    """The bytes of each collection, with those that were created during the dump."""
+
+    def __init__(self) -> None:
+        self._sizes: Counter[Name] = Counter()
+
+    def note(self, piece: Piece) -> None:
+        if isinstance(piece, Prelude):
+            self._sizes.update({one.name: 0 for one in piece.collections})
+        elif isinstance(piece, Documents) and piece.name != OPLOG:
+            self._sizes[piece.name] += sum(map(len, piece.each))
+        elif isinstance(piece, Documents):
+            for operation in operations(entries_of(piece)):
+                if operation.verb == "create":
+                    self._sizes[operation.name] += 0
+                elif operation.verb == "renameCollection":  # newer tools refuse this themselves
+                    raise RunFailed(
+                        f"{operation.name.collection} was renamed during the dump",
+                        hint="run the same command again",
+                        code="dump.failed",
+                    )
+
+    def catalog(self) -> dict[str, Any]:
+        databases: dict[str, Any] = {}
+        for rank, (name, size) in enumerate(self._sizes.most_common()):
+            if is_live(name):
+                entry = databases.setdefault(name.database, {"bytes": 0, "sizes": {}})
+                entry["bytes"] += size
+                if rank < SIZED:
+                    entry["sizes"][name.collection] = size
+        return {"databases": databases}

@@ -32,6 +32,7 @@ class Choice(BaseModel):
     secret_key: str = "password"  # noqa: S105 - the name of a key
     secret_file: str = ""
     db_user: str = ""
+    auth_database: str = ""
     db_host: str = ""
     db_port: int | None = None
     db_tls: Tls | None = None
@@ -50,6 +51,8 @@ class Choice(BaseModel):
     def _fits(self) -> Self:
         if self.secret_name and self.secret_file:
             raise ValueError("--secret-name and --secret-file exclude each other")
+        if self.auth_database and self.db_type is not DbType.MONGO:
+            raise ValueError("--auth-database is for --db-type mongo")
         self._check_address()
         if self.db_type is DbType.FILES:
             self._check_paths()

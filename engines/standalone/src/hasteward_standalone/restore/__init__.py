@@ -5,17 +5,15 @@ from __future__ import annotations
 from hasteward import (
     ClusterRef,
     EngineContext,
-    InvalidInput,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
-    Warned,
 )
 from hasteward_sql import mysql
 from hasteward_standalone.collect import place
-from hasteward_standalone.collect.servers import mysql_server, postgresql_server
+from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
 from hasteward_standalone.facts import check_superuser, choice
-from hasteward_standalone.resources import EXPERIMENTAL, DbType
+from hasteward_standalone.resources import DbType
 from hasteward_standalone.restore import files, postgres
 
 
@@ -24,13 +22,6 @@ def restore(
 ) -> RestoreOutcome:
     """Find the container, log in, restore beside the live data, and swap."""
     wanted = choice(context.options)
-    if wanted.db_type is DbType.MONGO:
-        context.reporter.emit(Warned("mongo.experimental", EXPERIMENTAL))
-        raise InvalidInput(
-            "hasteward cannot restore MongoDB: this was never tested on a real server",
-            hint="hasteward export -o -   (writes the archive; load it with mongorestore --archive)",
-            code="engine.unsupported",
-        )
     check_superuser(wanted, as_superuser=options.as_superuser)
     where = place(context, cluster, wanted)
     match wanted.db_type:
@@ -45,6 +36,12 @@ def restore(
                 into=wanted.targets,
                 include=wanted.include_path,
                 exclude=wanted.exclude_path,
+            )
+        case DbType.MONGO:
+            from hasteward_standalone.restore import mongo
+
+            return mongo.restore(
+                context, cluster, mongo_client(context, cluster, wanted, where), source, options
             )
         case DbType.POSTGRES:
             found = postgresql_server(context, cluster, wanted, where)

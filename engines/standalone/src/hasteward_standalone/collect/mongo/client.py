@@ -1,0 +1,200 @@
+"""Runs mongodump and mongorestore. The password is in a configuration that they read from a pipe.
+
+They are also all that is needed to administer the server: the prelude of a dump lists its collections, and
+an oplog of ours carries commands.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import posixpath
+import re
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from hasteward import (
+    Algorithm,
+    DependencyError,
+    EngineContext,
+    Place,
+    RunFailed,
+    capture,
+    download,
+    upload,
+)
+from hasteward_sql.address import Address, Tls
+from hasteward_sql.login import connection_hint
+from hasteward_standalone.collect.mongo.archive import OPLOG, Collection, Name, Piece, Prelude, Reader, Writer
+from hasteward_standalone.collect.mongo.oplog import as_pieces
+
+PORT = 27017
+#: With --quiet, the tools do not say why they fail. Without, their progress bars would hide a stall.
+_DUMP = r"""trap : TERM
+{ said=$(trap : TERM; mongodump --archive --config=/dev/stdin "$@" 2>&1 >&3); } 3>&1 && exit
+status=$?
+printf '%s\n' "$said" | tail -n 5 >&2
+exit "$status"
+"""
+#: Arguments: seconds, the options of mongorestore alone, those of the connection. An index is built in
+#: silence, so a line is printed whenever the server answers another client; one that hangs is still a stall.
+_LOAD = r"""trap : TERM
+t=$1 o=$2 f=$(cat <&7); shift 2
+command -v mongorestore >/dev/null || { echo "mongorestore is not installed" >&2; exit 127; }
+{
+  trap 'kill "$!"; wait; exit' TERM
+  while :; do
+    sleep "$t" &
+    wait "$!"
+    printf '%s\n' "$f" | mongodump --archive --config=/dev/stdin "$@" -d admin -c system.version &
+    wait "$!" && echo >&3
+  done
+} 3>&2 >/dev/null 2>&1 </dev/null &
+k=$!
+exec 9<&0
+said=$(trap : TERM; printf '%s\n' "$f" | mongorestore --archive --config=/dev/fd/7 "$@" $o 7<&0 <&9 2>&1)
+status=$?
+kill "$k"
+wait "$k"
+[ "$status" = 0 ] || printf '%s\n' "$said" | tail -n 5 >&2
+exit "$status"
+"""
+#: heartbeats per stall timeout
+_HEARTBEATS = 4
+_FAILED = re.compile(r"(?<=exited with 1: ).*\tFailed: ([^\n]*).*", re.DOTALL)
+_HINTS = {
+    "not authorized": "a backup needs the role backup; a restore needs the role restore too",
+    "NotWritablePrimary|NotPrimary|not primary": "restore into the primary: --db-host HOST",
+    "no such (command|cmd)": "a restore needs the command applyOps, which a sharded cluster does not have",
+    "renames occur|oplog overflow": "run it again: a rename, or too small an oplog, leaves no single moment",
+}
+
+
+class _Listed(Exception):
+    """Ends a dump after its prelude."""
+
+    def __init__(self, prelude: Prelude) -> None:
+        self.prelude = prelude
+
+
+@dataclass(frozen=True, slots=True)
+class Client:
+    """The tools in `place`, and how they log in. Without a `user` they do not."""
+
+    place: Place
+    algorithm: Algorithm
+    address: Address
+    user: str = ""
+    password: str = field(default="", repr=False)
+    auth_database: str = ""
+
+    def __str__(self) -> str:
+        return self.address.seen_from(self.place)
+
+    def listing(self, context: EngineContext, *options: str) -> Prelude:
+        """What a dump with these options would hold."""
+
+        def stop(piece: Piece) -> None:
+            assert isinstance(piece, Prelude)  # noqa: S101  it is the first; for the type checker
+            raise _Listed(piece)
+
+        try:
+            self.dump(context, stop, *options)
+        except _Listed as listed:
+            return listed.prelude
+        raise AssertionError  # an archive without a prelude is Unproven
+
+    def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:
+        """Pass the pieces of a dump to `take`. They are proven when this returns."""
+        reader = Reader()
+
+        def write(data: bytes | memoryview) -> None:
+            for piece in reader.feed(data):
+                take(piece)
+
+        argv = [*self._script(_DUMP), *self._options(), *options]
+        with self._explained():
+            feed = self._configuration(context)
+            download(context, self.place, argv, write, what="mongodump", algorithm=self.algorithm, feed=feed)
+        reader.finish()
+
+    def load(self, context: EngineContext, pieces: Iterable[Piece], *, what: str, oplog: bool) -> None:
+        """Restore an archive. Documents that are older than their collection's validator are loaded too."""
+        pause = max(1, int(context.tuning.stall_seconds / _HEARTBEATS))
+        own = "--bypassDocumentValidation" + (" --oplogReplay" if oplog else "")
+        argv = [*self._script(_LOAD), str(pause), own, *self._options()]
+        chunks, feed = map(Writer().encode, pieces), self._configuration(context)
+        with self._explained():
+            upload(context, self.place, argv, chunks, what=what, algorithm=self.algorithm, feed=feed)
+
+    def apply(
+        self, context: EngineContext, server: Prelude, entries: Sequence[Mapping[str, Any]], *, what: str
+    ) -> None:
+        """Apply oplog entries one by one. To rename or drop what does not exist is no error."""
+        context.check_lease()
+        prelude = Prelude(server.header, (Collection(OPLOG, {"metadata": "", "size": 0}),))
+        self.load(context, [prelude, *as_pieces(entries)], what=what, oplog=True)
+
+    def _script(self, script: str) -> list[str]:
+        """The tools turn the path of a socket into lower case, so they start in its folder."""
+        folder = posixpath.dirname(self.address.host) if self.address.socket else ""
+        return ["sh", "-c", f"cd {shlex.quote(folder)} || exit\n{script}" if folder else script, "sh"]
+
+    def _options(self) -> list[str]:
+        login = [f"--username={self.user}", f"--authenticationDatabase={self.auth_database or 'admin'}"]
+        return ["--serverSelectionTimeout=10", *(login if self.user else [])]
+
+    def _configuration(self, context: EngineContext) -> str:
+        address, query = self.address, {"appName": f"hasteward-{context.run.id}"}
+        if address.tls is Tls.REQUIRE:
+            query |= {"tls": "true", "tlsInsecure": "true"}
+        elif address.tls is Tls.VERIFY:
+            query |= {"tls": "true", **({"tlsCAFile": address.ca} if address.ca else {})}
+        host = _in_uri(posixpath.basename(address.host)) if address.socket else address.text or "localhost"
+        options = "&".join(f"{name}={_in_uri(value)}" for name, value in query.items())
+        values = {"uri": f"mongodb://{host}/?{options}", "password": self.password}
+        return "".join(f'{name}: "{_escaped(value)}"\n' for name, value in values.items() if value)
+
+    @contextlib.contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except RunFailed as error:
+            said = _FAILED.sub(r"\1", error.message)
+            hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, said))
+            hint = connection_hint(said, self.place, given=bool(self.password)) or next(hints, error.hint)
+            if "--db-user" in hint:
+                hint += ", and --auth-database NAME the database of that user"
+            raise RunFailed(said, hint=hint, code=error.code) from error
+
+
+def _in_uri(text: str) -> str:
+    return re.sub(rb"[^\w./-]", lambda found: b"%%%02X" % found[0][0], text.encode()).decode()
+
+
+def _escaped(text: str) -> str:
+    """For double quotes in YAML."""
+    return re.sub(r"[^\w]", lambda found: f"\\U{ord(found[0]):08x}", text, flags=re.ASCII)
+
+
+def command(database: str, **body: Any) -> Mapping[str, Any]:
+    """The oplog entry of a command; its name is the first key."""
+    return {"op": "c", "ns": f"{database}.$cmd", "o": body}
+
+
+def drop(name: Name) -> Mapping[str, Any]:
+    """The oplog entry that drops a collection or a view."""
+    return command(name.database, drop=name.collection)
+
+
+def find_tools(context: EngineContext, place: Place) -> Algorithm:
+    """The digest that streams from `place` use. Raises DependencyError if it has no mongodump."""
+    answer = capture(context, place, ["sh", "-c", "command -v mongodump"])
+    if answer.exit_status != 0:
+        raise DependencyError(
+            f"there is no mongodump in {place}",
+            hint="install the MongoDB Database Tools there",
+            code="mongo.no_client",
+        )
+    return answer.algorithm
