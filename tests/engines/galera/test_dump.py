@@ -1,4 +1,4 @@
-"""Which member is dumped, what happens if it leaves, and the error for a MariaDB without Galera."""
+"""Which member is dumped, and what happens if it leaves."""
 
 from __future__ import annotations
 
@@ -6,14 +6,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 import pytest
-from galera_kit import CLUSTER, ENGINE, ZERO, Server, Stage, World
+from galera_kit import CLUSTER, ENGINE, ZERO, Server, World
 from galera_sql import Database
 
-from hasteward import InvalidInput, Known, PodRef, Refused, RunFailed, SourceLost, testing
+from hasteward import PodRef, Refused, RunFailed, SourceLost, testing
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
 from hasteward.testing import Result
 from hasteward.testing.reporter import RecordingReporter
-from hasteward_galera.plugin import plugin
 
 LOST = b"mariadb-dump: Couldn't execute 'SELECT " + b"a, " * 500 + b"': Lost connection (2013)"
 
@@ -109,22 +108,3 @@ def test_two_components_under_the_zero_uuid_need_a_choice() -> None:
         site.backup()
 
     assert site.backup(2).member == "db-2"
-
-
-@pytest.mark.parametrize(("spec", "name"), [({}, "db"), ({"replication": {"enabled": True}}, "db-1")])
-def test_a_mariadb_without_galera_is_listed_with_the_command_that_backs_it_up(
-    spec: dict[str, object], name: str
-) -> None:
-    stage = Stage(World(galera={"enabled": False}, spec=spec, primary="db-1"))
-    command = (
-        f"hasteward backup -e standalone -n db -c {name} --db-type mariadb --container mariadb"
-        " --secret-name db-root --secret-key password"
-    )
-
-    found = plugin.discover(stage.context(), "")
-
-    assert isinstance(found, Known)
-    assert [(one.foreign, one.problem.partition(": ")[2]) for one in found.value] == [(True, command)]
-    with pytest.raises(InvalidInput, match="is not a Galera cluster") as caught:
-        stage.triage()
-    assert caught.value.hint == command

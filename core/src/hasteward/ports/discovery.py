@@ -34,16 +34,16 @@ class FoundCluster:
 
     `declared_by` is None if no object declares it. `options` are values for the engine's own options that
     follow from the object; every run on the cluster uses them. `problem` is the reason why hasteward cannot
-    work on it, "" if it can. `foreign` is set if that is no fault: the object is of the engine's kind, but
-    another engine backs its database up, and `problem` says how. `paused` is set if its servers were
-    stopped on purpose; the operator then treats it as suspended.
+    work on it, "" if it can. `untriaged` is the reason why the engine backs up this cluster, but does not
+    triage or repair it like its others. `paused` is set if its servers were stopped on purpose; the operator
+    then treats it as suspended.
     """
 
     cluster: ClusterRef
     declared_by: ClusterObject | None = None
     options: Mapping[str, Value] = field(default_factory=dict)
     problem: str = ""
-    foreign: bool = False
+    untriaged: str = ""
     paused: bool = False
 
     @classmethod

@@ -89,6 +89,16 @@ class OperatorState:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplicationFacts:
+    """A server without Galera. `position` has the number and the server id of its last transaction in each
+    GTID domain. `source` is the host that it replicates from, "" if it is no replica.
+    """
+
+    position: Mapping[int, tuple[int, int]]
+    source: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class ClusterFacts:
     """The MariaDB object.
 
@@ -99,6 +109,7 @@ class ClusterFacts:
     `bootstrap_seconds` is how long ago the operator's recovery chose `bootstrap_pod`.
     `creating` is set until the cluster was complete once, `updating` while the operator replaces its pods.
     `switches` is not set if the operator ignores the choice of a primary.
+    Without `galera` it is a single server, or has asynchronous `replication`.
     """
 
     replicas: int
@@ -122,6 +133,8 @@ class ClusterFacts:
     creating: bool = False
     updating: bool = False
     switches: bool = True
+    galera: bool = True
+    replication: bool = False
 
     @property
     def latched(self) -> bool:

@@ -89,7 +89,7 @@ class GaleraEngine(EngineSpec):
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """Every MariaDB object that is a Galera cluster."""
+        """Every MariaDB object."""
         from hasteward_galera.collect.clusters import discover
 
         return discover(context, namespace)

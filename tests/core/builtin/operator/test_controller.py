@@ -26,7 +26,8 @@ from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
 from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy
+from hasteward.builtin.policies.promises import policy_in_effect
+from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, Mode, PolicySpec
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.reading import Known
@@ -36,10 +37,10 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, EVENTS, LEASES
 from hasteward.ports.request import Confirmation
 from hasteward.testing.clock import VirtualClock
-from hasteward.testing.entry import FakeEntryPoint
+from hasteward.testing.entry import FakeEntryPoint, load_engine
 from hasteward.testing.reporter import RecordingReporter
 from hasteward.testing.toy import ToyWorld
-from hasteward.testing.toy.engine import BOXES
+from hasteward.testing.toy.engine import BOXES, ToyEngine
 from hasteward.testing.toy.world import CLUSTER
 
 START = datetime(2026, 3, 1, 12, tzinfo=UTC)
@@ -387,6 +388,22 @@ def test_without_the_capability_triage_there_are_no_triages() -> None:
 
     assert "last-triage" not in stage.annotations
     assert stage.events == ["BackupSucceeded"]
+
+
+def test_a_cluster_that_its_engine_does_not_triage_is_only_backed_up() -> None:
+    annotations = {f"{PREFIX}policy": "default"}
+    found = FoundCluster.of(
+        "toy", BOXES, {"metadata": {"namespace": "db", "name": "box", "annotations": annotations}}
+    )
+    spec = PolicySpec("0 2 * * *", "* * * * *", mode=Mode.REPAIR, repositories=("near",))
+
+    policy = policy_in_effect(
+        load_engine(ToyEngine()), replace(found, untriaged="no members"), {"default": spec}
+    )
+
+    assert policy is not None
+    assert policy.backup is not None
+    assert (policy.triage, policy.mode, policy.problems) == (None, Mode.TRIAGE, ())
 
 
 def test_frequent_backups_do_not_keep_a_member_from_being_repaired() -> None:

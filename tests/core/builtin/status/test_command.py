@@ -151,6 +151,17 @@ def test_clusters_that_cannot_be_triaged_are_listed_with_the_reason(cli: Any) ->
     ]
 
 
+def test_a_cluster_that_its_engine_only_backs_up_is_no_fault(cli: Any) -> None:
+    cli.toy.clusters = clusters("db/box", untriaged="it has no members")
+
+    done = cli("get", "status", "-o", "json")
+
+    assert done.code == 0
+    assert [(one["state"], one["reason"]) for one in done.data["clusters"]] == [
+        ("untriaged", "it has no members")
+    ]
+
+
 def test_several_are_triaged_at_a_time_and_no_more_than_that(cli: Any) -> None:
     cli.toy.clusters = clusters(*(f"db/box-{number}" for number in range(9)))
     lock, now, most = threading.Lock(), [], []

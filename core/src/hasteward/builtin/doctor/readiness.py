@@ -34,8 +34,7 @@ def check_engines(
     if only and not (found := [one for one in found if one[1].cluster.name == only]):
         text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
         yield None, Check("cluster", text, Verdict.PROBLEM, "hasteward get status -A")
-    own = [one for one in found if not one[1].foreign]
-    idle = {one.info.name for one in finding} - {one.info.name for one, _ in (*own, *unread)}
+    idle = {one.info.name for one in finding} - {one.info.name for one, _ in (*found, *unread)}
     for engine in engines:
         if _offers(engine, Capability.DUMP):
             needed = engine.info.name not in idle
@@ -104,7 +103,7 @@ def _verbs(info: EngineInfo) -> dict[str, tuple[Capability, ...]]:
 
 def _ask(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> Sequence[Check]:
     if found.problem:
-        return (Check("cluster", found.problem, Verdict.SKIPPED if found.foreign else Verdict.PROBLEM),)
+        return (Check("cluster", found.problem, Verdict.PROBLEM),)
     return check_cluster(run, search.request(engine, found))
 
 

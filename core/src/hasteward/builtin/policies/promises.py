@@ -56,7 +56,7 @@ def policy_in_effect(
     annotations = found.declared_by.annotations if found.declared_by else {}
     policy = cluster_policy(specs, annotations, str(found.cluster))
     if policy is not None:
-        policy = _invalid(policy, found.problem) if found.problem else _supported(policy, engine)
+        policy = _invalid(policy, found.problem) if found.problem else _supported(policy, engine, found)
     elif annotations.get(f"{PREFIX}managed", str(was_managed).lower()) == "true":
         policy = lost_policy(annotations)
     return replace(policy, suspended=True) if policy and found.paused else policy
@@ -68,9 +68,11 @@ def _invalid(policy: ClusterPolicy, problem: str) -> ClusterPolicy:
     return replace(policy, mode=mode, triage=None, verify=None, problems=(*policy.problems, problem))
 
 
-def _supported(policy: ClusterPolicy, engine: Engine) -> ClusterPolicy:
-    """The part of a policy that the engine supports."""
+def _supported(policy: ClusterPolicy, engine: Engine, found: FoundCluster) -> ClusterPolicy:
+    """The part of a policy that the engine supports for this cluster."""
     triage, drill, heal = map(engine.info.capability, (Capability.TRIAGE, Capability.DRILL, Capability.HEAL))
+    if found.untriaged:
+        triage = heal = Unsupported(found.untriaged)
     if isinstance(triage, Unsupported):
         policy = replace(policy, triage=None)
     if isinstance(drill, Unsupported):

@@ -144,7 +144,9 @@ class StatusRequest:
 def _look(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
     about = ClusterData.of(found.cluster)
     if found.problem:
-        return ClusterStatusData(about, State.UNTRIAGED if found.foreign else State.UNREAD, found.problem)
+        return ClusterStatusData(about, State.UNREAD, found.problem)
+    if found.untriaged:
+        return ClusterStatusData(about, State.UNTRIAGED, found.untriaged)
     try:
         spec = engine.require(Capability.TRIAGE)
     except InvalidInput as error:

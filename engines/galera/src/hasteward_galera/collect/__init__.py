@@ -43,7 +43,7 @@ from hasteward_galera.analyse.components import (
 )
 from hasteward_galera.analyse.outage import fails_in_jobs
 from hasteward_galera.collect.causes import with_logs, with_space
-from hasteward_galera.collect.clusters import without_galera
+from hasteward_galera.collect.clusters import WITHOUT_GALERA
 from hasteward_galera.collect.deep import deepen
 from hasteward_galera.collect.login import password
 from hasteward_galera.evidence import (
@@ -60,7 +60,6 @@ from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.galera import parse_server, parse_volume
 from hasteward_galera.facts.objects import (
     hints,
-    is_galera,
     mapping,
     name_of,
     parse_claim,
@@ -154,6 +153,12 @@ def _was_restarting(member: MemberEvidence) -> bool:
 
 def _collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
     facts = read_cluster(context, cluster)
+    if not facts.galera:
+        raise InvalidInput(
+            f"MariaDB {cluster.namespace}/{cluster.name}: {WITHOUT_GALERA}",
+            hint=f"kubectl get mariadb {cluster.name} -n {cluster.namespace}",
+            code="cluster.not_understood",
+        )
     stateful_set = attempt(
         f"StatefulSet {cluster.name}",
         lambda: parse_set(context.kubernetes.get(STATEFUL_SETS, cluster.namespace, cluster.name)),
@@ -198,8 +203,6 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
             hint=f"existing: {ours}" if ours else f"kubectl get mariadbs -n {cluster.namespace}",
             code="cluster.not_found",
         ) from error
-    if not is_galera(body):
-        raise without_galera(body)
     try:
         return parse_cluster(body, context.clock.now())
     except (KeyError, ValueError, TypeError, AttributeError) as error:

@@ -12,28 +12,35 @@ from hasteward import (
     check_programs,
     why_not,
 )
-from hasteward_galera.collect import collect
+from hasteward_galera.analyse.replication import named_primary
+from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import password
 from hasteward_galera.diagnose.checks import operator, volumes
-from hasteward_galera.evidence import Evidence
+from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.resources import pod_of
+
+_PROGRAMS = ("mariadb|mysql", "mariadb-dump|mysqldump")
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
     """From the evidence of triage, root's Secret, and the programs in one container."""
+    facts = read_cluster(context, cluster)
+    login = _login(cluster, facts, password(context, cluster, facts))
+    if not facts.galera:
+        return login, check_programs(context, pod_of(cluster, named_primary(cluster, facts)), *_PROGRAMS)
     evidence = collect(context, cluster)
     return (
         operator(cluster, evidence),
         volumes(cluster, evidence),
-        _login(cluster, evidence, password(context, cluster, evidence.cluster)),
+        login,
         _programs(context, cluster, evidence),
     )
 
 
-def _login(cluster: ClusterRef, evidence: Evidence, found: Reading[str]) -> Check:
+def _login(cluster: ClusterRef, facts: ClusterFacts, found: Reading[str]) -> Check:
     if isinstance(found, Known):
         return Check("login", f"root's password is readable ({found.source})")
-    secret = evidence.cluster.secret[0]
+    secret = facts.secret[0]
     remedy = f"kubectl auth can-i get secret/{secret} -n {cluster.namespace}"
     return Check("login", f"root's password cannot be read: {why_not(found)}", Verdict.PROBLEM, remedy)
 
@@ -42,4 +49,4 @@ def _programs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -
     running = [one.name for one in evidence.members if isinstance(one.pod, Known) and one.pod.value.alive]
     if not running:
         return Check("programs", "no server runs, so no container was checked", Verdict.SKIPPED)
-    return check_programs(context, pod_of(cluster, running[0]), "mariadb|mysql", "mariadb-dump|mysqldump")
+    return check_programs(context, pod_of(cluster, running[0]), *_PROGRAMS)

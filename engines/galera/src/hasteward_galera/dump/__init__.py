@@ -23,10 +23,11 @@ from hasteward import (
     why_not,
 )
 from hasteward_galera.analyse import analyse
-from hasteward_galera.collect import collect, read_server
+from hasteward_galera.collect import collect, read_cluster, read_server
 from hasteward_galera.collect.login import require_password
+from hasteward_galera.collect.replication import on_member, on_primary
 from hasteward_galera.dump.choose import Chosen, choose_member
-from hasteward_galera.evidence import ServerFacts
+from hasteward_galera.evidence import ClusterFacts, ServerFacts
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
 
@@ -36,6 +37,8 @@ _NOT_READY = "WSREP has not yet prepared node"
 
 def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions) -> DumpProof:
     """Show the plan, dump, and verify that the member stayed in one component."""
+    if not (facts := read_cluster(context, cluster)).galera:
+        return _without_galera(context, cluster, facts, sink, options)
     evidence = collect(context, cluster)
     chosen = choose_member(cluster, evidence, analyse(evidence), options.instance)
     root_password = require_password(context, cluster, evidence.cluster)
@@ -61,6 +64,20 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     before, after = chosen.server, _after(context, cluster, chosen, root_password)
     positions = {"uuid": before.uuid, "first": before.seqno, "last": after.seqno}
     return replace(proof, catalog=proof.catalog | {"wsrep": positions})
+
+
+def _without_galera(
+    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, sink: DumpSink, options: DumpOptions
+) -> DumpProof:
+    """Dump the primary. A replica may be behind, and shows every event as disabled."""
+    if options.instance is None:
+        context, server = on_primary(context, cluster, facts)
+    else:
+        server = on_member(context, cluster, facts, options.instance)
+    proof = mysql.dump(context, cluster, server, sink)
+    if not proof.planned_only:
+        context.check_lease()
+    return replace(proof, member=proof.member.rpartition("/")[2])
 
 
 def _after(context: EngineContext, cluster: ClusterRef, chosen: Chosen, root_password: str) -> ServerFacts:

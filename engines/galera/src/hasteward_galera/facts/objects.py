@@ -43,11 +43,9 @@ def is_galera(body: Mapping[str, Any]) -> bool:
 
 
 def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> ClusterFacts:
-    """The facts of a MariaDB at the time `now`. Raises ValueError if it is not a Galera cluster."""
+    """The facts of a MariaDB at the time `now`."""
     spec, status = mapping(body["spec"]), mapping(body.get("status"))
     galera = mapping(spec.get("galera"))
-    if not is_galera(body):
-        raise ValueError("spec.galera.enabled is not set, so it is not a Galera cluster")
     recovery, done = mapping(galera.get("recovery")), mapping(status.get("galeraRecovery"))
     secret = mapping(spec.get("rootPasswordSecretKeyRef"))
     name = str(secret.get("name") or f"{name_of(body)}-root")
@@ -83,6 +81,8 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         creating=not {"GaleraConfigured", "GaleraReady"} & set(conditions),
         updating=_is_updating(spec, conditions),
         switches=_switches(spec, conditions),
+        galera=is_galera(body),
+        replication=bool(mapping(spec.get("replication")).get("enabled")),
     )
 
 

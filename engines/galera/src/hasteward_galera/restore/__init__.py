@@ -22,8 +22,9 @@ from hasteward import (
     noted,
 )
 from hasteward_galera.analyse import analyse
-from hasteward_galera.collect import collect, read_servers
+from hasteward_galera.collect import collect, read_cluster, read_servers
 from hasteward_galera.collect.login import require_password
+from hasteward_galera.collect.replication import on_primary
 from hasteward_galera.facts.formatting import counted, listed
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.gates import Target, check_space, find_target
@@ -39,6 +40,9 @@ def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
     """Check, show the plan, load, compare on all members, swap, and verify that they are still Synced."""
+    if not (facts := read_cluster(context, cluster)).galera:
+        context, primary = on_primary(context, cluster, facts)
+        return mysql.restore(context, cluster, primary, source, options)
     evidence = collect(context, cluster)
     target = find_target(cluster, evidence, analyse(evidence), options)
     check_space(cluster, evidence, target, source.manifest, options)

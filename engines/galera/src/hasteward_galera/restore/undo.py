@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, EngineContext, PutBack, RestoreOptions
 from hasteward_galera.analyse import analyse
-from hasteward_galera.collect import collect
+from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import require_password
+from hasteward_galera.collect.replication import on_primary
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.gates import find_target
 from hasteward_sql import mysql
@@ -13,6 +14,9 @@ from hasteward_sql import mysql
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
     """Run the same checks of the cluster as for a restore, then swap back."""
+    if not (facts := read_cluster(context, cluster)).galera:
+        context, primary = on_primary(context, cluster, facts)
+        return mysql.undo_restore(context, cluster, primary, run)
     evidence = collect(context, cluster)
     target = find_target(cluster, evidence, analyse(evidence), RestoreOptions())
     root_password = require_password(context, cluster, evidence.cluster)

@@ -1,0 +1,195 @@
+"""A MariaDB without Galera: which server is its primary, and a round trip on a real primary and replica."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+from galera_kit import CLUSTER, Stage, World
+
+from hasteward import Known, Refused, Unread
+from hasteward_galera.analyse.replication import confirm_primary, named_primary
+from hasteward_galera.facts.objects import parse_cluster
+from hasteward_galera.facts.replication import parse_replication
+from hasteward_galera.plugin import plugin
+from hasteward_lab.conformance import Hasteward, cheap_repository
+from hasteward_lab.kubelet.servers import COMMANDS
+from hasteward_lab.lab import Lab, LabError
+
+REPLICATION = {"replicas": 2, "replication": {"enabled": True}}
+SWITCHING = {"type": "PrimarySwitched", "status": "False"}
+FOLLOWS = "\nWaiting for master to send event\tdb-1.db-internal\trepl\t3306"
+
+
+def named(spec: dict[str, Any], **status: Any) -> str:
+    return named_primary(CLUSTER, parse_cluster({"metadata": {"name": "db"}, "spec": spec, "status": status}))
+
+
+def confirmed(other: str | None, primary: str | None) -> tuple[str, ...]:
+    answers = {"db-0": other, "db-1": primary}
+    servers = {
+        name: Unread("it is down") if text is None else Known(parse_replication(f"at {text}"), name)
+        for name, text in answers.items()
+    }
+    return confirm_primary(CLUSTER, "db-1", servers)[1:]
+
+
+def test_it_is_found_but_not_triaged() -> None:
+    found = plugin.discover(Stage(World(galera={"enabled": False})).context(), "")
+
+    assert isinstance(found, Known)
+    assert [(one.problem, bool(one.untriaged)) for one in found.value] == [("", True)]
+
+
+def test_the_operator_names_the_primary_unless_there_is_one_server() -> None:
+    assert (named({}), named(REPLICATION, currentPrimary="db-1")) == ("db-0", "db-1")
+
+
+@pytest.mark.parametrize(
+    ("status", "said"),
+    [({}, "has not named"), ({"currentPrimary": "db-0", "conditions": [SWITCHING]}, "is replacing")],
+)
+def test_no_primary_is_guessed(status: dict[str, Any], said: str) -> None:
+    with pytest.raises(Refused, match=said):
+        named(REPLICATION, **status)
+
+
+@pytest.mark.parametrize(
+    ("other", "notes"),
+    [
+        ("0-11-7" + FOLLOWS, ()),
+        # a write of its own does not make a replica the primary
+        ("0-10-99" + FOLLOWS, ()),
+        (None, ("db-0 does not answer",)),
+        ("", ("db-0 does not replicate from it",)),
+        ("0-10-8", ("db-0 does not replicate from it",)),
+        ("0-11-9", ("db-0 does not replicate from it",)),
+    ],
+)
+def test_other_servers_are_no_obstacle_unless_they_have_taken_over(
+    other: str | None, notes: tuple[str, ...]
+) -> None:
+    assert confirmed(other, "0-11-9") == notes
+
+
+@pytest.mark.parametrize(
+    ("other", "primary", "said"),
+    [
+        ("0-10-10", "0-11-9", "db-0 is no replica either"),
+        ("0-10-9", "0-11-9", "db-0 is no replica either"),
+        ("0-11-9,1-10-1", "0-11-9", "db-0 is no replica either"),
+        ("0-10-9", "0-10-9" + FOLLOWS, "it replicates from db-1.db-internal"),
+        ("0-10-9", None, "does not answer: it is down"),
+    ],
+)
+def test_a_status_that_the_servers_contradict_is_refused(other: str, primary: str | None, said: str) -> None:
+    with pytest.raises(Refused, match=said):
+        confirmed(other, primary)
+
+
+MARIADBS = "/apis/k8s.mariadb.com/v1alpha1/namespaces/db/mariadbs"
+SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+DEFINITION = {
+    "metadata": {"name": "mariadbs.k8s.mariadb.com"},
+    "spec": {
+        "group": "k8s.mariadb.com",
+        "names": {"plural": "mariadbs", "singular": "mariadb", "kind": "MariaDB", "listKind": "MariaDBList"},
+        "scope": "Namespaced",
+        "versions": [{"name": "v1alpha1", "served": True, "storage": True, "schema": SCHEMA}],
+    },
+}
+SHOP = """
+CREATE USER repl IDENTIFIED BY 'r'; GRANT REPLICATION SLAVE ON *.* TO repl;
+CREATE DATABASE shop; CREATE TABLE shop.t (n INT PRIMARY KEY); INSERT INTO shop.t VALUES (1), (2);
+CREATE EVENT shop.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM shop.t WHERE n < 0
+"""
+STATE = "SELECT GROUP_CONCAT(n ORDER BY n) FROM shop.t"
+
+
+def pod(number: int) -> dict[str, Any]:
+    *shell, script = COMMANDS["mariadb"]
+    container = {
+        "name": "mariadb",
+        "image": "docker.io/library/mariadb:10.11",
+        "command": [*shell, f"{script.rstrip()} --log-bin=db --gtid-strict-mode --server-id={10 + number}"],
+        "securityContext": {"runAsUser": 999},
+        "env": [{"name": "MARIADB_ROOT_PASSWORD", "value": "word"}],
+    }
+    return {"metadata": {"name": f"db-{number}"}, "spec": {"containers": [container]}}
+
+
+def says(lab: Lab, member: str, sql: str, wanted: str) -> None:
+    def answers() -> bool:
+        with suppress(LabError):
+            return lab.mariadb(member, sql) == wanted
+        return False
+
+    lab.wait(answers, 300)
+
+
+def name_primary(lab: Lab, member: str) -> None:
+    body = lab.client.call("GET", f"{MARIADBS}/db")
+    lab.client.call("PUT", f"{MARIADBS}/db", body | {"status": {"currentPrimary": member}})
+
+
+@pytest.fixture
+def pair() -> Iterator[Lab]:
+    """db-1 is the primary, and db-0 its replica."""
+    with Lab.up(part="bare", members=1) as lab:
+        secret = {"metadata": {"name": "db-root"}, "data": {"password": base64.b64encode(b"word").decode()}}
+        lab.client.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", DEFINITION)
+        lab.client.call("POST", "/api/v1/namespaces/db/secrets", secret)
+        for number in (0, 1):
+            lab.client.call("POST", "/api/v1/namespaces/db/pods", pod(number))
+        for member in ("db-0", "db-1"):
+            says(lab, member, "RESET MASTER; SELECT 1", "1")
+        kind = {"apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "MariaDB"}
+        lab.client.call("POST", MARIADBS, {**kind, "metadata": {"name": "db"}, "spec": REPLICATION})
+        lab.mariadb("db-1", SHOP)
+        source = (
+            f"MASTER_HOST='{lab.pod('db-1')['status']['podIP']}', MASTER_USER='repl', MASTER_PASSWORD='r'"
+        )
+        follow = (
+            f"CHANGE MASTER TO {source}, MASTER_USE_GTID=slave_pos; START SLAVE; SET GLOBAL read_only = 1"
+        )
+        lab.mariadb("db-0", follow)
+        says(lab, "db-0", STATE, "1,2")
+        yield lab
+
+
+@pytest.mark.servers
+@pytest.mark.wide
+@pytest.mark.timeout(900)
+def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab, tmp_path: Path) -> None:
+    hasteward = Hasteward.on(pair, tmp_path)
+    cheap_repository(hasteward.repository)
+    where = ("-c", "db", "-n", "db")
+    pair.mariadb("db-0", "STOP SLAVE")
+    pair.mariadb("db-1", "INSERT INTO shop.t VALUES (3)")
+
+    name_primary(pair, "db-0")
+    refused = json.loads(hasteward("backup", *where, "--output", "json").stdout)
+    assert [one["code"] for one in refused["errors"]] == ["cluster.no_primary"]
+
+    name_primary(pair, "db-1")
+    assert [one["state"] for one in hasteward.json("get", "status", "-n", "db")["clusters"]] == ["untriaged"]
+    assert hasteward.json("backup", *where)["member"] == "db-1"
+    pair.mariadb("db-0", "START SLAVE")
+    pair.mariadb("db-1", "DELETE FROM shop.t WHERE n > 1")
+    says(pair, "db-0", STATE, "1")
+
+    hasteward.json("restore", *where, "--yes")
+    says(pair, "db-0", STATE, "1,2,3")
+    assert (
+        pair.mariadb("db-1", "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = 'shop'")
+        == "ENABLED"
+    )
+
+    hasteward.json("undo", *where, "--yes")
+    says(pair, "db-0", "SELECT @@gtid_slave_pos", pair.mariadb("db-1", "SELECT @@gtid_binlog_pos"))
+    assert [pair.mariadb(member, STATE) for member in ("db-0", "db-1")] == ["1", "1"]
