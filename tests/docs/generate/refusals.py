@@ -21,6 +21,7 @@ FILLED = "…"
 HELPERS = ("_refuse", "refused")
 #: what the codes with one prefix have in common
 GROUPS = {
+    "cluster": "the operator and the servers do not agree on a primary",
     "capture": "a member's files cannot be saved consistently",
     "dump": "the backup would be incomplete, or of the wrong data",
     "escrow": "a repair cannot save the data first",

@@ -55,5 +55,8 @@ def _has_more(server: ReplicationFacts, primary: ReplicationFacts) -> bool:
 
 def no_primary(cluster: ClusterRef, why: str) -> Refused:
     """The error if it is not certain which server has the latest data."""
-    hint = f"kubectl get mariadb {cluster.name} -n {cluster.namespace} -o yaml"
-    return Refused(why, hint=hint, code="cluster.no_primary")
+    return Refused(
+        f"it is not certain which server has the latest data: {why}",
+        hint=f"kubectl get mariadb {cluster.name} -n {cluster.namespace} -o yaml",
+        code="cluster.no_primary",
+    )
