@@ -102,6 +102,16 @@ def test_only_a_flag_names_the_target_of_a_restore(
     assert "has no setting 'into'" in tool("restore", "-c", "other", "--dry-run", status=3)
 
 
+def test_the_files_of_another_cluster_are_restored(tool: Callable[..., Any], site: Path) -> None:
+    write(site, {"conf": "saved"})
+    tool("backup", "-c", "site")
+    staging = ("-e", "standalone", "-n", "staging", "-c", "web", "--via=", "--db-type=files")
+
+    tool("restore", *staging, f"--path={site}", "--from-cluster=here/site", f"--into={site}-staging")
+
+    assert texts(Path(f"{site}-staging")) == {"conf": "saved"}
+
+
 def test_a_job_has_its_own_exclusions(tool: Callable[..., Any], site: Path) -> None:
     write(site, {"conf": "", "cache/x": ""})
 

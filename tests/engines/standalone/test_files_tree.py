@@ -183,3 +183,24 @@ def test_the_first_tree_has_not_shrunk_by_the_headers_of_a_tar(walked: Any, site
     walked.via = here
 
     assert walked.backup().shrunk_from is None
+
+
+def test_a_damaged_parent_costs_no_backup(walked: Any, site: Path, location: Path, tmp_path: Path) -> None:
+    write(site, {"conf": "first"})
+    first = walked.backup()
+    for pack in (location / "data").glob("*/*"):
+        pack.chmod(0o600)
+        pack.write_bytes(bytes(pack.stat().st_size))
+    launcher = walked.repository.launcher
+    uncached = {**launcher.environment, "RESTIC_CACHE_DIR": str(tmp_path / "cache")}
+    walked.repository.launcher = replace(launcher, environment=uncached)
+    write(site, {"conf": "second"})
+
+    second = walked.backup()
+
+    assert f"snapshot {first.snapshot[:8]} is damaged" in warned(walked, "repository.damaged")[0]
+    proven = [one.snapshot.id for one in entries(walked.repository.snapshots()) if one.proven]
+    assert proven == [second.snapshot, first.snapshot]
+    write(site, {"conf": "live"})
+    walked.restore()
+    assert texts(site) == {"conf": "second"}

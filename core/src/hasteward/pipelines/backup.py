@@ -17,7 +17,7 @@ from typing import cast
 from hasteward import __version__
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, InvalidInput, SourceLost, Unproven
+from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed, SourceLost, Unproven
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.identity import from_tag, to_tag
 from hasteward.domain.manifest import Manifest, covers
@@ -42,7 +42,7 @@ from hasteward.pipelines.owner import identifiers, identify
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
 from hasteward.ports.repository import Repository, Saved, SaveStream
-from hasteward.ports.tree import TreeRepository, Walk
+from hasteward.ports.tree import DAMAGED_PARENT, TreeRepository, Walk
 
 _PROGRESS_SECONDS = 0.2
 #: how often a dump begins again because its member has left the cluster
@@ -132,18 +132,31 @@ class _Sink:
     def save_tree(self, tree_format: str, paths: Sequence[str], exclude: Sequence[str]) -> None:
         """Let restic read the files, instead of `write`."""
         self._tags = replace(self._tags, format=tree_format)
+        try:
+            self._walk(Walk(paths, exclude, _parent(self._repository.snapshots(), self._tags, self._path)))
+        except RunFailed as error:
+            if error.code != DAMAGED_PARENT:
+                raise
+            text = "so all files are read again; this one may need damaged data too: `hasteward check` tells"
+            self._context.reporter.emit(Warned("repository.damaged", f"{error.message}, {text}"))
+            # as another run: a manifest of the same one would also prove the snapshot of the first try
+            self._stack.close()
+            del self._proving
+            self._tags = replace(self._tags, run=f"{self._tags.run}-2")
+            self._walk(Walk(paths, exclude, parent=""))
+        # only the listing has the id of the tree
+        self._repository.prefetch("snapshots")
+
+    def _walk(self, walk: Walk) -> None:
         tags, proving = replace(self._tags, proof=TREE_PROOF, path=self._path), self._proving
 
         def tell(done: int) -> None:
             proving.write(b"")
             self._context.reporter.emit(Progress("dump", done))
 
-        walk = Walk(paths, exclude, _parent(self._repository.snapshots(), tags))
         self._tree = cast("TreeRepository", self._repository).save_tree(
             walk, tags, self._time, stall_seconds=self._context.tuning.stall_seconds, tell=tell
         )
-        # only the listing has the id of the tree
-        self._repository.prefetch("snapshots")
 
     def commit(self, proof: DumpProof) -> tuple[Saved, Saved, Sequence[Snapshot]]:
         """Make it a backup. Returns the data, the manifest, and the snapshots of the repository."""
@@ -181,9 +194,9 @@ class _Trees:
         self.sink.save_tree(self.format, paths, exclude)
 
 
-def _parent(listed: Sequence[Snapshot], tags: SnapshotTags) -> str:
+def _parent(listed: Sequence[Snapshot], tags: SnapshotTags, path: str) -> str:
     """The newest tree of the same series, else of the same cluster; it need not be proven."""
-    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, tags.path)
+    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
     sound = (one.snapshot for one in entries(listed) if not one.damaged)
     trees = [one for one in sound if one.is_tree and wanted.matches(one)]
     return max(trees, key=lambda one: (one.tags.selection == tags.selection, one.time)).id if trees else ""

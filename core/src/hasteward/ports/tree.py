@@ -16,6 +16,8 @@ from hasteward.domain.snapshot import SnapshotTags
 from hasteward.ports.context import RestoreSource
 from hasteward.ports.repository import Saved
 
+DAMAGED_PARENT = "backup.parent"
+
 
 @runtime_checkable
 class TreeSource(RestoreSource, Protocol):
@@ -55,7 +57,9 @@ class TreeRepository(Protocol):
         stall_seconds: float,
         tell: Callable[[int], None],
     ) -> Saved:
-        """Save a snapshot; `tell` receives the bytes so far. Raises RunFailed if a file could not be read."""
+        """Save a snapshot; `tell` receives the bytes so far. Raises RunFailed if a file could not be read,
+        with the code `DAMAGED_PARENT` if the parent could not; either leaves a snapshot.
+        """
 
     def restore_tree(
         self,

@@ -40,7 +40,9 @@ LAYOUTS = {
     DbType.MONGO: DumpLayout(
         "mongodump.archive", "mongo-archive-1", features=frozenset({Feature.FROM_CLUSTER})
     ),
-    DbType.FILES: DumpLayout("files.tar", "tar-sections-1", tree_format="restic-tree-1"),
+    DbType.FILES: DumpLayout(
+        "files.tar", "tar-sections-1", tree_format="restic-tree-1", features=frozenset({Feature.FROM_CLUSTER})
+    ),
 }
 
 

@@ -22,12 +22,13 @@ from hasteward.domain.errors import RepositoryLocked, RunFailed, Unproven
 from hasteward.domain.snapshot import SnapshotTags
 from hasteward.domain.units import some_of
 from hasteward.ports.repository import Saved
-from hasteward.ports.tree import Walk
+from hasteward.ports.tree import DAMAGED_PARENT, Walk
 
 #: restic's exit status for a snapshot that lacks something
 _INCOMPLETE = 3
 #: restic passes over a file that is gone when it looks at it, but not one that goes a moment later
 _VANISHED = "no such file or directory"
+_OF_PARENT = re.compile(r"; the repository could be damaged|not found in the repository index")
 _DAMAGED = re.compile(
     r"decrypting blob|ciphertext verification failed|invalid data|not found in (?:repository|index)"
     r"|wrong data returned|Unexpected content|Invalid file size"
@@ -76,6 +77,8 @@ def _save(
     finally:
         process.end(0)
     if status == _INCOMPLETE and (reasons := unread(said, walk.paths)):
+        if any(map(_OF_PARENT.search, reasons)):
+            raise RunFailed(f"snapshot {walk.parent[:8]} is damaged", code=DAMAGED_PARENT)
         raise RunFailed(
             f"not everything could be read, so snapshot {summary.snapshot_id[:8]} is unproven and does not"
             f" count as a backup: {some_of(reasons, '; ')}",

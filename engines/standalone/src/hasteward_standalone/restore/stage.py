@@ -136,7 +136,7 @@ class Stage:
             ):
                 raise InvalidInput(
                     f"nothing in the snapshot matches --include-path {pattern}",
-                    hint="hasteward export -o - | tar -tf -   # lists its files",
+                    hint="check the pattern; one that begins with a slash is a full path",
                     code="restore.no_such_file",
                 )
         found = [
