@@ -42,7 +42,7 @@ GROUPS = {
     "restore": "the restore would fail, lose data, or be undone",
     "scratch": "there is no isolated scratch server",
     "snapshot": "the snapshot is not a backup of this cluster that can be restored",
-    "sql": "the server is not supported",
+    "sql": "the server is not supported, or the user lacks a privilege",
     "undo": "it cannot be undone as asked",
 }
 

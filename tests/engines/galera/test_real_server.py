@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import standalone_kit
 import sweeps
 from galera_kit import CLUSTER, ENGINE
 from galera_real import Node, Steward, as_this_user
@@ -25,7 +26,8 @@ from hasteward.kit.answers import split_answers
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import backups, manifest_of
 from hasteward.pipelines.repair.undo import undo
-from hasteward.ports.context import EngineContext
+from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import LEASES, PodRef
 from hasteward.testing.faults import Killed, KillNth
@@ -85,6 +87,36 @@ def test_a_real_server_reports_its_position_and_its_component(shop: Node, stewar
     assert (details["uuid"], details["seqno"], details["provenance"]) == (*before, "live")
     assert shop.committed() == before
     assert report.diagnoses == ()
+
+
+def test_copies_go_beside_the_original_and_into_a_bare_server(
+    shop: Node, steward: Steward, mariadb: Any, tmp_path: Path
+) -> None:
+    saved, rows = shop.content("shop"), shop.sql("SELECT * FROM shop.item")
+    steward.backup()
+
+    steward.restore("shop", table="item", rename="item_before")
+    assert shop.sql("SELECT * FROM shop.item_before") == rows
+    undo(ENGINE, steward.context(), CLUSTER, "")
+    steward.restore("shop", rename="copy")
+    assert (shop.sql("SELECT * FROM copy.item"), shop.content("shop")) == (rows, saved)
+
+    (tmp_path / "secret").write_text(standalone_kit.PASSWORD)
+    options: dict[str, Any] = {"db_type": "mariadb", "secret_file": str(tmp_path / "secret")}
+    host = standalone_kit.local(tmp_path / "locks")
+    bare = standalone_kit.Steward(host, HostRef(mariadb.prefix), options, steward.repository, runs=9)
+    asked = RestoreRequest(options=RestoreOptions(databases=("shop",), from_cluster=CLUSTER))
+    try:
+        done = restore(
+            standalone_kit.engine(), bare.context(), standalone_kit.CLUSTER, bare.repository, asked
+        )
+        assert (mariadb.sql("SELECT * FROM shop.item"), len(done.outcome.switched_off)) == (rows, 1)
+        bare.backup()
+    finally:
+        mariadb.sql("DROP DATABASE IF EXISTS shop; DROP USER IF EXISTS clerk@'%'")
+    shop.sql("DELETE FROM shop.item")
+    steward.restore(from_cluster=standalone_kit.CLUSTER)
+    assert shop.sql("SELECT * FROM shop.item") == rows
 
 
 def test_a_round_trip_by_content_on_galera(shop: Node, steward: Steward) -> None:

@@ -9,6 +9,7 @@ from hasteward import (
     DumpLayout,
     EngineInfo,
     EngineSpec,
+    Feature,
     Right,
     hookimpl,
 )
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
         DumpProof,
         DumpSink,
         EngineContext,
+        ExportOptions,
         FoundCluster,
         HealRequest,
         Identity,
@@ -75,6 +77,7 @@ class GaleraEngine(EngineSpec):
             title="MariaDB Galera under mariadb-operator",
             dump_file="mysqldump.sql",
             dump_format="mysql-sections-1",
+            features=frozenset(Feature),
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
             rights={
@@ -162,6 +165,16 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.restore import restore
 
         return restore(context, cluster, source, options)
+
+    @hookimpl
+    def export(
+        self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
+    ) -> bool:
+        """Some schemas, or one table."""
+        del context
+        from hasteward_sql.mysql import export
+
+        return export(source, sink, options)
 
     @hookimpl
     def drill(

@@ -141,7 +141,11 @@ class StandaloneEngine(EngineSpec):
     def export(
         self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
     ) -> bool:
-        """Directories become one tar."""
+        """Directories become one tar; of a database, a part may be asked for."""
+        if LAYOUTS[DbType.MYSQL].reads(source.manifest.format):
+            from hasteward_sql import mysql
+
+            return mysql.export(source, sink, options)
         if options or not LAYOUTS[DbType.FILES].reads(source.manifest.format):
             return False
         from hasteward_standalone.dump.export import export

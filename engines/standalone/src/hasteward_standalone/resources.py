@@ -32,11 +32,12 @@ def db_type(options: Mapping[str, Value]) -> DbType:
     return DbType(str(given))
 
 
+_MYSQL = DumpLayout("mysqldump.sql", "mysql-sections-1", features=frozenset(Feature))
 #: the file of a backup below ``<namespace>/<cluster>/``, and its format
 LAYOUTS = {
     DbType.POSTGRES: DumpLayout("pgdumpall.sql", "postgresql-sections-2"),
-    DbType.MYSQL: DumpLayout("mysqldump.sql", "mysql-sections-1"),
-    DbType.MARIADB: DumpLayout("mysqldump.sql", "mysql-sections-1"),
+    DbType.MYSQL: _MYSQL,
+    DbType.MARIADB: _MYSQL,
     DbType.MONGO: DumpLayout(
         "mongodump.archive", "mongo-archive-1", features=frozenset({Feature.FROM_CLUSTER})
     ),

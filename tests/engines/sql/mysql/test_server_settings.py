@@ -94,7 +94,7 @@ def test_a_user_who_could_not_create_the_programs_of_others_again_drops_none(
         before = mariadb.content("s")
         steward.backup()
         Path(str(steward.options["secret_file"])).write_text("x")
-        with pytest.raises(RunFailed, match="SET USER"):
+        with pytest.raises(Refused, match="other definers"):
             steward.restore(db_user="adm")
         assert (mariadb.schemas(), mariadb.content("s")) == (["s"], before)
     finally:

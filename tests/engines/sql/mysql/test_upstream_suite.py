@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 import tempfile
@@ -15,6 +16,7 @@ import sweeps
 from inventory import differences, objects
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 from suite import script
+from test_copies import restored
 from test_ordinary_schemas import by_the_raw_tool, new_servers, stop
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
@@ -25,6 +27,7 @@ MUCH = ("create", "ctype_u", "events", "func_", "partition", "sp", "subselect", 
 #: CREATE TABLE), and distinct ujis characters that map to the same one in utf8mb4.
 NEVER = {"partition_explicit_prune", "ctype_ujis_ucs2"}
 ENOUGH = 1500
+COPY = "copy_of_"
 #: a long run loads every PART-th file
 PART = sweeps.stride(5)
 #: MySQL cannot limit the duration of an INSERT, and one in this file takes very long.
@@ -80,6 +83,54 @@ def test_the_objects_of_mariadbs_own_suite_come_back(files: list[Path], steward:
         ours.restore()
         for server in (empty, source):
             by_us = differences(before, objects(server))
+            assert {name: pair for name, pair in by_us.items() if name not in by_raw} == {}
+    finally:
+        stop(servers)
+
+
+def cloned_by_the_raw_tool(source: Any, target: Any, schema: str) -> None:
+    """`mariadb-dump SCHEMA | mariadb COPY`, both continuing after errors."""
+    environment = dict(os.environ) | {"MYSQL_PWD": standalone_kit.PASSWORD}
+    client = ["--no-defaults", "-uroot", "--force"]
+    dump = ["mariadb-dump", *client, f"--socket={source.socket}", "--routines", "--events", schema]
+    dumped = subprocess.run(dump, capture_output=True, env=environment, check=False, timeout=600)
+    target.sql(source.sql(f"SHOW CREATE DATABASE `{schema}`").split("\t")[1].replace("`", f"`{COPY}", 1))
+    load = ["mariadb", *client, f"--socket={target.socket}", "--binary-mode", COPY + schema]
+    subprocess.run(load, input=dumped.stdout, capture_output=True, env=environment, check=False, timeout=600)
+
+
+def of_copies(found: dict[str, str]) -> dict[str, str]:
+    """The objects of the copies, under the names of their originals."""
+    return {
+        name.removeprefix(COPY): "\n".join(sorted(said.replace(COPY, "").split("\n")))
+        for name, said in found.items()
+        if name.startswith(COPY)
+    }
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+def test_a_clone_of_a_tenth_of_the_suite_is_what_the_raw_tools_give(files: list[Path], steward: Any) -> None:
+    source, raw, other = servers = new_servers(3)
+    try:
+        fill(source, files[::10])
+        before, schemas = objects(source), source.schemas()
+        assert len(before) >= ENOUGH / 10 / 2
+        for schema in schemas:
+            cloned_by_the_raw_tool(source, raw, schema)
+        by_raw = differences(before, of_copies(objects(raw)))
+        assert len(by_raw) < len(before) / 10
+        steward.via = standalone_kit.HostRef(source.prefix)
+        steward.backup()
+        renamed = [line for one in schemas for line in restored(steward, one, rename=COPY + one).switched_off]
+        steward.via = standalone_kit.HostRef(other.prefix)
+        moved = restored(steward, from_cluster=standalone_kit.CLUSTER).switched_off
+        for server, lines in ((source, renamed), (other, moved)):
+            server.sql("SET NAMES utf8mb4;" + "".join(f"{line[line.index('ALTER ') :]};" for line in lines))
+        after = objects(source)
+        assert {name: said for name, said in after.items() if not name.startswith(COPY)} == before
+        for clone in (of_copies(after), objects(other)):
+            by_us = differences(before, clone)
             assert {name: pair for name, pair in by_us.items() if name not in by_raw} == {}
     finally:
         stop(servers)

@@ -8,6 +8,7 @@ from hasteward import Authority, ClusterRef, Known, Manifest, Refused, RestoreOp
 from hasteward_galera.analyse import Analysis, Component, server_of
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import human, listed
+from hasteward_sql.mysql.gates import entries_of
 
 _SPACE_FACTOR = 1.3
 
@@ -96,8 +97,7 @@ def check_space(
     cluster: ClusterRef, evidence: Evidence, target: Target, manifest: Manifest, options: RestoreOptions
 ) -> None:
     """Every member needs space for the restored schemas beside the live ones."""
-    schemas = manifest.catalog.get("schemas", {})
-    wanted = [entry for name, entry in schemas.items() if not options.databases or name in options.databases]
+    wanted = entries_of(manifest, options).values()
     needed = round(sum(int(entry.get("bytes") or 0) for entry in wanted) * _SPACE_FACTOR)
     for name in target.others:
         member = evidence.member(name)

@@ -4,6 +4,7 @@ RENAME.
 
 from hasteward_sql.mysql.client import Flavour, Server, connect, plain_each
 from hasteward_sql.mysql.dump import FORMAT, dump
+from hasteward_sql.mysql.export import export
 from hasteward_sql.mysql.group import Group
 from hasteward_sql.mysql.quoting import batches
 from hasteward_sql.mysql.restore import restore
@@ -17,6 +18,7 @@ __all__ = [
     "batches",
     "connect",
     "dump",
+    "export",
     "plain_each",
     "restore",
     "undo_restore",

@@ -37,6 +37,14 @@ def journal_name(context: EngineContext) -> str:
     return f"{NEW_PREFIX}{context.run.job}_0".lower()
 
 
+def may_create(context: EngineContext, server: Server) -> bool:
+    """Whether the user can create accounts, and their journal."""
+    lacks = server.privileges.lacks
+    return not (
+        lacks(["CREATE USER"]) or lacks(["CREATE", "INSERT", "DELETE", "DROP"], journal_name(context))
+    )
+
+
 def open_journal(context: EngineContext, server: Server, names: Collection[str]) -> None:
     """Record the accounts before the first one is created."""
     if not names:

@@ -6,6 +6,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from itertools import groupby
+from operator import itemgetter
 
 from hasteward import EngineContext, RunFailed, Warned
 from hasteward_sql.mysql.catalog import Schema, read_schemas
@@ -15,7 +17,8 @@ from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped
 from hasteward_sql.mysql.dump import schema_options_sql
 from hasteward_sql.mysql.invalid_views import revive
 from hasteward_sql.mysql.quoting import identifier, qualified
-from hasteward_sql.mysql.views import invalid_in, names_in
+from hasteward_sql.mysql.rewrite import Rewrite, definers_in
+from hasteward_sql.mysql.views import invalid_in, names_in, replacing, statements_in
 
 #: no such table, column, schema or routine; invalid view; missing definer
 _MISSING_OBJECT = (
@@ -47,6 +50,17 @@ def try_definers_sql(scratch: str, programs: bytes, views: bytes) -> list[str]:
             f"DROP VIEW {view}",
         )
     ]
+
+
+def _allowed(server: Server, text: bytes) -> bytes:
+    """The user becomes the definer if it can name no other; `limits` has asked for consent."""
+    return text if server.sets_definers else _own(server, text)
+
+
+def _own(server: Server, text: bytes) -> bytes:
+    """Programs or views with the user as their definer."""
+    own = server.privileges.account
+    return Rewrite(definers=dict.fromkeys(definers_in(text), own)).apply(text).text if own else text
 
 
 def clear_sql(schema: Schema) -> list[str]:
@@ -91,9 +105,9 @@ def activate(
     ):
         begin.append(f"ALTER DATABASE {identifier(schema)} {kind}")
     clear = "".join(f"{each};\n" for each in begin).encode()
-    stored = unwrapped(strip_sandbox(marks.get("programs", b"")))
+    stored = _allowed(server, unwrapped(strip_sandbox(marks.get("programs", b""))))
     programs = [clear, in_own_charsets(stored, names_parsed=server.flavour is Flavour.MYSQL), b"\n"]
-    views = strip_sandbox(marks.get("views", b""))
+    views = _allowed(server, strip_sandbox(marks.get("views", b"")))
     what = f"programs and views of {schema}"
     try:
         server.load(context, [*programs, views], what=what, schema=schema)
@@ -132,16 +146,29 @@ def _without_stale_trigger(
 def complete(context: EngineContext, server: Server, pending: Mapping[str, bytes]) -> None:
     """Create the views of all these schemas, which may refer to one another: repeat while more succeed, then
     report the rest.
+
+    No view can be built on one whose definer is missing or has no rights yet. So all are first created with
+    the user as their definer, and get their own in the reverse order.
     """
-    have, found = -1, dict[str, Schema]()
+    have, found, made = -1, dict[str, Schema](), dict[tuple[str, str], bytes]()
+    pending = {schema: _allowed(server, strip_sandbox(views)) for schema, views in pending.items()}
+    each = {(one, name): sql for one, views in pending.items() for name, sql in statements_in(views).items()}
     while pending:
         for schema, views in pending.items():
-            server.load(context, [strip_sandbox(views)], what=f"views of {schema}", schema=schema, force=True)
+            server.load(context, [_own(server, views)], what=f"views of {schema}", schema=schema, force=True)
         found = read_schemas(context, server)
+        made |= {(schema, name): sql for (schema, name), sql in each.items() if name in found[schema].views}
         now = sum(len(found[schema].views) for schema in pending)
         if now <= have:
             break
         have = now
+    others = [
+        (schema, sql) for (schema, _), sql in reversed((made | each).items()) if _own(server, sql) != sql
+    ]
+    for schema, group in groupby(others, itemgetter(0)):
+        again = [replacing(sql) for _, sql in group]
+        server.load(context, again, what=f"definers of the views of {schema}", schema=schema, force=True)
+    found = read_schemas(context, server) if others else found
     for schema, views in pending.items():
         revive(context, server, schema, invalid_in(views))
         missing = [name for name in names_in(views) if name not in found[schema].views]

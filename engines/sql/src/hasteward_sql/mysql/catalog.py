@@ -277,7 +277,12 @@ def read_all(context: EngineContext, server: Server) -> tuple[dict[str, Schema],
 
 
 def read_names(context: EngineContext, server: Server) -> list[tuple[str, str | None]]:
-    """User and host of every account that is not the server's own. Roles come first and have no host."""
+    """User and host of every account that is not the server's own. Roles come first and have no host.
+
+    Empty if the user cannot see them.
+    """
+    if not server.sees_accounts:
+        return []
     is_role = "is_role" if server.flavour is Flavour.MARIADB else "'N'"
     sql = f"SELECT {shown('User')}, {shown('Host')}, {shown(is_role)} FROM mysql.user ORDER BY 3 DESC, 1, 2"
     return [
@@ -289,7 +294,7 @@ def read_names(context: EngineContext, server: Server) -> list[tuple[str, str | 
 
 def read_public(context: EngineContext, server: Server) -> list[str]:
     """Grants to ``PUBLIC``, which MariaDB gives to every account."""
-    if server.flavour is not Flavour.MARIADB or server.release < _PUBLIC_SINCE:
+    if server.flavour is not Flavour.MARIADB or server.release < _PUBLIC_SINCE or not server.sees_accounts:
         return []
     return server.lines(context, f"SHOW GRANTS FOR {PUBLIC}")
 

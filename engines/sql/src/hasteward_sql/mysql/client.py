@@ -27,8 +27,9 @@ from hasteward import (
 )
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
+from hasteward_sql.mysql.privileges import Privileges
 from hasteward_sql.mysql.quoting import encoded, option_file
-from hasteward_sql.mysql.settings import FIRST, FOUND, LIMIT, NAMES, For, statement
+from hasteward_sql.mysql.settings import ADMINS, FIRST, FOUND, LIMIT, NAMES, RESTRICTED, For, statement
 
 #: Finds the client programs, runs the query ("$@") and prints the help of the dump program, all in one exec
 #: to save round trips. If both kinds are installed, a MySQL server (no "MariaDB" in its version, here in
@@ -107,6 +108,8 @@ _TLS_OF_MARIADB = {
     Tls.REQUIRE: ("ssl-verify-server-cert=0", "ssl=1"),
     Tls.VERIFY: ("ssl-verify-server-cert=1", "ssl=1"),
 }
+#: since this version of MariaDB, SUPER does not include SET USER
+_SUPER_SPLIT = (11,)
 _ESCAPED = re.compile(r"\\(.)")
 Row = tuple[str | None, ...]
 
@@ -155,6 +158,23 @@ class Server:
     def where(self) -> str:
         """Its name in messages."""
         return self.address.seen_from(self.place)
+
+    @property
+    def privileges(self) -> Privileges:
+        """What the user may do."""
+        return Privileges(self.grants)
+
+    @property
+    def sees_accounts(self) -> bool:
+        """Whether the user can read the schema ``mysql``: accounts, their grants, and remote servers."""
+        return not self.privileges.lacks(["SELECT"], "mysql")
+
+    @property
+    def sets_definers(self) -> bool:
+        """Whether the user can create views and programs for other accounts."""
+        enough = ["SET USER", "SET_USER_ID", "SET_ANY_DEFINER"]
+        enough += ["SUPER"] if self.flavour is Flavour.MYSQL or self.release < _SUPER_SPLIT else []
+        return self.privileges.has_any(enough)
 
     @property
     def feed(self) -> str:
@@ -392,7 +412,7 @@ def connect(
             hint="give it a certificate, or connect with --db-tls disable",
             code="sql.failed",
         )
-    return replace(
+    server = replace(
         blank,
         dumper_help=usage,
         flavour=Flavour.MARIADB if "mariadb" in str(version).lower() else Flavour.MYSQL,
@@ -403,3 +423,18 @@ def connect(
         zone="" if zone in {None, "SYSTEM"} else str(zone),
         grants=tuple(line for line in more if line.startswith(("GRANT ", "REVOKE "))),
     )
+    if server.privileges.unlimited:
+        return server
+    server = replace(server, grants=_grants(context, server))
+    if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
+        return replace(server, found={name: now for name, now in variables.items() if name not in RESTRICTED})
+    return server
+
+
+def _grants(context: EngineContext, server: Server) -> tuple[str, ...]:
+    """With the names quoted as our sessions have them, and with the grants of the active roles."""
+    asked = "SHOW GRANTS"
+    if server.flavour is Flavour.MYSQL and any(" ON " not in line for line in server.grants):
+        ((roles,),) = server.rows(context, f"SELECT {shown('CURRENT_ROLE()')}")
+        asked += f" FOR CURRENT_USER() USING {roles}" if roles and roles != "NONE" else ""
+    return tuple(server.lines(context, asked))

@@ -8,6 +8,7 @@ statements, so that a restore creates the missing ones and keeps the passwords o
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Collection, Iterable, Mapping
 from heapq import nlargest
 from operator import itemgetter
@@ -24,6 +25,7 @@ from hasteward import (
     Refused,
     RunFailed,
     SectionWriter,
+    Selection,
     Step,
     Unproven,
     Warned,
@@ -60,15 +62,16 @@ from hasteward_sql.mysql.inventory import title
 from hasteward_sql.mysql.locks import naming_locks
 from hasteward_sql.mysql.quoting import account as account_sql
 from hasteward_sql.mysql.quoting import identifier, quoted
-from hasteward_sql.mysql.rights import check_rights, shown_rights
+from hasteward_sql.mysql.rights import check_rights, check_routines, shown_rights
+from hasteward_sql.mysql.selection import select
 from hasteward_sql.mysql.setup import read_setup
 from hasteward_sql.mysql.state import interrupted_run, kept_and_loading
 from hasteward_sql.mysql.tablespaces import read_tablespaces
 from hasteward_sql.mysql.views import read_views, views_sql
 
-#: the format that `dump` writes
 #: hosts of accounts that need no name resolution
 _NO_HOST_NAME = re.compile(r"localhost|[\d.]+|.*[%_:/].*")
+#: the format that `dump` writes
 FORMAT = "mysql-sections-1"
 END_MARKER = b"-- Dump completed"
 _HEADER = b"""--
@@ -78,17 +81,26 @@ _HEADER = b"""--
 SET NAMES utf8mb4;
 
 """
+_UNSEEN = "accounts and their grants are not dumped: {} lacks SELECT on mysql.*"
 _SMALL = 64 * 1024 * 1024
 
 
-def dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink) -> DumpProof:
+def dump(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    sink: DumpSink,
+    selection: Selection | None = None,
+) -> DumpProof:
     """Show the plan, then write every section to `sink`."""
     with naming_locks(context, server):
-        return _dump(context, cluster, server, sink)
+        return _dump(context, cluster, server, sink, selection or Selection())
 
 
-def _dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink) -> DumpProof:
-    check_rights(context, server)
+def _dump(
+    context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink, selection: Selection
+) -> DumpProof:
+    check_rights(context, server, selection)
     check_program(context, server)
     found = read_schemas(context, server)
     _refuse_half_swapped(context, server, found)
@@ -100,8 +112,10 @@ def _dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dum
             hint="check that this is the right server and that its volume is mounted",
             code="dump.empty",
         )
+    schemas, empty = select(context, server, schemas, selection)
     check_ignored(server, schemas)
-    if not context.approve(_plan(cluster, server, schemas, excluded)):
+    check_routines(context, server, schemas)
+    if not context.approve(_plan(cluster, server, schemas, excluded, empty)):
         return DumpProof(server.where, server.version, (), planned_only=True)
     context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(schemas), 'schema')}"))
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in schemas)))
@@ -120,12 +134,14 @@ def _dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: Dum
     for name, create in servers.items():
         writer.text("server", name, create.encode())
     for schema in schemas:
-        _write_schema(context, server, writer, schema, accounts=accounts, history=schema.name in whole)
+        argv = tables_argv(server, schema, history=schema.name in whole, empty=empty.get(schema.name, ()))
+        _write_schema(context, server, writer, schema, accounts=accounts, argv=argv)
     for account in accounts:
         writer.text("grants", account.name, _statements(account.grants))
     after, crossings = read_all(context, server)
     catalog = _catalog(server, schemas, accounts, excluded, crossings=crossings)
     catalog["servers"] = list(servers)
+    catalog["without_rows"] = empty
     catalog["tablespaces"] = read_tablespaces(context, server)
     catalog["setup"] = read_setup(context, server)
     _name_rounded(context, server, schemas, catalog)
@@ -175,12 +191,21 @@ def _refuse_half_swapped(context: EngineContext, server: Server, found: Mapping[
     )
 
 
-def _plan(cluster: ClusterRef, server: Server, schemas: Iterable[Schema], excluded: list[str]) -> Plan:
-    steps = [Step("write the statements that make the accounts, roles and grants")]
+def _plan(
+    cluster: ClusterRef,
+    server: Server,
+    schemas: Iterable[Schema],
+    excluded: list[str],
+    empty: Mapping[str, list[str]],
+) -> Plan:
+    steps = [Step("write the statements that make the accounts, roles and grants")] * server.sees_accounts
     steps += [
         Step(f"dump schema {schema.name} ({human(schema.size)}) in one transaction") for schema in schemas
     ]
     notes = ["each schema is as it was at one moment, but not all at the same moment"]
+    notes += [f"without their rows in {name}: {', '.join(tables)}" for name, tables in empty.items()]
+    if not server.sees_accounts:
+        notes.append(_UNSEEN.format(server.user))
     if excluded:
         notes.append(f"kept by earlier restores, not dumped: {', '.join(excluded)}")
     return Plan(
@@ -193,6 +218,9 @@ def _plan(cluster: ClusterRef, server: Server, schemas: Iterable[Schema], exclud
 
 def _accounts(context: EngineContext, server: Server) -> list[Account]:
     """With skip_name_resolve, MariaDB lists accounts with a host name, but neither loads nor shows them."""
+    if not server.sees_accounts:
+        context.reporter.emit(Warned("dump.accounts", _UNSEEN.format(server.user)))
+        return []
     names = read_names(context, server)
     try:
         return read_accounts(context, server, names)
@@ -272,13 +300,21 @@ def _without_views(schema: Schema) -> list[str]:
     return [f"--ignore-table={schema.name}.{name}" for name in skipped]
 
 
-def tables_argv(server: Server, schema: Schema, *, history: bool) -> list[str]:
-    """Dump tables with rows in one transaction, without LOCK TABLES, triggers and views."""
+def tables_argv(server: Server, schema: Schema, *, history: bool, empty: Collection[str] = ()) -> list[str]:
+    """Dump tables in one transaction, without LOCK TABLES, triggers, views and the rows of `empty`."""
     options = ["--single-transaction", "--quick", "--skip-triggers", "--skip-add-drop-table"]
     options += _without_views(schema)
     if history:
         options.append("--dump-history")
-    return server.dump_words([*_shared(server), *options, "--", schema.name])
+    options = [*_shared(server), *options]
+    if not empty or b"--ignore-table-data" in server.dumper_help:
+        rowless = [f"--ignore-table-data={schema.name}.{name}" for name in empty]
+        return server.dump_words([*options, *rowless, "--", schema.name])
+    # MySQL's program lacks that option, so a second run adds the definitions. Each reads the option file.
+    skipped = [f"--ignore-table={schema.name}.{name}" for name in empty]
+    runs = ([*options, *skipped, "--", schema.name], [*options, "--no-data", "--", schema.name, *empty])
+    both = " && ".join(f"printf '%s\\n' \"$f\" | {shlex.join(server.dump_words(one))}" for one in runs)
+    return ["sh", "-c", f"f=$(cat); {both}"]
 
 
 def programs_argv(server: Server, schema: Schema) -> list[str]:
@@ -296,19 +332,11 @@ def _write_schema(
     schema: Schema,
     *,
     accounts: list[Account],
-    history: bool,
+    argv: list[str],
 ) -> None:
     name = schema.name
     writer.text("schema", name, create_sql(schema))
-    writer.stream(
-        "tables",
-        name,
-        server.place,
-        tables_argv(server, schema, history=history),
-        end_marker=END_MARKER,
-        feed=server.feed,
-        title=title,
-    )
+    writer.stream("tables", name, server.place, argv, end_marker=END_MARKER, feed=server.feed, title=title)
     names = [(account.user, account.host) for account in accounts]
     programs, views = read_definitions(context, server, schema, accounts=names)
     writer.text("programs", name, programs)

@@ -10,12 +10,16 @@ from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.quoting import identifier, quoted
 
 _OPTIONS = ("Host", "Db", "Username", "Password", "Socket", "Owner")
+#: either allows CREATE SERVER
+_CREATES = ("SUPER", "FEDERATED ADMIN")
 #: column names that differ from the keywords of the statement
 _KEYWORDS = {"Db": "DATABASE", "Username": "USER"}
 
 
 def read_servers(context: EngineContext, server: Server) -> dict[str, str]:
     """The statements that create each remote server. They contain passwords."""
+    if not server.sees_accounts:
+        return {}
     columns = ("Server_name", "Wrapper", "Port", *_OPTIONS)
     rows = server.rows(
         context, f"SELECT {', '.join(map(shown, columns))} FROM mysql.servers ORDER BY Server_name"
@@ -37,6 +41,8 @@ def _create(name: str, wrapper: str, port: str, values: Collection[str | None]) 
 
 
 def missing_servers(context: EngineContext, server: Server, names: Collection[str]) -> list[str]:
-    """The `names` that this server lacks."""
-    have = read_servers(context, server) if names else {}
+    """The `names` that this server lacks; none if the user could not create them."""
+    if not names or not server.privileges.has_any(_CREATES):
+        return []
+    have = read_servers(context, server) if server.sees_accounts else names
     return [name for name in names if name not in have]

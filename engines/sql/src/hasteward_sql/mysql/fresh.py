@@ -14,7 +14,7 @@ from hasteward_sql.mysql.activate import clear_sql
 from hasteward_sql.mysql.catalog import MARK, Schema, is_ours, read_marks, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.quoting import identifier, qualified
-from hasteward_sql.mysql.state import Stage, mark, mark_table
+from hasteward_sql.mysql.state import Stage, mark, mark_table, record_sql
 
 _UNCHECKED = "SET SESSION foreign_key_checks = 0"
 
@@ -53,13 +53,20 @@ def remove_sql(schema: Schema, marks: Mapping[str, bytes]) -> list[str]:
     return [_UNCHECKED, *clear_sql(schema), *tables, f"DROP TABLE IF EXISTS {qualified(schema.name, MARK)}"]
 
 
-def make_live(context: EngineContext, server: Server, names: Sequence[str]) -> None:
-    """Make these schemas live: one transaction marks them complete, then their markers are dropped."""
+def make_live(context: EngineContext, server: Server, names: Sequence[str], *, record: str = "") -> None:
+    """Make these schemas live: one transaction marks them complete, then their markers are dropped.
+
+    `record` is the schema that then tells an undo that the only one of them is new.
+    """
     if not names:
         return
     context.check_lease()
     whole = [mark(name, "stage", Stage.WHOLE.value.encode()) for name in names]
-    server.run(context, "BEGIN", *whole, "COMMIT", *_unmark(names), what="making the new schemas live")
+    statements = ["BEGIN", *whole, "COMMIT", *_unmark(names)]
+    if record:
+        statements += [f"CREATE DATABASE {identifier(record)}", mark_table(record)]
+        statements += record_sql(context, record, names[0], made="1")
+    server.run(context, *statements, what="making the new schemas live")
 
 
 def _unmark(names: Iterable[str]) -> list[str]:

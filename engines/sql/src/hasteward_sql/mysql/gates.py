@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from difflib import get_close_matches
 from typing import Any
 
 from hasteward import (
@@ -14,6 +15,7 @@ from hasteward import (
     RestoreOptions,
     RunFailed,
     capture,
+    some_of,
 )
 from hasteward_sql.formatting import counted, human, unseen_space
 from hasteward_sql.mysql.catalog import Schema
@@ -27,17 +29,17 @@ _REPLICAS = (8, 0, 22)
 _ELSEWHERE = re.compile(r" DATA DIRECTORY ?= ?'")
 
 
-def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
-    """The schemas to restore. Raises if the snapshot lacks one that was asked for."""
+def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
+    """The schemas that `databases` ask for; none means all. Raises if the snapshot lacks one."""
     have = list(manifest.catalog.get("schemas", {}))
-    unknown = [name for name in options.databases if name not in have]
+    unknown = [name for name in databases if name not in have]
     if unknown:
         raise InvalidInput(
             f"the snapshot has no schema {', '.join(unknown)}",
             hint=f"name one that it has: {', '.join(have) or 'none'}",
             code="restore.no_such_database",
         )
-    wanted = [name for name in have if not options.databases or name in options.databases]
+    wanted = [name for name in have if not databases or name in databases]
     if not wanted:
         raise InvalidInput("the snapshot has no schema of a user", code="restore.nothing")
     for name in wanted:
@@ -48,6 +50,37 @@ def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
                 code="restore.no_section",
             )
     return wanted
+
+
+def check_table(manifest: Manifest, schema: str, table: str) -> None:
+    """Raises if the snapshot lacks this table of one of its schemas."""
+    have = list(manifest.catalog["schemas"][schema]["tables"])
+    if table not in have:
+        raise InvalidInput(
+            f"the snapshot has no table {table} in schema {schema}",
+            hint=f"name one that it has: {some_of(get_close_matches(table, have) or have) or 'none'}",
+            code="restore.no_such_table",
+        )
+
+
+def entries_of(manifest: Manifest, options: RestoreOptions) -> dict[str, Mapping[str, Any]]:
+    """The manifest's entries for what is restored, by schema. That for a table lists no other."""
+    entries = {name: manifest.catalog["schemas"][name] for name in check_source(manifest, options.databases)}
+    if not (table := options.table):
+        return entries
+    ((schema, entry),) = entries.items()
+    check_table(manifest, schema, table)
+    # only the largest tables have a size, and none in old manifests
+    sizes = entry.get("sizes") or {"": entry.get("bytes") or 0}
+    narrowed = {
+        "tables": {table: entry["tables"][table]},
+        "bytes": sizes.get(table, min(sizes.values())),
+        "sequences": [],
+        "counts": None,
+        "without_rows": [name for name in entry.get("without_rows", ()) if name == table],
+        "rounded": [name for name in entry.get("rounded", ()) if name.startswith(f"{table}.")],
+    }
+    return {schema: {**entry, **narrowed}}
 
 
 def check_server(
@@ -117,8 +150,9 @@ def check_role(context: EngineContext, server: Server, *, force: bool, grouped: 
             hint="restore into its source; --force if this is the server you mean",
             code="restore.replica",
         )
-    prepared = [line for line in server.plain(context, "XA RECOVER").split("\n") if line]
-    if prepared:
+    # without the right to list them, they make the swap time out
+    unlisted = server.flavour is Flavour.MYSQL and server.privileges.lacks(["XA_RECOVER_ADMIN"])
+    if prepared := [] if unlisted else server.lines(context, "XA RECOVER"):
         raise Refused(
             f"{counted(len(prepared), 'prepared transaction')} (XA RECOVER) would hold the tables",
             hint="commit or roll them back first",

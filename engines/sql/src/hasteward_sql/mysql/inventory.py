@@ -17,6 +17,7 @@ from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, ignored
 from hasteward_sql.mysql.catalog import SYSTEM
 from hasteward_sql.mysql.compatibility import unwrapped
+from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.rows import NAME, TEXT, Columns, Rows
 from hasteward_sql.mysql.views import invalid_in, statements_in
 
@@ -53,8 +54,12 @@ _LAST_RUN = re.compile(rb" (?:AT|ENDS) '(\d{4}-\d\d-\d\d)[^']*' ON COMPLETION (?
 #: more than any time zone is ahead
 _ZONES = timedelta(days=1)
 
+#: the schema of a table, a sequence or a function in a view
+_SCHEMA_IN_VIEW = re.compile(rb"(?:from |join |val\()\(*(%b)\.|(%b)\.%b\(" % (NAME, NAME, NAME))
+
 _GRANT = re.compile(rb"(GRANT|REVOKE|SET DEFAULT ROLE) ((?:%b|[^`])*?)( (?:ON|TO|FROM) .*)" % NAME)
 _ON_TABLE = re.compile(rb" ON (%b)\.(%b) " % (NAME, NAME))
+_ON_ROUTINE = re.compile(rb" ON (?:PROCEDURE|FUNCTION|PACKAGE|PACKAGE BODY) (%b)\." % NAME)
 _GRANTED = re.compile(rb"((?:%b|[^`,(])+)(?:\(((?:%b|[^`)])*)\))?" % (NAME, NAME))
 
 
@@ -93,6 +98,8 @@ class DumpInventory(LineInventory):
         self._zone_known = zone_known
         self._ended = f"{now + _ZONES:%Y-%m-%d}".encode() if now else b""
         self._schema = ""
+        self._schemas = set(SYSTEM)
+        self._judged = False
         self._definitions: dict[str, Definition] = {}
         self._columns = Columns()
         self._history = False
@@ -106,6 +113,7 @@ class DumpInventory(LineInventory):
     def things(self) -> Mapping[str, DumpObject]:
         """Each object by its name."""
         things = super().things()
+        self._judge_views()
         for name, digest in self._digests(self._definitions).items():
             things[name].digest = digest
         return things
@@ -114,6 +122,7 @@ class DumpInventory(LineInventory):
         self._schema = name
         match kind:
             case "tables":
+                self._schemas.add(name)
                 self._rows, self._head = None, b""
                 return self._tables
             case "header":
@@ -215,10 +224,27 @@ class DumpInventory(LineInventory):
             self._define("VIEW", name, b"")
             self._named(self._label("view", name)).sure = False
 
+    def _judge_views(self) -> None:
+        """A view cannot be created without a schema that was not selected, nor one that is built on it."""
+        if self._judged:
+            return
+        self._judged = True
+        views = {label: one for label, one in self._definitions.items() if one.kind == "VIEW"}
+        lost = [
+            label
+            for label, one in views.items()
+            if any(_plain(a or b) not in self._schemas for a, b in _SCHEMA_IN_VIEW.findall(one.sql))
+        ]
+        for label in lost:  # it grows meanwhile
+            self._named(label).sure = False
+            name = identifier(views[label].name).encode()
+            lost += [other for other, one in views.items() if name in one.sql and other not in lost]
+
     def _grants(self, text: bytes) -> None:
         """A server lists privileges, their columns and roles in any order. It keeps those on a table that
-        was dropped, and does not grant them again.
+        was dropped, and does not grant them again; nor those on objects that were not selected.
         """
+        self._judge_views()
         for line in text.split(b"\n"):
             found = _GRANT.fullmatch(line)
             if found is None:
@@ -226,12 +252,14 @@ class DumpInventory(LineInventory):
                 continue
             if (on := _ON_TABLE.match(found[3])) and not self._holds(_plain(on[1]), _plain(on[2])):
                 continue
+            if (on := _ON_ROUTINE.match(found[3])) and _plain(on[1]) not in self._schemas:
+                continue
             for right, columns in _GRANTED.findall(found[2]):
                 self._thing.digest += hash((found[1], right.strip(), *sorted(columns.split(b", ")), found[3]))
 
     def _holds(self, schema: str, table: str) -> bool:
         labels = (f"schema {schema}: {kind} {table}" for kind in ("table", "view", "sequence"))
-        return schema in SYSTEM or any(label in self._things for label in labels)
+        return schema in SYSTEM or any(label in self._things and self._things[label].sure for label in labels)
 
 
 def _programs_in(text: bytes) -> Iterator[tuple[frozenset[tuple[bytes, bytes]], bytes]]:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from hasteward import (
@@ -18,7 +19,7 @@ from hasteward import (
 )
 from hasteward_sql.mysql.accounts import make_accounts, open_journal
 from hasteward_sql.mysql.catalog import Schema, read_marks, read_schemas
-from hasteward_sql.mysql.client import Server, release
+from hasteward_sql.mysql.client import Flavour, Server, release
 from hasteward_sql.mysql.compatibility import (
     needs_new_row_end,
     rejects_sandbox,
@@ -30,10 +31,12 @@ from hasteward_sql.mysql.foreign import missing_servers
 from hasteward_sql.mysql.fresh import create_marked, remove_sql
 from hasteward_sql.mysql.gates import check_movable, local_names
 from hasteward_sql.mysql.keys import OWN, crossings_of, drop_waiting_keys, redirect_keys
+from hasteward_sql.mysql.parts import detached, in_schema, only_table, with_definitions
 from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.preamble import SelectsSchemaError, checked_head
-from hasteward_sql.mysql.quoting import identifier
+from hasteward_sql.mysql.quoting import account, identifier, qualified
 from hasteward_sql.mysql.recompute import recompute
+from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.state import mark, mark_table
 from hasteward_sql.mysql.swap import Names
 
@@ -43,12 +46,16 @@ _TOO_LARGE = ("ERROR 1153", "ERROR 2006")
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """One schema to restore: `name` in the snapshot, `entry` its part of the manifest's catalog."""
+    """One schema to restore, or only its `table`: `name` in the snapshot, `entry` its part of the manifest's
+    catalog. A copy has a `rewrite`.
+    """
 
     name: str
     names: Names
     entry: Mapping[str, Any]
     live: Schema
+    rewrite: Rewrite | None = None
+    table: str = ""
 
 
 @dataclass(slots=True)
@@ -58,13 +65,14 @@ class Loading:
     `definitions` holds stored programs and views by live schema, for schemas loaded under their own name;
     they are kept in memory because a failed run removes such a schema anyway. `plain` is set when the client
     rejects the first line of the dump (the sandbox command) or the dump selects its schema; such lines are
-    then left out.
+    then left out. `switched_off` has a line for each event of a copy, by its name.
     """
 
     checks: list[str] = field(default_factory=list)
     made: dict[str, str] = field(default_factory=dict)
     definitions: dict[str, dict[str, bytes]] = field(default_factory=dict)
     plain: bool = False
+    switched_off: dict[tuple[str, str], str] = field(default_factory=dict)
 
 
 def load(
@@ -107,9 +115,12 @@ def _read(
     loading: Loading,
 ) -> None:
     by_name, catalog = {item.name: item for item in items}, source.manifest.catalog
-    keys = [f"{kind}:{name}" for name in by_name for kind in ("tables", "programs", "views")]
+    whole = [item.name for item in items if not item.table]
+    keys = [f"tables:{name}" for name in by_name]
+    keys += [f"{kind}:{name}" for name in whole for kind in ("programs", "views")]
     keys += [f"account:{name}" for name in accounts if name not in loading.made]
-    keys += [f"server:{name}" for name in missing_servers(context, server, catalog.get("servers", ()))]
+    servers = catalog.get("servers", ()) if whole else ()
+    keys += [f"server:{name}" for name in missing_servers(context, server, servers)]
     creates: dict[str, str] = {}
     there = read_schemas(context, server)
     for section, chunks in source.read(keys):
@@ -129,7 +140,7 @@ def _read(
                 _load_tables(context, server, source, item, section=section, chunks=chunks, loading=loading)
             continue
         texts = loading.definitions.setdefault(item.names.live, {})
-        texts[section.kind] = _text(chunks)
+        texts[section.kind] = _rewritten(context, item, _text(chunks), loading)
         if section.kind == "views" and not item.names.fresh:
             rows = [mark(item.names.new, part, body) for part, body in texts.items()]
             server.run(context, *rows, what=f"keeping the programs and views of {item.names.live}")
@@ -138,6 +149,21 @@ def _read(
 
 def _text(chunks: SectionBytes) -> bytes:
     return b"".join(bytes(chunk) for chunk in chunks)
+
+
+def _rewritten(context: EngineContext, item: Item, text: bytes, loading: Loading) -> bytes:
+    if item.rewrite is None:
+        return text
+    live, done = item.names.live, item.rewrite.apply(text)
+    for name, definer in done.events.items():
+        # without a definer, whoever alters an event becomes its definer
+        owner = f"DEFINER={account(*definer)} " if definer else ""
+        statement = f"ALTER {owner}EVENT {qualified(live, name)} ENABLE"
+        loading.switched_off[live, name] = f"event {live}.{name}: {statement}"
+    if done.unsure:
+        said = f"these programs of {live} may still use schema {item.name}: {', '.join(done.unsure)}"
+        context.reporter.emit(Warned("restore.old_name", said))
+    return done.text
 
 
 def _create_schema(context: EngineContext, server: Server, item: Item, *, there: bool) -> None:
@@ -170,13 +196,16 @@ def _load_tables(
 ) -> None:
     """Load tables and rows. Foreign keys into other schemas are added after the swap."""
     names, what = item.names, f"the tables of {item.names.live}"
-    leaving = [] if names.fresh else crossings_of(source.manifest, item.name)
+    leaving = [] if names.fresh or item.table else crossings_of(source.manifest, item.name)
     history = item.entry.get("versioned") and needs_new_row_end(
         release(source.manifest.server_version), server.release
     )
-    as_stored = server.algorithm == section.algorithm and not (leaving or loading.plain or history)
+    change = _change(server, item)
+    as_stored = server.algorithm == section.algorithm and not (leaving or loading.plain or history or change)
     try:
         given = checked_head(chunks.fed() if as_stored else chunks, mend=loading.plain)
+        given = only_table(given, item.table) if item.table else given
+        given = with_definitions(given, change) if change else given
         given = redirect_keys(given, {one.target for one in leaving}) if leaving else given
         given = strip_first_sandbox(given) if loading.plain else given
         given = with_new_row_end(given) if history else given
@@ -199,6 +228,15 @@ def _load_tables(
     if leaving:
         body = drop_waiting_keys(context, server, names.new, names.live, leaving)
         server.run(context, mark(names.new, OWN, body), what=f"keeping the keys of {names.live}")
+
+
+def _change(server: Server, item: Item) -> Callable[[bytes], bytes] | None:
+    """What changes in the definitions of tables that get a new name or a new schema."""
+    if item.table:
+        return partial(detached, checks_named=server.flavour is Flavour.MARIADB)
+    if item.rewrite and item.rewrite.old and server.flavour is Flavour.MARIADB:
+        return partial(in_schema, old=item.name, new=item.names.live)
+    return None
 
 
 def _compare(context: EngineContext, server: Server, item: Item, loaded: Schema) -> str:

@@ -2,13 +2,14 @@
 
 A missing or empty schema is loaded under its own name (`fresh`) and becomes live after all others. The swap
 is atomic per schema, not for all: a run that fails reports which schemas are live. After a crash, the next
-restore first finishes or reverts the schema that was being swapped.
+restore first finishes or reverts the schema that was being swapped. For copies, see `copies` and `table`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 from hasteward import (
     ClusterRef,
@@ -26,9 +27,10 @@ from hasteward import (
     StepDone,
     Warned,
     end_orphans,
+    some_of,
 )
 from hasteward_sql.formatting import human
-from hasteward_sql.mysql.accounts import compare, drop_sql, grant, journal_name, pending
+from hasteward_sql.mysql.accounts import compare, drop_sql, grant, journal_name, may_create, pending, split
 from hasteward_sql.mysql.activate import activate
 from hasteward_sql.mysql.catalog import (
     NEW_PREFIX,
@@ -40,26 +42,28 @@ from hasteward_sql.mysql.catalog import (
     read_schemas,
 )
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.copies import NAME_CHARACTERS, check_new_name, copy_notes, rewrite_of, twins_of
 from hasteward_sql.mysql.dumper import check_ignored
 from hasteward_sql.mysql.fresh import make_live, remove_sql
 from hasteward_sql.mysql.gates import (
     check_functions,
     check_movable,
     check_server,
-    check_source,
     check_space,
     check_writable,
     describe_live,
+    entries_of,
     local_names,
     sessions,
 )
 from hasteward_sql.mysql.group import Group, check_replicated
+from hasteward_sql.mysql.limits import check_restore
 from hasteward_sql.mysql.load import Item, Loading, load
 from hasteward_sql.mysql.quoting import identifier
+from hasteward_sql.mysql.rewrite import User
 from hasteward_sql.mysql.swap import Names, finish, finish_interrupted, swap
+from hasteward_sql.mysql.table import add_table
 from hasteward_sql.mysql.tablespaces import make_tablespaces
-
-_NAME_CHARACTERS = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,14 +102,24 @@ def restore(
     except BaseException:
         _discard(context, server, target)
         raise
-    kept = _make_live(context, server, target, loading, keep_old=options.keep_old)
+    if options.table:
+        added = _add_table(context, server, target, options)
+        return RestoreOutcome(restored=(added,), checks=tuple(checks))
+    kept = _make_live(context, server, target, loading, options)
+    found = _count(context, server, target)
     grant(context, server, source, loading.made)
     if target.accounts:
         server.run(context, f"DROP DATABASE {identifier(journal_name(context))}", what="ending the restore")
     for text in target.lacks:
         context.reporter.emit(Warned("restore.account", text))
     return RestoreOutcome(
-        restored=tuple(item.names.live for item in target.items), kept=tuple(kept), checks=tuple(checks)
+        restored=tuple(item.names.live for item in target.items),
+        kept=tuple(kept),
+        checks=tuple(checks),
+        # a server drops an event that has ended
+        switched_off=tuple(
+            text for (schema, name), text in loading.switched_off.items() if name in found[schema].events
+        ),
     )
 
 
@@ -120,33 +134,25 @@ def prepare(
 ) -> Target:
     """Run all checks and build the plan. Changes nothing."""
     manifest = source.manifest
-    wanted = check_source(manifest, options)
+    entries = entries_of(manifest, options)
+    wanted = list(entries)
     check_server(context, server, manifest, options, grouped=grouped)
-    entries = {name: manifest.catalog["schemas"][name] for name in wanted}
     notes = check_space(context, server, entries, options)
     notes += check_replicated(entries, options) if grouped else []
     found = read_schemas(context, server)
-    here = zip(wanted, local_names(server, wanted), strict=True)
-    items = tuple(
-        Item(
-            name,
-            _names(context, server, number, live := found.get(there) or Schema(there, "", "")),
-            entries[name],
-            live,
-        )
-        for number, (name, there) in enumerate(here, 1)
-    )
+    items = _items(context, server, entries, found, options)
     check_writable(item.live for item in items)
-    replaced = [item.live for item in items if not item.names.fresh]
+    replaced = [item.live for item in items if not (item.names.fresh or item.table)]
+    notes += check_restore(context, server, source, items, options)
     check_ignored(server, (one for one in replaced if one.triggers))
     check_functions(context, server, replaced)
     check_movable(context, server, replaced)
-    rights = manifest.catalog.get("rights") or dict.fromkeys(manifest.catalog.get("accounts", []), ())
-    marks = read_all_marks(context, server, found)
-    stale = [name for rows in marks.values() for name in pending(rows)]
-    missing, lacks = compare(context, server, rights, stale=stale)
+    missing, lacks, twins = _accounts(context, server, manifest, found, options)
+    if options.is_copy:
+        items = tuple(replace(one, rewrite=rewrite_of(server, manifest, one, twins)) for one in items)
     notes += lacks
-    notes += _notes(manifest, found, wanted, swaps=sum(not item.names.fresh for item in items))
+    notes += [] if options.rename else _notes(manifest, found, wanted, swaps=len(replaced))
+    notes += copy_notes(manifest, items, options, twins)
     return Target(
         items,
         missing,
@@ -164,18 +170,63 @@ def prepare(
     )
 
 
-def _names(context: EngineContext, server: Server, number: int, live: Schema) -> Names:
-    job = context.run.job
-    new, old = f"{NEW_PREFIX}{job}_{number}", kept_name(server, job, number, live.name)
-    if server.lower_case:
-        new = new.lower()
-    return Names(live.name, live.name if live.replaceable else new, old)
+def _items(
+    context: EngineContext,
+    server: Server,
+    entries: Mapping[str, Mapping[str, Any]],
+    found: Mapping[str, Schema],
+    options: RestoreOptions,
+) -> tuple[Item, ...]:
+    here = local_names(server, [options.rename] if options.rename and not options.table else entries)
+    job, items = context.run.job, []
+    for number, ((name, entry), there) in enumerate(zip(entries.items(), here, strict=True), 1):
+        live = found.get(there) or Schema(there, "", "")
+        new = there if live.replaceable and not options.table else loading_name(server, job, number)
+        old = kept_name(server, job, number, options.rename or there)
+        items.append(Item(name, Names(there, new, old), entry, live, table=options.table))
+    if options.rename:
+        check_new_name(server, found, items[0], options.rename)
+    return tuple(items)
+
+
+def _accounts(
+    context: EngineContext,
+    server: Server,
+    manifest: Manifest,
+    found: Mapping[str, Schema],
+    options: RestoreOptions,
+) -> tuple[tuple[str, ...], tuple[str, ...], dict[User, User]]:
+    """The accounts to create, messages about those that lack rights, and the `twins_of` another cluster's.
+
+    A restore under a new name creates none: their grants are on the original.
+    """
+    if options.rename and not options.from_cluster:
+        return (), (), {}
+    rights = manifest.catalog.get("rights") or dict.fromkeys(manifest.catalog.get("accounts", []), ())
+    if not server.sees_accounts:
+        unseen = f"{server.user} cannot see accounts, so none is created: {some_of(list(rights))}"
+        return (), (unseen,) if rights and not options.rename else (), {}
+    marks = read_all_marks(context, server, found)
+    stale = [name for rows in marks.values() for name in pending(rows)]
+    missing, lacks = compare(context, server, rights, stale=stale)
+    twins = twins_of(context, server, missing, stale=stale) if options.from_cluster else {}
+    if options.rename:
+        return (), (), twins
+    missing = tuple(name for name in missing if split(name) not in twins)
+    if missing and not may_create(context, server):
+        return (), (*lacks, f"{server.user} cannot create the missing accounts: {some_of(missing)}"), twins
+    return missing, lacks, twins
+
+
+def loading_name(server: Server, job: str, number: int) -> str:
+    """The name of a schema while it is loaded beside the live ones."""
+    return local_names(server, [f"{NEW_PREFIX}{job}_{number}"])[0]
 
 
 def kept_name(server: Server, job: str, number: int, name: str) -> str:
     """The name of a replaced schema; with its number instead of its name if that would be too long."""
     kept = f"{OLD_PREFIX}{job}_{name}"
-    kept = kept if len(kept) <= _NAME_CHARACTERS else f"{OLD_PREFIX}{job}_{number}"
+    kept = kept if len(kept) <= NAME_CHARACTERS else f"{OLD_PREFIX}{job}_{number}"
     return kept.lower() if server.lower_case else kept
 
 
@@ -213,16 +264,20 @@ def _plan(
         names = item.names
         size = human(int(item.entry.get("bytes") or 0))
         where = "under its own name" if names.fresh else "beside the live schemas"
-        steps.append(Step(f"load {names.live} ({size}) {where}", Reversal.REVERSIBLE))
+        where = f"as {names.live}" if options.rename and names.fresh else where
+        what = f"table {item.table} of {item.name}" if item.table else item.name
+        steps.append(Step(f"load {what} ({size}) {where}", Reversal.REVERSIBLE))
     for item in items:
         names = item.names
-        if names.fresh:
+        if item.table:
+            steps.append(Step(f"move it into {names.live} as {options.rename}", Reversal.REVERSIBLE))
+        if names.fresh or item.table:
             continue
         steps.append(Step(f"swap the tables of {names.live} in one RENAME", Reversal.REVERSIBLE))
         users = sessions(context, server, names.live)
         kept = f"kept as {names.old}" if options.keep_old else "DROPPED after the swap"
         gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {kept})")
-    if not options.keep_old:
+    if not options.keep_old and not options.rename:
         steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}"
     title += f" in {server.where}" if server.address else ""
@@ -247,8 +302,20 @@ def _discard(context: EngineContext, server: Server, target: Target) -> None:
         context.reporter.emit(Warned("restore.left", f"{error.message}; the next restore removes it"))
 
 
+def _add_table(context: EngineContext, server: Server, target: Target, options: RestoreOptions) -> str:
+    names = target.items[0].names
+    loaded, name = (local_names(server, [one])[0] for one in (options.table, options.rename))
+    try:
+        add_table(context, server, names, loaded, name, recorded=options.keep_old)
+    except HastewardError:
+        _discard(context, server, target)
+        raise
+    context.reporter.emit(StepDone("restore", f"table {name} of {names.live} is live"))
+    return f"{names.live}.{name}"
+
+
 def _make_live(
-    context: EngineContext, server: Server, target: Target, loading: Loading, *, keep_old: bool
+    context: EngineContext, server: Server, target: Target, loading: Loading, options: RestoreOptions
 ) -> list[str]:
     """Swap one schema after the other, then make live those that replace nothing. Returns the names of the
     kept schemas.
@@ -266,24 +333,24 @@ def _make_live(
         texts, names = loading.definitions, [item.names.live for item in fresh]
         unmade = [name for name in names if not activate(context, server, name, texts[name], new=True)]
         finish(context, server, waiting, {name: texts[name]["views"] for name in unmade})
-        make_live(context, server, names)
+        record = fresh[0].names.old if options.rename and options.keep_old else ""
+        make_live(context, server, names, record=record)
     except HastewardError as error:
         _discard_waiting(context, server, target, live)
         rest = [one.names.live for one in target.items if one.names.live not in live]
         back = f" (hasteward undo {context.run.id} reverts that)"
         done = f"restored and live: {', '.join(live)}{back}; " if live else ""
+        again = "run it again with " + " ".join(f"--database {name}" for name in rest)
         raise RunFailed(
             f"{error.message}; {done}not restored: {', '.join(rest)}",
-            hint="run it again with " + " ".join(f"--database {name}" for name in rest),
+            hint="run the same command again" if options.rename else again,
             code="restore.partly" if live else "restore.failed",
         ) from error
     for item in fresh:
         context.reporter.emit(StepDone("restore", f"schema {item.names.live} is live"))
-    _count(context, server, target)
     # Dropped last: until all schemas are live, the kept ones show that a restore is in progress.
-    return [
-        item.names.old for item in replacing if keep_old or not _drop_old(context, server, item.names.old)
-    ]
+    kept = [item.names.old for item in replacing]
+    return [old for old in kept if options.keep_old or not _drop_old(context, server, old)]
 
 
 def _discard_waiting(context: EngineContext, server: Server, target: Target, live: list[str]) -> None:
@@ -306,13 +373,15 @@ def _discard_waiting(context: EngineContext, server: Server, target: Target, liv
     _discard(context, server, replace(target, items=rest))
 
 
-def _count(context: EngineContext, server: Server, target: Target) -> None:
+def _count(context: EngineContext, server: Server, target: Target) -> dict[str, Schema]:
+    """Warn of objects that are missing. Returns the schemas as they are now."""
     found = read_schemas(context, server)
     for item in target.items:
         wanted, have = item.entry.get("counts"), found[item.names.live].counts
         if wanted is not None and have != dict(wanted):
             text = f"schema {item.names.live} has {have}, the snapshot has {dict(wanted)}"
             context.reporter.emit(Warned("restore.counts", text))
+    return found
 
 
 def _drop_old(context: EngineContext, server: Server, old: str) -> bool:

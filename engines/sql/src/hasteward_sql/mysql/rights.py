@@ -1,51 +1,102 @@
 """Compares privileges by the output of SHOW GRANTS.
 
-A user that makes a backup must see everything, because a server silently hides objects without a privilege.
+A user that makes a backup must see everything that is selected, because a server silently hides objects
+without a privilege.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+import shlex
+from collections.abc import Collection, Iterable, Sequence
 
-from hasteward import EngineContext, Refused
+from hasteward import EngineContext, Refused, Selection, some_of
+from hasteward_sql.mysql.catalog import SYSTEM, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server, shown
+from hasteward_sql.mysql.privileges import Privileges, literally
+from hasteward_sql.mysql.quoting import account, identifier
 
 _SEES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT")
-_GLOBAL = re.compile(r"GRANT (.*?) ON \*\.\* TO ")
 
 
-def missing_rights(grants: Iterable[str]) -> list[str]:
-    """The global privileges that a backup needs and these grants lack, and any partial revokes."""
-    have: set[str] = set()
-    revoked = []
-    for line in grants:
-        if found := _GLOBAL.match(line):
-            have.update(each.strip() for each in found[1].split(","))
-        elif line.startswith("REVOKE "):
-            revoked.append(line.partition(" FROM ")[0])
-    return revoked + ([] if "ALL PRIVILEGES" in have else [right for right in _SEES if right not in have])
+def missing_rights(grants: Iterable[str], excluded: Collection[str] = ()) -> list[str]:
+    """The global privileges that a backup needs and these grants lack, and the partial revokes of them from
+    schemas that are not `excluded`.
+    """
+    have = Privileges(tuple(grants))
+    revoked = [
+        f"REVOKE {', '.join(lost)} ON {identifier(schema)}.*"
+        for schema, rights in have.revoked().items()
+        if schema not in {*SYSTEM, *excluded} and (lost := [one for one in rights if one in _SEES])
+    ]
+    return revoked + have.lacks(_SEES)
 
 
-def check_rights(context: EngineContext, server: Server) -> None:
+def check_rights(context: EngineContext, server: Server, selection: Selection) -> None:
     """Refuse if schemas, views, triggers or events could be missing from the dump unnoticed."""
-    missing = missing_rights(server.grants)
-    if missing and server.flavour is Flavour.MYSQL:
-        roles = server.rows(context, f"SELECT {shown('CURRENT_ROLE()')}")[0][0]
-        if roles and roles != "NONE":
-            missing = missing_rights(server.lines(context, f"SHOW GRANTS FOR CURRENT_USER() USING {roles}"))
+    if selection.databases:
+        check_schemas(server, needed_to_see(server), selection.databases)
+        return
+    missing = missing_rights(server.grants, selection.exclude_databases)
     if not missing:
         return
     if any(each.startswith("REVOKE ") for each in missing):
         hint = "use a user without partial revokes"
     else:
         hint = f"GRANT {', '.join(missing)} ON *.* TO that user; or use another: --db-user NAME"
+    seen = (name for name in read_schemas(context, server) if not is_ours(name))
+    if whole := [name for name in seen if not server.privileges.lacks(needed_to_see(server), name)]:
+        hint += "; or back up what it sees: " + " ".join(f"--database {shlex.quote(one)}" for one in whole)
     raise Refused(
         f"the database user {server.user} cannot see everything, so schemas, views, triggers or events would"
         f" silently be missing from the backup: it lacks {', '.join(missing)} on *.*",
         hint=hint,
         code="dump.rights",
     )
+
+
+def _sees_routines(server: Server) -> bool:
+    if server.flavour is Flavour.MARIADB:
+        return server.sees_accounts
+    return server.privileges.has_any(["SELECT", "SHOW_ROUTINE"])
+
+
+def needed_to_see(server: Server) -> list[str]:
+    """The privileges on a schema without which the server hides some of its objects from this user."""
+    return [*_SEES, *([] if _sees_routines(server) else ["EXECUTE"])]
+
+
+def check_schemas(server: Server, wanted: Sequence[str], schemas: Iterable[str]) -> None:
+    """Refuse unless the user has the privileges `wanted` on each schema."""
+    for name in schemas:
+        if missing := ", ".join(dict.fromkeys(server.privileges.lacks(wanted, name))):
+            why, grant = f"schema {name}", f"{missing} ON {identifier(literally(name))}"
+            if is_ours(name):
+                why, grant = "the schemas in which a restore loads and keeps data", "ALL ON `hasteward\\_%`"
+            raise Refused(
+                f"the database user {server.user} lacks {missing} on {why}",
+                hint=f"GRANT {grant}.* TO {account(*(server.privileges.account or (server.user, '%')))}",
+                code="sql.privileges",
+            )
+
+
+def check_routines(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> None:
+    """Refuse if the user can list routines of these schemas, but not read them."""
+    names = [schema.name for schema in schemas if schema.routines]
+    if not names or _sees_routines(server):
+        return
+    rows = server.rows(
+        context,
+        f"SELECT {shown('ROUTINE_SCHEMA')}, {shown('ROUTINE_NAME')} FROM information_schema.ROUTINES"  # noqa: S608 - words of ours
+        " WHERE ROUTINE_DEFINITION IS NULL",
+    )
+    if hidden := [f"{schema}.{name}" for schema, name in rows if schema in names]:
+        right = "SELECT ON mysql.*" if server.flavour is Flavour.MARIADB else "SHOW_ROUTINE ON *.*"
+        raise Refused(
+            f"the database user {server.user} cannot read routines of other definers: {some_of(hidden)}",
+            hint=f"GRANT {right} TO that user; or use their definer: --db-user NAME",
+            code="sql.hidden_routines",
+        )
 
 
 _GRANTABLE = " WITH GRANT OPTION"

@@ -23,7 +23,7 @@ _NO_ROUTINE = "ERROR 1305"
 
 def read_rights(context: EngineContext, server: Server, schema: Schema) -> bytes:
     """The grants on single routines of a schema, as the marker table stores them."""
-    if not schema.routines:
+    if not schema.routines or not server.sees_accounts:
         return b"[]"
     columns = ("User", "Host", "Routine_type", "Routine_name", "Proc_priv")
     rows = server.rows(

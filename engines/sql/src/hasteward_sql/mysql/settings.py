@@ -58,6 +58,9 @@ _WANTED = (
     _Setting("alter_algorithm", "DEFAULT", For.WRITING),
 )
 NAMES = tuple(setting.name for setting in _WANTED)
+#: in MySQL, a session can set these only with one of the privileges `ADMINS`
+RESTRICTED = ("innodb_strict_mode", "sql_require_primary_key")
+ADMINS = ("SUPER", "SYSTEM_VARIABLES_ADMIN", "SESSION_VARIABLES_ADMIN")
 #: For the first query, when the server's variables are still unknown: both products have this one, and a low
 #: limit would truncate every answer.
 LIMIT = "sql_select_limit"

@@ -10,6 +10,9 @@ empty table of "old", so its name tells, even if the schema had no tables.
 
 A schema that was missing or empty is loaded under its own name. Until it is complete it holds the same table,
 with its ``run`` and whether the restore ``made`` the schema.
+
+A restore under a new name replaces nothing. For its undo it leaves an "old" schema without tables, which says
+that it ``made`` the live schema, or the ``table`` in it.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from hasteward import EngineContext
 from hasteward_sql.mysql.catalog import MARK, OLD_PREFIX, SWAPPED, WAITING, Schema
 from hasteward_sql.mysql.quoting import literal, qualified
 
@@ -67,7 +71,8 @@ def remedy(marks: Mapping[str, bytes], old: Schema) -> Remedy:
 class Kept:
     """A schema that holds what a run replaced. `half` is set if that run died during the swap.
 
-    `of` is the run that an undo reverted; "" for a restore.
+    `of` is the run that an undo reverted; "" for a restore. With `table`, only that table was added to the
+    live schema or taken out. `made` is set if the schema or table did not exist before.
     """
 
     name: str
@@ -77,6 +82,8 @@ class Kept:
     undo: bool
     half: bool
     of: str = ""
+    table: str = ""
+    made: bool = False
 
 
 def kept_and_loading(marks: Mapping[str, Mapping[str, bytes]]) -> tuple[list[Kept], dict[str, str]]:
@@ -94,6 +101,8 @@ def _kept(name: str, rows: Mapping[str, bytes]) -> Kept:
         undo=_text(rows, "undo") == "1",
         half=unfinished(rows),
         of=_text(rows, "of"),
+        table=_text(rows, "table"),
+        made="made" in rows,
     )
 
 
@@ -113,6 +122,18 @@ def interrupted_run(kept: Sequence[Kept], loading: Mapping[str, str]) -> str:
     runs = {one.run for one in kept}
     between = [one.of for one in kept] + list(loading.values())
     return next((run for run in between if run in runs), "")
+
+
+def obsolete(marks: Mapping[str, bytes], found: Mapping[str, Schema]) -> bool:
+    """Whether these rows record a schema or a table under a new name that was dropped since."""
+    live, table = found.get(_text(marks, "live")), _text(marks, "table")
+    return "made" in marks and (live is None or (bool(table) and table not in {*live.tables, *live.unread}))
+
+
+def record_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
+    """The statements that fill the marker table of `schema` for a run that has changed `live`."""
+    rows = {"live": live, "run": context.run.id, "job": context.run.job, **more, "stage": Stage.KEPT.value}
+    return [mark(schema, part, text.encode()) for part, text in rows.items()]
 
 
 def mark_table(schema: str) -> str:

@@ -37,6 +37,7 @@ from hasteward_sql.mysql.state import (
     begun,
     mark,
     mark_table,
+    obsolete,
     remedy,
     rename_swap_flag,
     swap_flag_table,
@@ -49,11 +50,15 @@ _AGAIN = ("ERROR 1205", "ERROR 1213")
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """The live schema, the one with the restored tables, and the one that receives the replaced tables."""
+    """The live schema, the one with the restored tables, and the one that receives the replaced tables.
+
+    With `vacate`, the live schema is dropped once it is empty.
+    """
 
     live: str
     new: str
     old: str
+    vacate: bool = False
 
     @property
     def fresh(self) -> bool:
@@ -112,12 +117,13 @@ def swap(context: EngineContext, server: Server, names: Names, *, of: str = "", 
     rows = {"live": names.live.encode(), "new": names.new.encode(), "programs": programs, "views": views}
     rows |= {"run": context.run.id.encode(), "job": context.run.job.encode(), "undo": b"1" if of else b"0"}
     rows |= {"of": of.encode()} if of else {}
+    rows |= {"vacate": b"1"} if names.vacate else {}
     rows[OWN] = serialized(key for key in keys if key.schema == names.live)
     rows[INCOMING] = serialized(key for key in keys if key.schema != names.live)
     rows[RIGHTS] = read_rights(context, server, live)
     statements = [
         f"CREATE DATABASE {identifier(names.old)} {schema_options_sql(live)}",
-        *try_definers_sql(names.old, programs, views),
+        *(try_definers_sql(names.old, programs, views) if server.sets_definers else ()),
         mark_table(names.old),
         swap_flag_table(names.old),
         *(mark(names.old, part, body) for part, body in rows.items()),
@@ -127,8 +133,8 @@ def swap(context: EngineContext, server: Server, names: Names, *, of: str = "", 
         server.run(context, *statements, what=f"recording the definition of {names.live}")
     except HastewardError:
         with contextlib.suppress(HastewardError):
-            old = read_schemas(context, server).get(names.old)
-            _drop_unused(context, server, old, own=context.run.id)
+            found = read_schemas(context, server)
+            _drop_unused(context, server, found.get(names.old), found=found, own=context.run.id)
         raise
     try:
         _exchange(context, server, names)
@@ -178,10 +184,12 @@ def _exchange(context: EngineContext, server: Server, names: Names) -> None:
 
 
 def _mark_kept(context: EngineContext, server: Server, names: Names) -> None:
+    vacated = names.vacate and read_schemas(context, server)[names.live].bare
     server.run(
         context,
         f"DROP DATABASE IF EXISTS {identifier(names.new)}",
         mark(names.old, "stage", Stage.KEPT.value.encode()),
+        *([f"DROP DATABASE {identifier(names.live)}"] if vacated else []),
         what=f"finishing the swap of {names.live}",
     )
 
@@ -237,8 +245,8 @@ def finish_interrupted(context: EngineContext, server: Server) -> list[str]:
         marks = read_marks(context, server, old.name)
         live, new = marks.get("live", b"").decode(), marks.get("new", b"").decode()
         chosen = remedy(marks, old)
-        names = Names(live, new, old.name)
-        if _drop_unused(context, server, old):
+        names = Names(live, new, old.name, vacate="vacate" in marks)
+        if _drop_unused(context, server, old, found=found):
             continue
         if chosen is Remedy.NOTHING or live not in found:
             continue
@@ -265,15 +273,18 @@ def finish_interrupted(context: EngineContext, server: Server) -> list[str]:
     return messages
 
 
-def _drop_unused(context: EngineContext, server: Server, old: Schema | None, *, own: str = "") -> bool:
-    """Drop the schema for replaced tables if nothing can have been moved into it.
+def _drop_unused(
+    context: EngineContext, server: Server, old: Schema | None, *, found: Mapping[str, Schema], own: str = ""
+) -> bool:
+    """Drop the schema for replaced tables if nothing can have been moved into it, or if it only records a
+    copy that is not among the schemas `found`.
 
     Once its stage is written a table may have been moved, except by the run `own`, which knows that none was.
     """
     if old is None or old.content:
         return False
     marks = read_marks(context, server, old.name)
-    if begun(marks) and marks.get("run") != own.encode():
+    if begun(marks) and marks.get("run") != own.encode() and not obsolete(marks, found):
         return False
     context.check_lease()
     server.run(context, f"DROP DATABASE {identifier(old.name)}", what="removing an empty schema")

@@ -29,10 +29,12 @@ from hasteward_sql.mysql.catalog import Schema, read_all_marks, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_ignored
 from hasteward_sql.mysql.gates import check_functions, check_movable, check_role, describe_live, sessions
+from hasteward_sql.mysql.limits import check_swap
 from hasteward_sql.mysql.quoting import identifier
-from hasteward_sql.mysql.restore import kept_name
+from hasteward_sql.mysql.restore import kept_name, loading_name
 from hasteward_sql.mysql.state import Kept, interrupted_run, kept_and_loading
 from hasteward_sql.mysql.swap import Names, finish, finish_interrupted, swap
+from hasteward_sql.mysql.table import move_back
 
 
 def undo_restore(
@@ -45,7 +47,8 @@ def undo_restore(
     `grouped` is as in `restore`.
     """
     found = read_schemas(context, server)
-    kept, loading = kept_and_loading(read_all_marks(context, server, found))
+    marks = read_all_marks(context, server, found)
+    kept, loading = kept_and_loading(marks)
     died = interrupted_run(kept, loading)
     if loading and not died and (not run or run in loading.values()):
         return _remove(context, cluster, server, loading)
@@ -63,7 +66,11 @@ def undo_restore(
         )
     check_role(context, server, force=False, grouped=grouped)
     _check(kept, chosen)
-    replaced = [found[one.live] for one in chosen if one.live in found]
+    replaced = [found[one.live] for one in chosen if one.live in found and not one.table]
+    incoming = [marks[one.name].get(part, b"") for one in chosen for part in ("programs", "views")]
+    ours = [one.name for one in chosen]
+    # the kept schemas record the definers as they are, and an undo by a superuser brings them back
+    notes = check_swap(context, server, replaced, ours=ours, incoming=incoming, force=True)
     check_ignored(server, (one for one in replaced if one.triggers))
     check_functions(context, server, replaced)
     check_movable(context, server, [*replaced, *(found[one.name] for one in chosen)])
@@ -73,7 +80,9 @@ def undo_restore(
     ]
     plan = _plan(context, server, found, chosen, left=left)
     there = f" in {server.where}" if server.address else ""
-    plan = replace(plan, title=f"undo the restore of run {wanted} in {cluster}{there}")
+    plan = replace(
+        plan, title=f"undo the restore of run {wanted} in {cluster}{there}", notes=(*plan.notes, *notes)
+    )
     if not context.approve(plan):
         return PutBack(wanted, planned_only=True)
     end_orphans(context, server.place)
@@ -89,7 +98,8 @@ def _last(kept: Sequence[Kept]) -> str:
 
 def _check(kept: Sequence[Kept], chosen: Sequence[Kept]) -> None:
     for one in chosen:
-        later = [other for other in kept if other.live == one.live and not other.undo and other.job > one.job]
+        replacing = [other for other in kept if other.live == one.live and not (other.undo or other.table)]
+        later = [other for other in replacing if other.job > one.job]
         if later:
             raise Refused(
                 f"run {later[-1].run} has replaced schema {one.live} after run {one.run}",
@@ -109,15 +119,27 @@ def _plan(
     steps = [Step(text, Reversal.REVERSIBLE) for text in left]
     gives_up = []
     for number, one in enumerate(chosen, 1):
-        old = kept_name(server, context.run.job, number, one.live)
-        steps.append(Step(f"swap the tables of {one.live} and {one.name} in one RENAME", Reversal.REVERSIBLE))
-        if (live := found.get(one.live)) is not None:
+        old = kept_name(server, context.run.job, number, one.table or one.live)
+        steps.append(Step(_step(one, old), Reversal.REVERSIBLE))
+        live = found.get(one.live)
+        if live is not None and not one.table:
             users = sessions(context, server, one.live)
             gives_up.append(f"schema {one.live} ({describe_live(live, users)}; kept as {old})")
-    notes = ["accounts that the restore created stay"]
+        elif live is not None and one.made and one.table in live.tables:
+            gives_up.append(f"table {one.table} of {one.live} (kept in {old})")
+    notes = [] if any(one.made or one.table for one in chosen) else ["accounts that the restore created stay"]
     if len(chosen) > 1:
         notes.append("the schemas are swapped one after the other, not all at once")
     return Plan("", tuple(steps), tuple(gives_up), tuple(notes))
+
+
+def _step(one: Kept, old: str) -> str:
+    if one.table:
+        source, target = (one.live, old) if one.made else (one.name, one.live)
+        return f"move table {one.table} from {source} to {target}"
+    if one.made:
+        return f"move the tables of {one.live} to {old}, and drop {one.live}"
+    return f"swap the tables of {one.live} and {one.name} in one RENAME"
 
 
 def _remove(
@@ -139,12 +161,17 @@ def _swap_all(
     undone, stayed, waiting = list(messages), [], list[Names]()
     for number, one in enumerate(chosen, 1):
         found = read_schemas(context, server)
-        if one.name not in found:  # it was half swapped, and `finish_interrupted` has reverted it
+        # `finish_interrupted` has reverted a half swap, or dropped the record of a copy that is gone
+        if one.name not in found:
+            undone += [f"{one.table or one.live} was dropped already"] if one.made else []
             continue
-        names = Names(one.live, one.name, kept_name(server, context.run.job, number, one.live))
+        old = kept_name(server, context.run.job, number, one.table or one.live)
+        names = Names(one.live, one.name, old, vacate=one.made)
         try:
             _create_missing(context, server, found, names)
-            if not swap(context, server, names, of=run, last=len(chosen) == 1):
+            if one.table:
+                move_back(context, server, one, loading_name(server, context.run.job, number), old)
+            elif not swap(context, server, names, of=run, last=len(chosen) == 1):
                 waiting.append(names)
         except HastewardError as error:
             done = f" ({'; '.join(undone)})" if undone else ""
@@ -153,10 +180,11 @@ def _swap_all(
                 hint=f"hasteward undo {run}   (with the same options; does the rest)",
                 code="undo.partly",
             ) from error
-        text = f"schema {one.live} is as before the restore"
+        what = f"table {one.table} of {one.live}" if one.table else f"schema {one.live}"
+        text = f"{what} is gone" if one.made else f"{what} is as before the restore"
         context.reporter.emit(StepDone("undo", text))
         undone.append(text)
-        stayed.append(names.old)
+        stayed += [old] if one.made or not one.table else []
     finish(context, server, waiting)
     return PutBack(run, tuple(undone), tuple(stayed))
 

@@ -25,7 +25,8 @@ _BEFORE_VIEW = re.compile(rb"^(?=(?:/\*!50001 )?SET character_set_client += \w)"
 #: errors of a view whose definer is missing, or that is built on such a view
 _MISSING_DEFINER = ("ERROR 1449", "ERROR 1356")
 _SYNTAX = "ERROR 1064"
-_LOST = "-- refers to what is not there: "
+#: begins the comment that holds a view which no server would create
+LOST = "-- refers to what is not there: "
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,13 +138,13 @@ def _refers(schema: str, view: View, names: Collection[str]) -> list[str]:
 
 
 def views_sql(views: Iterable[View], accounts: Collection[str]) -> bytes:
-    """The statements. `accounts` are the existing ones in backticks, or empty if unknown."""
+    """The statements. `accounts` are those that are known to exist, in backticks."""
     parts, gone = [], []
     for view in views:
         if view.invalid:
-            parts.append(encoded(f"{_LOST}{view.create}".replace("\n", " ").rstrip()) + b"\n")
+            parts.append(encoded(f"{LOST}{view.create}".replace("\n", " ").rstrip()) + b"\n")
             continue
-        orphan = bool(accounts and view.definer) and view.definer not in accounts
+        orphan = bool(view.definer) and view.definer not in accounts
         parts.append(view.sql(without_definer=orphan))
         if orphan:
             gone.append(view)
@@ -153,7 +154,7 @@ def views_sql(views: Iterable[View], accounts: Collection[str]) -> bytes:
 
 def names_in(text: bytes) -> list[str]:
     """The views that these statements create, written by us or by mysqldump."""
-    lines = b"\n".join(line for line in text.split(b"\n") if not line.startswith(_LOST.encode()))
+    lines = b"\n".join(line for line in text.split(b"\n") if not line.startswith(LOST.encode()))
     names = (match[1:-1].replace(b"``", b"`").decode("utf-8", "replace") for match in _NAME.findall(lines))
     return list(dict.fromkeys(names))
 
@@ -162,18 +163,24 @@ def statements_in(text: bytes) -> dict[str, bytes]:
     """The last statement for each view, with the character set that is set before it."""
     found = {}
     for part in _BEFORE_VIEW.split(text):
-        statements = part.partition(b"\n" + _LOST.encode())[0] + b"\n"
-        if not statements.startswith(_LOST.encode()) and (name := _NAME.search(statements)):
+        statements = part.partition(b"\n" + LOST.encode())[0] + b"\n"
+        if not statements.startswith(LOST.encode()) and (name := _NAME.search(statements)):
             end = statements.find(b";\n", name.end()) + 2
             found[name[1][1:-1].replace(b"``", b"`").decode("utf-8", "replace")] = statements[:end]
     return found
+
+
+def replacing(statement: bytes) -> bytes:
+    """One of `statements_in` that drops its view first: if it fails, the view is missing, and not another."""
+    setting, _, create = statement.partition(b"\n")
+    return b"%b\nDROP VIEW IF EXISTS %b;\n%b" % (setting, _NAME.findall(create)[0], create)
 
 
 def invalid_in(text: bytes) -> Mapping[str, str]:
     """The views that are written as comments, with their statements."""
     found = {}
     for line in text.split(b"\n"):
-        if line.startswith(_LOST.encode()) and (name := _NAME.search(line)):
-            create = line[len(_LOST) :].decode(errors="surrogateescape")
+        if line.startswith(LOST.encode()) and (name := _NAME.search(line)):
+            create = line[len(LOST) :].decode(errors="surrogateescape")
             found[name[1][1:-1].replace(b"``", b"`").decode()] = create
     return found

@@ -22,7 +22,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
             server = mysql_server(context, cluster, wanted, where)
-            return mysql.dump(context, cluster, server, sink)
+            return mysql.dump(context, cluster, server, sink, options.selection)
         case DbType.FILES:
             return files.dump(
                 context, cluster, where, sink, wanted.path, exclude=wanted.exclude_path, trees=options.trees

@@ -1,0 +1,81 @@
+"""What a user may do, by its SHOW GRANTS. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+ALL = "ALL PRIVILEGES"
+_NAME = r"`(?:[^`]|``)*`"
+_LINE = re.compile(
+    rf"(GRANT|REVOKE) ([^`(]*?) ON (\*|{_NAME})\.\* (?:TO|FROM) ((?:{_NAME}|[^\s`])+)", re.DOTALL
+)
+_GRANTEE = re.compile(rf" TO ({_NAME})@({_NAME})")
+_SIGN = re.compile(r"\\.|.", re.DOTALL)
+_WILDCARDS = {"%": ".*", "_": "."}
+
+
+def _plain(name: str) -> str:
+    return name[1:-1].replace("``", "`")
+
+
+@dataclass(frozen=True, slots=True)
+class Privileges:
+    """Those on the server and on whole schemas. Grants on single tables do not count."""
+
+    grants: tuple[str, ...]
+
+    @property
+    def unlimited(self) -> bool:
+        """Whether the user has every privilege everywhere."""
+        return ALL in self._on(None) and not self.revoked()
+
+    @property
+    def account(self) -> tuple[str, str] | None:
+        """User and host; the user's own grants come before those of its roles."""
+        found = _GRANTEE.search("\n".join(self.grants))
+        return (_plain(found[1]), _plain(found[2])) if found else None
+
+    def lacks(self, wanted: Iterable[str], schema: str | None = None) -> list[str]:
+        """Those of `wanted` that the user does not have on `schema`, or on all schemas."""
+        have = self._on(schema)
+        revoked = self.revoked().get(schema or "", ())
+        return [one for one in wanted if one in revoked or not {one, ALL} & have]
+
+    def has_any(self, wanted: Iterable[str]) -> bool:
+        """Whether the user has one of these global privileges."""
+        return bool({*wanted, ALL} & self._on(None))
+
+    def revoked(self) -> dict[str, list[str]]:
+        """MySQL's partial revokes, by schema."""
+        return {_plain(on): rights.split(", ") for verb, rights, on, _ in self._lines() if verb == "REVOKE"}
+
+    def _lines(self) -> list[tuple[str, ...]]:
+        return [found.groups() for line in self.grants if (found := _LINE.match(line))]
+
+    def _on(self, schema: str | None) -> set[str]:
+        """Of the patterns of one grantee that match a schema, only the most specific counts."""
+        have: set[str] = set()
+        matches: dict[str, list[tuple[int, list[str]]]] = {}
+        for verb, rights, on, grantee in self._lines():
+            if verb == "GRANT" and on == "*":
+                have.update(re.split(", ?", rights))
+            elif verb == "GRANT" and schema is not None and (fixed := _fixed(_plain(on), schema)):
+                matches.setdefault(grantee, []).append((fixed, rights.split(", ")))
+        return have.union(*(max(each)[1] for each in matches.values()))
+
+
+def _fixed(pattern: str, schema: str) -> int:
+    """0 if the pattern does not match, else more for a longer beginning without wildcards."""
+    signs = _SIGN.findall(pattern)
+    if not re.fullmatch(
+        "".join(_WILDCARDS.get(one) or re.escape(one[-1]) for one in signs), schema, re.DOTALL
+    ):
+        return 0
+    return 1 + next((at for at, one in enumerate(signs) if one in _WILDCARDS), len(signs) + 1)
+
+
+def literally(schema: str) -> str:
+    """The pattern of a grant that matches only this schema."""
+    return re.sub(r"[\\%_]", r"\\\g<0>", schema)

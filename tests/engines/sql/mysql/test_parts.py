@@ -1,0 +1,118 @@
+"""Taking a dump apart, changing its programs, and reading privileges, without a server."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward import InvalidInput, Unproven
+from hasteward_sql.mysql.parts import detached, in_schema, only_table, with_definitions
+from hasteward_sql.mysql.privileges import Privileges, literally
+from hasteward_sql.mysql.rewrite import Rewrite, definers_in
+from hasteward_sql.mysql.rights import missing_rights
+
+HEAD, END = (
+    b"-- dump\nSET NAMES utf8mb4;\n",
+    b"\n/*!40103 SET TIME_ZONE=@OLD_TIME_ZONE */;\n\n-- Dump completed\n",
+)
+
+
+def table(name: bytes, rows: int) -> bytes:
+    row = b"('\\n--\\n-- Table structure for table `b`\\n--\\n'),\n"
+    return (
+        b"\n--\n-- Table structure for table `%b`\n--\n\nCREATE TABLE x (n int);\n" % name
+        + b"\n--\n-- Dumping data for table `%b`\n--\n\nINSERT INTO x VALUES\n%b(1);\n" % (name, row * rows)
+    )
+
+
+@pytest.mark.parametrize("size", [1, 13, 1024, 1025, 100_000])
+def test_a_table_is_found_however_the_dump_is_cut(size: int) -> None:
+    tables = {"a": table(b"a", 60), "b": table(b"b", 0), "c`\nd": table(b"c``\n-- d", 30)}
+    dump = b"".join([HEAD, *tables.values(), END])
+    chunks = [memoryview(dump)[at : at + size] for at in range(0, len(dump), size)]
+    for name, text in tables.items():
+        assert b"".join(only_table(chunks, name)) == HEAD + text + END
+    changed = b"".join(with_definitions(chunks, lambda text: text.replace(b"x (n int)", b"y")))
+    assert changed == dump.replace(b"x (n int)", b"y")
+    with pytest.raises(Unproven, match="no heading"):
+        list(only_table(chunks, "x"))
+
+
+def test_rows_pass_in_pieces_that_do_not_grow_with_the_table() -> None:
+    chunks = [HEAD, table(b"a", 1), *[b"x" * 4096] * 1000, END]
+    assert max(map(len, only_table(chunks, "a"))) <= 4096 + 1024
+
+
+def test_a_definition_loses_what_ties_it_to_other_tables_and_texts_stay() -> None:
+    comment = b" COMMENT 'x DEFAULT nextval(`s`.`n`)'"
+    create = (
+        b"CREATE TABLE `t` (\n  `id` int DEFAULT nextval(`s`.`n`)%b,\n"
+        b"  CONSTRAINT `a` FOREIGN KEY (`id`) REFERENCES `p` (`id`) ON DELETE CASCADE,\n"
+        b"  CONSTRAINT `b` FOREIGN KEY (`id`,`,\n`) REFERENCES `q` (`id`),\n"
+        b"  CONSTRAINT `c` CHECK (`id` > 0)\n);\n"
+    ) % comment
+    plain = b"CREATE TABLE `t` (\n  `id` int%b,\n  CHECK (`id` > 0)\n);\n" % comment
+    assert detached(create, checks_named=False) == plain
+    assert in_schema(create, old="s", new="z") == create.replace(b"`s`.", b"`z`.", 1)
+
+
+def program(body: bytes, settings: bytes = b"") -> bytes:
+    return settings + b"DELIMITER ;;\nCREATE DEFINER=`u`@`%` PROCEDURE `p`()\n" + body + b" ;;\nDELIMITER ;\n"
+
+
+@pytest.mark.parametrize(
+    ("settings", "body", "sure"),
+    [
+        (b"", b"DELETE FROM @.t WHERE @ . t.n = other.shop", True),
+        (b"", b"SELECT shop.n FROM @.shop JOIN (@.t) ON shop.n = @.f()", True),
+        (b"", b"SELECT 1 FROM x AS shop, shop.t", False),
+        (b"", b"PREPARE s FROM 'DELETE FROM shop.t'", False),
+        (b"", b"SELECT 'it\\'s', 1 /* shop.t' */ FROM @.t -- shop.t'\n, @.u", True),
+        (b"", b"SELECT ';;\nDELIMITER ;\nCREATE DEFINER=`x`@`y` EVENT e PRESERVE ENABLE' FROM @.t", True),
+        (b"/*!50003 SET sql_mode = 'NO_BACKSLASH_ESCAPES' */ ;\n", b"SELECT '\\' FROM @.t, 'x'", True),
+        (b"/*!50003 SET character_set_client = sjis */ ;\n", b"SELECT '\x95\\' FROM @.t, 'x'", True),
+    ],
+)
+def test_a_program_names_the_new_schema_or_is_reported(settings: bytes, body: bytes, sure: bool) -> None:
+    def with_name(name: bytes) -> bytes:
+        return program(body.replace(b"@.", name + b".").replace(b"@ .", name + b" ."), settings)
+
+    done = Rewrite("shop", "co`py", tables=["t"], switch_off=True).apply(with_name(b"shop"))
+    assert (done.text, done.events, done.unsure) == (
+        with_name(b"`co``py`"),
+        {},
+        () if sure else ("procedure p",),
+    )
+    assert definers_in(done.text) == {("u", "%")}
+
+
+def test_a_name_that_a_program_cannot_express_is_refused() -> None:
+    text = program(b"CALL shop.q()", b"/*!50003 SET character_set_client = latin1 */ ;\n")
+    assert b"CALL `\xe4`.q()" in Rewrite("shop", "ä").apply(text).text
+    with pytest.raises(InvalidInput, match="procedure p is written in cp1252"):
+        Rewrite("shop", "店").apply(text)
+
+
+def test_only_the_most_specific_grant_on_a_schema_counts() -> None:
+    have = Privileges(
+        (
+            "GRANT PROCESS,EVENT ON *.* TO `u`@`%`",
+            "GRANT ALL PRIVILEGES ON `shop%`.* TO `u`@`%`",
+            f"GRANT SELECT ON `{literally('shop_a')}`.* TO `u`@`%`",
+            "GRANT DROP ON `shop_a`.* TO `role`",
+            "GRANT TRIGGER ON `other`.`t` TO `u`@`%`",
+            "REVOKE EVENT ON `other`.* FROM `u`@`%`",
+        )
+    )
+    wanted = ["SELECT", "EVENT", "DROP", "TRIGGER"]
+    lacks = [have.lacks(wanted, schema) for schema in ("shopxa", "shop_a", "other")]
+    assert (have.account, have.unlimited, lacks) == (("u", "%"), False, [[], ["TRIGGER"], wanted])
+
+
+def test_partial_revokes_that_hide_nothing_do_not_stop_a_backup() -> None:
+    grants = [
+        "GRANT SELECT, INSERT, SHOW VIEW, EVENT, TRIGGER ON *.* TO `a`@`%`",
+        "REVOKE INSERT, EVENT, TRIGGER ON `mysql`.* FROM `a`@`%`",
+        "REVOKE INSERT ON `shop`.* FROM `a`@`%`",
+        "REVOKE SELECT ON `pay`.* FROM `a`@`%`",
+    ]
+    assert missing_rights(grants, ["pay"]) == []
