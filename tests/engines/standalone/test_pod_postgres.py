@@ -40,7 +40,7 @@ class TestPostgresInAPod(LabConformance):
 
     def test_a_host_is_reached_from_the_pod_that_is_named(self, site: PostgresPod, hasteward: Any) -> None:
         far = ("--pod", site.pod, "--db-host", "127.0.0.1", "-c", "far")
-        data = hasteward.json("backup", *site.where[:2], *site.where[4:], *far)["data"]
+        data = hasteward.json("backup", *site.where[:2], *site.where[4:], *far)
         assert (data["path"], data["member"]) == ("db/far/pgdumpall.sql", "127.0.0.1 (from db/shop-5d4b)")
 
     @pytest.mark.usefixtures("journey")
