@@ -183,13 +183,14 @@ def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab
     pair.mariadb("db-1", "DELETE FROM shop.t WHERE n > 1")
     says(pair, "db-0", STATE, "1")
 
-    hasteward.json("restore", *where, "--yes")
+    restored = hasteward("restore", *where, "--yes")
     says(pair, "db-0", STATE, "1,2,3")
     assert (
         pair.mariadb("db-1", "SELECT STATUS FROM information_schema.EVENTS WHERE EVENT_SCHEMA = 'shop'")
         == "ENABLED"
     )
 
-    hasteward.json("undo", *where, "--yes")
+    undone = hasteward("undo", *where, "--yes")
     says(pair, "db-0", "SELECT @@gtid_slave_pos", pair.mariadb("db-1", "SELECT @@gtid_binlog_pos"))
     assert [pair.mariadb(member, STATE) for member in ("db-0", "db-1")] == ["1", "1"]
+    assert [(one.returncode, "triage" in one.stdout) for one in (restored, undone)] == [(0, False)] * 2

@@ -253,6 +253,7 @@ class RestoreOutcome:
 
     `restored` names what is live now, `kept` where the replaced data is, `checks` what was verified.
     `switched_off` names what a copy does not run, each with the statement that switches it on.
+    `untriaged` is set for a cluster that has `FoundCluster.untriaged`, so that no triage is suggested.
     """
 
     restored: tuple[str, ...] = ()
@@ -260,6 +261,7 @@ class RestoreOutcome:
     checks: tuple[str, ...] = ()
     planned_only: bool = False
     switched_off: tuple[str, ...] = ()
+    untriaged: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -286,12 +288,14 @@ class PutBack:
     """The result of undoing a restore. `run` is the restore that was undone, "" if there was none to undo.
 
     `undone` describes what was undone, `kept` names where the data is that was live until then.
+    `untriaged` is as in `RestoreOutcome`.
     """
 
     run: str = ""
     undone: tuple[str, ...] = ()
     kept: tuple[str, ...] = ()
     planned_only: bool = False
+    untriaged: bool = False
 
 
 class Journal(Protocol):

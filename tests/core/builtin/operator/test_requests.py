@@ -20,6 +20,7 @@ from hasteward.domain.capability import EngineInfo
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Kind as OptionKind
 from hasteward.domain.option import OptionSpec
+from hasteward.domain.selection import Selection
 from hasteward.hookspecs import hookimpl
 from hasteward.plugins import Plugins, load
 from hasteward.ports.discovery import FoundCluster
@@ -142,3 +143,13 @@ def test_a_command_has_no_default_values_and_no_secrets(plugins: Plugins) -> Non
     assert (
         requests.describe(Task(Kind.BACKUP, NOON, BOX, "near"), found, POLICY).values["box_key"] == "sesame"
     )
+
+
+@pytest.mark.parametrize("kind", [Kind.BACKUP, Kind.VERIFY])
+def test_the_selection_of_a_policy_reaches_the_request(kind: Kind, plugins: Plugins) -> None:
+    selection = Selection(("a,b", "c"), ("logs",), (ODD,))
+    task = Task(kind, NOON, BOX, "near")
+
+    command = Requests(plugins).command(task, FoundCluster(BOX), replace(POLICY, selection=selection))
+
+    assert session_of(command, plugins)[1].selection == selection

@@ -46,6 +46,7 @@ def test_the_last_restore_is_undone_when_no_repair_is_unfinished(cli: Any, resto
     assert done.code == 0
     del done.data["plan"]
     assert {**done.data, "plan": None} == {
+        "untriaged": False,
         "cluster": {"engine": "toy", "namespace": "db", "name": "box"},
         "run": restored,
         "undone": ["box is what it was before"],

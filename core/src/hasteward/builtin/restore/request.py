@@ -30,7 +30,8 @@ class RestoreData(Result):
     """What was restored, where the replaced data is kept, and what was checked.
 
     `undo` is the command that undoes the restore, empty if that is not possible. `switched_off` names what
-    a copy does not run, each with the statement that switches it on.
+    a copy does not run, each with the statement that switches it on. `untriaged` means that the engine
+    triages other clusters, but not this one.
     """
 
     cluster: ClusterData
@@ -43,6 +44,7 @@ class RestoreData(Result):
     dry_run: bool
     plan: PlanData | None
     switched_off: tuple[str, ...] = ()
+    untriaged: bool = False
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
@@ -100,6 +102,7 @@ class RestoreRequest:
             dry_run=result.dry_run,
             plan=run.recorder.plan,
             switched_off=result.outcome.switched_off,
+            untriaged=result.outcome.untriaged,
         )
 
     def _allowed_to_extract(self, run: Execution, engine: Engine, repository: Repository) -> None:

@@ -25,5 +25,5 @@ def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[
     yield from (f"  off:      {text}" for text in data.switched_off)
     if data.undo:
         yield f"Undo it: {data.undo}"
-    if looks:
+    if looks and not data.untriaged:
         yield f"Look at it: hasteward triage {flags(data.cluster)}"

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, slots=True)
 class UndoData(Result):
     """What was undone. `run` is the run that was undone, empty if there was none. `kept` says where the data
-    is that was live until then.
+    is that was live until then. `untriaged` means that the engine triages other clusters, but not this one.
     """
 
     cluster: ClusterData
@@ -27,6 +27,7 @@ class UndoData(Result):
     kept: tuple[str, ...]
     dry_run: bool
     plan: PlanData | None
+    untriaged: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,4 +57,5 @@ class UndoRequest:
             kept=result.kept,
             dry_run=result.dry_run,
             plan=run.recorder.plan,
+            untriaged=result.untriaged,
         )

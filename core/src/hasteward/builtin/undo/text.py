@@ -22,5 +22,5 @@ def undo(data: UndoData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
         yield f"{paint.good('Undone')}: all changes of run {data.run}"
         yield from (f"  {text}" for text in data.undone)
         yield from (f"  kept: {text}" for text in data.kept)
-    if looks and not data.dry_run:
+    if looks and not (data.dry_run or data.untriaged):
         yield f"Look at it: hasteward triage {flags(data.cluster)}"

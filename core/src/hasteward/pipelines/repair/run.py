@@ -414,6 +414,7 @@ class UndoResult:
     kept: tuple[str, ...] = ()
     dry_run: bool = False
     unseen: Refused | None = field(default=None, compare=False)
+    untriaged: bool = False
 
 
 def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "") -> UndoResult:

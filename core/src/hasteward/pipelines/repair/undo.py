@@ -78,7 +78,7 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
         text = f"no repair is unfinished; cannot tell whether there is a restore to undo: {error.message}"
         context.reporter.emit(Warned("undo.not_seen", text))
         return UndoResult("", (), unseen=error)
-    return UndoResult(back.run, back.undone, back.kept, dry_run=back.planned_only)
+    return UndoResult(back.run, back.undone, back.kept, dry_run=back.planned_only, untriaged=back.untriaged)
 
 
 def _repair(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str) -> UndoResult:

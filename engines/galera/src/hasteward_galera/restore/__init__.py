@@ -42,7 +42,7 @@ def restore(
     """Check, show the plan, load, compare on all members, swap, and verify that they are still Synced."""
     if not (facts := read_cluster(context, cluster)).galera:
         context, primary = on_primary(context, cluster, facts)
-        return mysql.restore(context, cluster, primary, source, options)
+        return replace(mysql.restore(context, cluster, primary, source, options), untriaged=True)
     evidence = collect(context, cluster)
     target = find_target(cluster, evidence, analyse(evidence), options)
     check_space(cluster, evidence, target, source.manifest, options)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hasteward import ClusterRef, EngineContext, PutBack, RestoreOptions
 from hasteward_galera.analyse import analyse
 from hasteward_galera.collect import collect, read_cluster
@@ -16,7 +18,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
     """Run the same checks of the cluster as for a restore, then swap back."""
     if not (facts := read_cluster(context, cluster)).galera:
         context, primary = on_primary(context, cluster, facts)
-        return mysql.undo_restore(context, cluster, primary, run)
+        return replace(mysql.undo_restore(context, cluster, primary, run), untriaged=True)
     evidence = collect(context, cluster)
     target = find_target(cluster, evidence, analyse(evidence), RestoreOptions())
     root_password = require_password(context, cluster, evidence.cluster)
