@@ -16,6 +16,7 @@ import pytest
 
 from hasteward.testing import EngineConformance
 from hasteward.testing.conformance import (
+    ElsewhereConformance,
     ExtractConformance,
     NativeConformance,
     RestoreConformance,
@@ -100,12 +101,15 @@ def test_it_is_conformant_where_it_is_installed(run: Run, toy: Path, tmp_path: P
 
     done = run("python", "-m", "pytest", "-q", "-p", "no:cacheprovider", "-W", "error", "-rs")
 
-    tests = {name for name in dir(EngineConformance) if name.startswith("test_")}
+    tests = {name for name in dir(EngineConformance) if name.startswith("test_")} - set(
+        vars(ElsewhereConformance)
+    )
     put_back = {name for name in vars(RestoreConformance) if "undo" in name or "taken_back" in name}
     not_offered = (NativeConformance, ExtractConformance)
     skipped = tests & ({name for part in not_offered for name in vars(part)} | put_back)
     assert done.returncode == 0, done.stdout
-    assert f"{len(tests - skipped)} passed, {len(skipped)} skipped" in done.stdout
+    # it offers no Feature: four options are refused by name, and the eleven cases that use them are skipped
+    assert f"{len(tests - skipped) + 4} passed, {len(skipped) + 11} skipped" in done.stdout
     assert "keyval does not native: keyval has no operator that could back it up" in done.stdout
 
 
