@@ -16,6 +16,7 @@ TIERS = {
         fakes.TriageConformance,
         fakes.DumpConformance,
         fakes.RestoreConformance,
+        fakes.ElsewhereConformance,
         fakes.HealConformance,
         fakes.StopConformance,
         fakes.NativeConformance,
