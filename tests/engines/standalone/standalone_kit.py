@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, cast
@@ -18,6 +18,7 @@ from local_servers import of_users
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
+from hasteward.domain.selection import Selection
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
 from hasteward.pipelines.repair.run import UndoResult
 from hasteward.pipelines.repair.undo import undo
@@ -229,11 +230,13 @@ class Steward:
         )
         return replace(context, check_lease=self.on_lease)
 
-    def backup(self, **options: Value) -> BackupResult:
-        return backup(engine(), self.context(**options), CLUSTER, self.repository, BackupOptions())
+    def backup(self, **options: Any) -> BackupResult:
+        selection = Selection(**{one.name: options.pop(one.name, ()) for one in fields(Selection)})
+        asked = BackupOptions(selection=selection)
+        return backup(engine(), self.context(**options), CLUSTER, self.repository, asked)
 
     def restore(self, *databases: str, snapshot: str = "latest", **options: Any) -> RestoreResult:
-        known = {key: options.pop(key) for key in ("keep_old", "force", "as_superuser") if key in options}
+        known = {one.name: options.pop(one.name) for one in fields(RestoreOptions) if one.name in options}
         request = RestoreRequest(snapshot, RestoreOptions(databases=databases, **known))
         return restore(engine(), self.context(**options), CLUSTER, self.repository, request)
 

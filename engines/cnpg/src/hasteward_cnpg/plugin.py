@@ -9,6 +9,7 @@ from hasteward import (
     DumpLayout,
     EngineInfo,
     EngineSpec,
+    Feature,
     Kind,
     OptionSpec,
     Right,
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
         DumpProof,
         DumpSink,
         EngineContext,
+        ExportOptions,
         FoundCluster,
         HealRequest,
         Identity,
@@ -120,6 +122,7 @@ class CnpgEngine(EngineSpec):
                 Capability.CHECKS: _RIGHTS,
             },
             capture=DumpLayout("pgdata.tar", "physical"),
+            features=frozenset(Feature),
         )
 
     @hookimpl
@@ -229,6 +232,19 @@ class CnpgEngine(EngineSpec):
         from hasteward_cnpg.restore import restore
 
         return restore(context, cluster, source, options)
+
+    @hookimpl
+    def export(
+        self,
+        context: EngineContext,  # noqa: ARG002  the hook's signature
+        source: RestoreSource,
+        sink: DumpSink,
+        options: ExportOptions,
+    ) -> bool:
+        """Some databases, or one table."""
+        from hasteward_sql.postgresql.export import export
+
+        return export(source, sink, options)
 
     @hookimpl
     def extract(

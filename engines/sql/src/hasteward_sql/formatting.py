@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from decimal import Decimal
 
 _QUANTITY = re.compile(r"(\d+(?:\.\d+)?)([A-Za-z]*)")
 _STEP = 1024
 _WHOLE_FROM = 10
+_SHOWN = 8
 
 
 def human(size: float) -> str:
@@ -33,6 +35,12 @@ def unseen_space(needed: int) -> str:
 def counted(number: int, noun: str) -> str:
     """``1 schema``, ``2 schemas``."""
     return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
+
+
+def some(names: Sequence[str]) -> str:
+    """The first names, and how many more there are."""
+    more = len(names) - _SHOWN
+    return "; ".join(names[:_SHOWN]) + (f"; and {more} more" if more > 0 else "")
 
 
 def doubled(quantity: str) -> str:

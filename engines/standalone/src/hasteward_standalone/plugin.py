@@ -146,6 +146,10 @@ class StandaloneEngine(EngineSpec):
             from hasteward_sql import mysql
 
             return mysql.export(source, sink, options)
+        if LAYOUTS[DbType.POSTGRES].reads(source.manifest.format):
+            from hasteward_sql.postgresql.export import export as export_postgresql
+
+            return export_postgresql(source, sink, options)
         if options or not LAYOUTS[DbType.FILES].reads(source.manifest.format):
             return False
         from hasteward_standalone.dump.export import export

@@ -35,7 +35,7 @@ def db_type(options: Mapping[str, Value]) -> DbType:
 _MYSQL = DumpLayout("mysqldump.sql", "mysql-sections-1", features=frozenset(Feature))
 #: the file of a backup below ``<namespace>/<cluster>/``, and its format
 LAYOUTS = {
-    DbType.POSTGRES: DumpLayout("pgdumpall.sql", "postgresql-sections-2"),
+    DbType.POSTGRES: DumpLayout("pgdumpall.sql", "postgresql-sections-2", features=frozenset(Feature)),
     DbType.MYSQL: _MYSQL,
     DbType.MARIADB: _MYSQL,
     DbType.MONGO: DumpLayout(

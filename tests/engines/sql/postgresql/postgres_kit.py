@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import io
 import os
 import pwd
 import shutil
 import subprocess
 import tempfile
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,10 @@ import pytest
 import standalone_kit
 from local_servers import free_port
 
+from hasteward import ExportOptions, RestoreOptions
+from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.pipelines.export import export
+from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
 from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
@@ -193,3 +198,18 @@ def drill(keeper: Any, **options: Any) -> VerifyResult:
     return verify(
         standalone_kit.engine(), keeper.context(), standalone_kit.CLUSTER, keeper.repository, request
     )
+
+
+def restore_from(keeper: Any, options: RestoreOptions) -> RestoreResult:
+    """Restore into a cluster with another name than the one that the backups have."""
+    staging = replace(standalone_kit.CLUSTER, name="staging")
+    request = RestoreRequest(options=options)
+    return restore(standalone_kit.engine(), keeper.context(), staging, keeper.repository, request)
+
+
+def exported(keeper: Any, *databases: str, table: str = "") -> str:
+    """What ``export`` writes of the newest backup."""
+    output, engine, options = io.BytesIO(), standalone_kit.engine(), ExportOptions(databases, table)
+    wanted = SnapshotFilter(cluster=standalone_kit.CLUSTER.name)
+    export(keeper.context(), keeper.repository, "latest", wanted, output, engine=engine, options=options)
+    return output.getvalue().decode()

@@ -22,8 +22,9 @@ from pathlib import Path
 from typing import Any
 
 import standalone_kit
-from postgres_kit import Postgres, conninfo
+from postgres_kit import Postgres, conninfo, restore_from
 
+from hasteward import RestoreOptions
 from hasteward.domain.events import Warned
 
 #: an alias that no table may have as its name
@@ -106,6 +107,28 @@ class Oracle:
             (f"restored over the live server: {name}", lines)
             for name, lines in differences(wanted, look(source))
         ]
+        return "\n".join("\n".join([title, *lines]) for title, lines in found if lines)
+
+    def compare_copies(self, source: Postgres, database: str, **options: Any) -> str:
+        """Diff copies of `database` with `pg_dump | psql`: one beside it, and one in another cluster."""
+        keeper, plain, other = self.keeper(source), self.server(), self.server()
+        said = replay(plain, source.program("pg_dumpall", "-U", "postgres"))
+        before = look(source)
+        keeper.backup()
+        there = self.keeper(other)
+        there.repository = keeper.repository
+        restore_from(there, RestoreOptions(from_cluster=standalone_kit.CLUSTER, **options))
+        keeper.restore(database, rename="clone", **options)
+        found = [("pg_dumpall | psql itself fails", said)]
+        found += [
+            (f"in another cluster: {name}", lines) for name, lines in differences(look(plain), look(other))
+        ]
+        after = look(source)
+        clone = {"clone": after.pop("clone")}
+        found += [(f"the source: {name}", lines) for name, lines in differences(before, after)]
+        plain.psql(f'ALTER DATABASE "{database}" RENAME TO clone')
+        wanted = {"clone": look(plain)["clone"]}
+        found += [("under another name", lines) for _, lines in differences(wanted, clone)]
         return "\n".join("\n".join([title, *lines]) for title, lines in found if lines)
 
     def stop(self) -> None:

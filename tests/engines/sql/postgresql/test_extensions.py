@@ -23,7 +23,8 @@ DO $$ BEGIN
     RAISE EXCEPTION 'can only create extension in database %', current_setting('cron.database_name');
   END IF;
 END $$;
-CREATE SCHEMA cron; CREATE TABLE cron.job (jobid bigserial PRIMARY KEY, command text, username text);
+CREATE SCHEMA cron; CREATE TABLE cron.job (jobid bigserial PRIMARY KEY, command text, username text,
+  database text DEFAULT current_database(), active boolean DEFAULT true);
 SELECT pg_catalog.pg_extension_config_dump('cron.job', '');
 SELECT pg_catalog.pg_extension_config_dump('cron.job_jobid_seq', '');
 """,
@@ -93,4 +94,18 @@ def test_an_extension_that_looks_at_its_database_comes_back(
 
     assert server.content("app") == before
     assert server.psql("TABLE cron.job", "app") == jobs
+    server.wipe()
+
+
+def test_the_jobs_of_a_copy_arrive_switched_off(server: Postgres, keep: Any) -> None:
+    server.psql(CONTENT)
+    server.psql("INSERT INTO cron.job (command, active) VALUES ('VACUUM', false)", "app")
+    keeper, jobs = keep(server), "SELECT database, active FROM cron.job ORDER BY jobid"
+    keeper.backup()
+
+    (line,) = keeper.restore("app", rename="copy").outcome.switched_off
+
+    assert (server.psql(jobs, "app"), server.psql(jobs, "copy")) == ("app|t\napp|f", "copy|f\ncopy|f")
+    server.psql(line.partition(": ")[2], "copy")
+    assert server.psql(jobs, "copy") == "copy|t\ncopy|f"
     server.wipe()

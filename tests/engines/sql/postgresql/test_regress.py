@@ -6,7 +6,7 @@ import re
 
 import pytest
 import regress_kit
-from postgres_kit import drill, programs_of
+from postgres_kit import drill, exported, programs_of
 from postgres_oracle import Oracle
 
 from hasteward.domain.errors import Refused
@@ -23,6 +23,16 @@ _DROPS = {
     r"operator (?:class|family) (.*)": "OPERATOR FAMILY IF EXISTS {}",  # with its classes
     r"(type|access method|publication|event trigger) (.*)": "{} {}",
 }
+#: with their columns by name: no dump keeps the order of inherited ones
+_TABLES = """
+SELECT format('"%s"."%s"', nspname, relname), (SELECT string_agg(quote_ident(attname), ', ' ORDER BY attname)
+  FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+WHERE relkind IN ('r', 'p') AND nspname !~ '^(pg_|information_schema)'
+  AND (relkind = 'p' OR c.oid NOT IN (SELECT inhparent FROM pg_inherits)) ORDER BY 1
+"""
+_DIGEST = """SELECT '{0}', md5(string_agg(r, '' ORDER BY r COLLATE "C"))
+FROM (SELECT ROW({1})::text AS r FROM {0}) hs;"""
 
 
 def drop(named: str) -> str:
@@ -78,3 +88,28 @@ def test_the_regression_database_is_verified(major: str) -> None:
         oracle.stop()
 
     assert (result.result, result.differences) == (VerdictResult.VERIFIED, ())
+
+
+@pytest.mark.long
+def test_copies_of_the_regression_database_and_of_its_tables_equal_what_psql_gives() -> None:
+    programs, suite, name = programs_of("15"), regress_kit.suite_of("15"), regress_kit.DATABASE
+    oracle = Oracle(programs)
+    try:
+        source = oracle.server("source")
+        regress_kit.run(source, suite, regress_kit.schedule(suite))
+        assert oracle.compare_copies(source, name, as_superuser=True) == ""
+
+        keeper, script = oracle.keeper(source), ""
+        keeper.backup()
+        # every fifth: each one reads the whole dump twice
+        for line in source.psql(_TABLES, name).splitlines()[::5]:
+            table, _, columns = line.partition("|")
+            digest, taken = _DIGEST.format(table, columns), exported(keeper, name, table=table)
+            script += f"BEGIN; {digest} ALTER TABLE {table} RENAME TO hasteward_was;\n"
+            script += f"{taken}{digest} ROLLBACK;\n"
+        digests = source.psql(script, name).splitlines()
+    finally:
+        oracle.stop()
+
+    assert len(digests) > 80
+    assert digests[::2] == digests[1::2]

@@ -232,18 +232,16 @@ def test_the_loading_role_connects_by_whichever_method_is_allowed(local_only: Po
     keeper.restore(as_superuser=True)
 
 
-def test_a_user_who_cannot_see_everything_makes_no_backup(app: Postgres, keeper: Any, tmp_path: Path) -> None:
+def test_a_wrong_login_makes_no_backup_and_no_restore(app: Postgres, keeper: Any, tmp_path: Path) -> None:
     app.psql("ALTER ROLE app PASSWORD 'not-a-secret'")
     (tmp_path / "clerk").write_text("not-a-secret")
-    with pytest.raises(Refused, match="app is not a superuser"):
-        keeper.backup(db_user="app", secret_file=str(tmp_path / "clerk"))
     with pytest.raises(RunFailed, match="password authentication failed"):
         keeper.backup(secret_file=str(tmp_path / "clerk"))
     with pytest.raises(RunFailed, match="no password supplied"):
         keeper.backup(secret_file=None)
     assert [one for one in keeper.repository.listed if one.tags.type == "backup"] == []
     keeper.backup()
-    with pytest.raises(Refused, match="app is not a superuser; a restore creates"):
+    with pytest.raises(Refused, match="app is not a superuser and lacks CREATEDB"):
         keeper.restore(db_user="app", secret_file=str(tmp_path / "clerk"))
 
 

@@ -240,8 +240,13 @@ def test_a_killed_restore_under_a_free_name_is_closed_and_removed_by_undo_or_the
 ) -> None:
     spoilt.psql("DROP DATABASE app")
     alive = keeper.host
+
+    def die_once_created(_argv: object) -> None:
+        if spoilt.names():
+            raise standalone_kit.Death
+
     for again in (keeper.undo, keeper.restore):
-        keeper.host = standalone_kit.DyingHost(alive, 9, done=True)
+        keeper.host = standalone_kit.Watched(alive, die_once_created)
         with pytest.raises(standalone_kit.Death):
             keeper.restore()
         keeper.host = alive

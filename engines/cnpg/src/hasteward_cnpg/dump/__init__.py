@@ -14,7 +14,7 @@ from hasteward_cnpg.plan import dump_plan
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.replica import unlogged_tables
-from hasteward_sql.postgresql.dump import Source, choose_databases, write
+from hasteward_sql.postgresql.dump import Source, select, write
 from hasteward_sql.postgresql.facts.release import Release
 
 
@@ -25,7 +25,8 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     choice = choose(context, cluster, evidence, analysis, options.instance)
     login = login_of(pod_of(cluster, choice.member))
     found = read_globals(context, login)
-    databases = choose_databases(found)
+    release = Release(choice.server.version, choice.server.version_number)
+    databases = select(context, login, release.major, found, options.selection)
     unlogged: list[str] = []
     if choice.server.in_recovery:
         unlogged = unlogged_tables(context, login, databases.names)

@@ -24,7 +24,8 @@ from hasteward_cnpg.resources import SUPERUSER, pod_of
 from hasteward_cnpg.restore.gates import check_cluster, check_space
 from hasteward_cnpg.restore.related_objects import check_related_objects
 from hasteward_sql.postgresql.facts.release import Release
-from hasteward_sql.postgresql.restore import execute, prepare, undo
+from hasteward_sql.postgresql.restore import restore as restore_into
+from hasteward_sql.postgresql.restore import undo
 from hasteward_sql.postgresql.restore.target import Destination, Texts, UnchangedCheck
 
 #: the operator's default pg_hba.conf allows password logins there; the local socket is for the superuser
@@ -36,7 +37,7 @@ def restore(
 ) -> RestoreOutcome:
     """Check, show the plan, load, compare and swap."""
     destination, evidence, notes = _primary(context, cluster, force=options.force)
-    target = prepare(
+    return restore_into(
         context,
         destination,
         source,
@@ -44,9 +45,6 @@ def restore(
         notes_for=lambda names: [*notes, *check_related_objects(context, cluster, names)],
         check_capacity=lambda items, wal_growth: check_space(context, cluster, evidence, items, wal_growth),
     )
-    if not context.approve(target.plan):
-        return RestoreOutcome(planned_only=True)
-    return execute(context, target, source)
 
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

@@ -6,7 +6,7 @@ from typing import Final
 
 #: the format that `dump` writes
 FORMAT: Final = "postgresql-sections-2"
-#: prefixes of databases that are being loaded, and of replaced ones that are kept
+#: prefixes of what is being loaded (a database, or the schema of one table), and of what is kept
 NEW_PREFIX: Final = "hasteward_new_"
 OLD_PREFIX: Final = "hasteward_old_"
 #: prefix of the unprivileged role that loads a dump; it exists only during a restore
@@ -16,6 +16,7 @@ LOAD_ROLE_PREFIX: Final = "hasteward_load_"
 BUILTIN_DATABASES: Final = ("postgres", "template1")
 #: PostgreSQL truncates longer names
 NAME_BYTES: Final = 63
+CRON: Final = "pg_cron"
 #: Extensions that can be created only in the database of one name, and the second name that they allow for
 #: their own regression tests. With that name they can be created in a database that is not live yet.
-TEST_DATABASE: Final = {"pg_cron": "contrib_regression"}
+TEST_DATABASE: Final = {CRON: "contrib_regression"}

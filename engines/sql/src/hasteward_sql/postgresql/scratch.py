@@ -46,6 +46,7 @@ from hasteward_sql.postgresql.facts.configuration import RECORDED, configuration
 from hasteward_sql.postgresql.facts.errors import is_of_rows, what_to_provide
 from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.facts.without_rows import WithoutRows
 from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
 from hasteward_sql.postgresql.restore.load import Loader
@@ -163,10 +164,14 @@ class PostgresScratch:
             raise
 
     def dump(self, sink: DumpSink) -> DumpProof:
-        """Dump everything that was restored."""
+        """Dump everything that was restored, with the selection of the backup."""
         found = read_globals(self.context, self.server.login)
         source = Source(self.server.login, self.server.release, in_recovery=False)
-        choice = replace(choose_databases(found), excluded=())
+        stored = self.manifest.catalog["databases"]
+        emptied = {
+            name: WithoutRows(tuple(one["emptied"])) for name, one in stored.items() if "emptied" in one
+        }
+        choice = replace(choose_databases(found).only(list(stored)), excluded=(), without_rows=emptied)
         writer, catalog = write(self.context, source, sink, found, choice)
         return DumpProof("", self.server.release.text, writer.sections, catalog)
 

@@ -33,4 +33,4 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             return mongo.dump(context, cluster, mongo_client(context, cluster, wanted, where), sink)
         case DbType.POSTGRES:
             found = postgresql_server(context, cluster, wanted, where)
-            return postgres.dump(context, cluster, found, sink)
+            return postgres.dump(context, cluster, found, sink, options.selection)

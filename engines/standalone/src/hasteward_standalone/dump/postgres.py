@@ -10,6 +10,7 @@ from hasteward import (
     Known,
     Plan,
     Refused,
+    Selection,
     Step,
 )
 from hasteward_sql.formatting import human
@@ -17,23 +18,19 @@ from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_counts, read_globals
 from hasteward_sql.postgresql.collect.replica import unlogged_tables
 from hasteward_sql.postgresql.collect.server import Server
-from hasteward_sql.postgresql.dump import Choice, Source, choose_databases, write
+from hasteward_sql.postgresql.dump import Choice, Source, choose_databases, select, write
 from hasteward_sql.postgresql.facts.capacity import producer_limit
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 
-def dump(context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink) -> DumpProof:
+def dump(
+    context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink, selection: Selection
+) -> DumpProof:
     """Show the plan and write every section to `sink`."""
     login = server.login
-    if not server.superuser:
-        raise Refused(
-            f"{login.user} is not a superuser and may not see everything that a backup needs",
-            hint="--db-user postgres, or the superuser of this server",
-            code="dump.not_superuser",
-        )
     found = read_globals(context, login)
-    databases = choose_databases(found)
-    _refuse_empty(context, server, databases)
+    databases = select(context, login, server.release.major, found, selection)
+    _refuse_empty(context, server, choose_databases(found))
     unlogged = unlogged_tables(context, login, databases.names) if server.in_recovery else []
     if not context.approve(_plan(cluster, server, databases)):
         return DumpProof(str(login), server.release.text, (), planned_only=True)
@@ -64,11 +61,15 @@ def _refuse_empty(context: EngineContext, server: Server, databases: Choice) -> 
 
 
 def _plan(cluster: ClusterRef, server: Server, databases: Choice) -> Plan:
-    steps = [Step("read roles, their passwords, memberships and tablespaces")]
+    steps = [
+        Step(f"read roles, {'their passwords, ' if server.superuser else ''}memberships and tablespaces")
+    ]
     steps += [Step(f"dump database {name} (about {human(size)} on disk)") for name, size in databases.sizes]
     notes = ["each database is consistent in itself; they are not dumped at the same moment"]
     if databases.excluded:
         notes.append(f"not dumped: {', '.join(databases.excluded)} (closed, or left by a restore)")
+    if databases.unseen:
+        notes.append(f"not dumped without a superuser: {'; '.join(databases.unseen)}")
     if server.in_recovery:
         notes.append("the server is a standby: sequences may be ahead, and unlogged tables are empty")
     title = f"dump {cluster} from PostgreSQL {server.release.text} in {server.login}"

@@ -17,7 +17,7 @@ from hasteward import (
 from hasteward_sql.formatting import human, unseen_space
 from hasteward_sql.postgresql.collect.capacity import volumes
 from hasteward_sql.postgresql.collect.server import Server, connect
-from hasteward_sql.postgresql.restore import execute, prepare
+from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.gates import space_needed
 from hasteward_sql.postgresql.restore.target import Destination, Item, Texts, UnchangedCheck
 
@@ -38,23 +38,14 @@ def restore(
     def check_capacity(items: Sequence[Item], wal_growth: int) -> list[str]:
         return _check_space(context, server, items, wal_growth, force=options.force)
 
-    target = prepare(
+    return restore_into(
         context, destination, source, options, notes_for=lambda _: [], check_capacity=check_capacity
     )
-    if not context.approve(target.plan):
-        return RestoreOutcome(planned_only=True)
-    return execute(context, target, source)
 
 
 def destination_of(cluster: ClusterRef, server: Server) -> Destination:
     """The server to restore into. Raises Refused if databases cannot be swapped there."""
     login = server.login
-    if not server.superuser:
-        raise Refused(
-            f"{login.user} is not a superuser; a restore creates databases and roles",
-            hint="--db-user postgres, or the superuser of this server",
-            code="restore.not_superuser",
-        )
     if login.pooled:
         raise Refused(
             f"{login} is a connection pooler, which knows neither the role nor the databases that a restore"
@@ -122,7 +113,7 @@ def _check_space(
 ) -> list[str]:
     """The restored databases must fit beside the live ones: a full volume stops the server."""
     data_needed, wal_needed = space_needed(items, wal_growth)
-    if server.login.address.remote:
+    if server.login.address.remote or not server.directory:
         return [unseen_space(data_needed + wal_needed)]
     try:
         data, wal = volumes(context, server.login.place, server.directory)

@@ -14,19 +14,28 @@ from hasteward import Algorithm, EngineContext
 from hasteward_sql import SIZED
 from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query_all
 from hasteward_sql.postgresql.facts.configuration import RECORDED
-from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
+from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX
 
 #: seconds; the statistics of a large catalog take long
 _SECONDS = 60
 
 #: Our session overrides some settings, and its database may: for those, the value in the files counts.
+_IN_FILES = """(SELECT f.setting FROM pg_file_settings f
+     WHERE lower(f.name) = lower(s.name) AND f.applied ORDER BY seqno DESC LIMIT 1)"""
 _CONFIGURATION = f"""
 (SELECT coalesce(json_object_agg(name, value), '{{}}') FROM (SELECT name, CASE
-   WHEN source IN ('client', 'database', 'database user') THEN (SELECT f.setting FROM pg_file_settings f
-     WHERE lower(f.name) = lower(s.name) AND f.applied ORDER BY seqno DESC LIMIT 1)
+   WHEN source IN ('client', 'database', 'database user') THEN {_IN_FILES}
    WHEN source <> 'default' THEN current_setting(name) END
  FROM pg_settings s WHERE name = ANY ('{{{",".join(RECORDED)}}}')) c(name, value) WHERE value IS NOT NULL)
 """  # noqa: S608  constants
+
+#: the size of database `d`; null if we may not ask for it
+BYTES_OF_D = "CASE WHEN has_database_privilege(d.oid, 'CONNECT') THEN pg_database_size(d.oid) END"
+#: Not what the restore of a table leaves if it is killed: the schema that it loads into, and the privileges
+#: of its role.
+_NO_LOAD_ROLE = f"!~ '^{LOAD_ROLE_PREFIX}'"
+LASTING_GRANT = f"pg_get_userbyid(grantee) {_NO_LOAD_ROLE}"
+USER_SCHEMA = f"nspname !~ '^(pg_|{NEW_PREFIX})' AND nspname <> 'information_schema'"
 
 #: roles, tablespaces, settings and databases of the server
 GLOBALS_SQL = f"""
@@ -43,7 +52,7 @@ SELECT json_build_object(
     'member_name', u.rolname, 'grantor_name', b.rolname) ORDER BY g.rolname, u.rolname, b.rolname), '[]')
     FROM pg_auth_members m JOIN pg_authid g ON g.oid = m.roleid JOIN pg_authid u ON u.oid = m.member
     LEFT JOIN pg_authid b ON b.oid = m.grantor
-    WHERE NOT (g.rolname ~ '^pg_' AND u.rolname ~ '^pg_')),
+    WHERE NOT (g.rolname ~ '^pg_' AND u.rolname ~ '^pg_') AND u.rolname {_NO_LOAD_ROLE}),
  'tablespaces', (SELECT coalesce(json_agg(json_build_object('name', t.spcname,
     'owner', pg_get_userbyid(t.spcowner), 'location', pg_tablespace_location(t.oid),
     'options', t.spcoptions) ORDER BY t.spcname), '[]')
@@ -60,18 +69,26 @@ SELECT json_build_object(
     'encoding_name', pg_encoding_to_char(d.encoding),
     'tablespace', (SELECT spcname FROM pg_tablespace WHERE oid = d.dattablespace),
     'comment', shobj_description(d.oid, 'pg_database'),
-    'bytes', pg_database_size(d.oid),
+    'bytes', {BYTES_OF_D},
+    'owned', pg_has_role(datdba, 'USAGE'),
     'acl', d.datacl::text[],
     'grants', (SELECT json_agg(json_build_object(
         'grantor', pg_get_userbyid(a.grantor),
         'grantee', CASE WHEN a.grantee = 0 THEN NULL ELSE pg_get_userbyid(a.grantee) END,
         'privilege', a.privilege_type, 'grantable', a.is_grantable))
-      FROM aclexplode(d.datacl) a),
+      FROM aclexplode(d.datacl) a WHERE {LASTING_GRANT}),
     'settings', (SELECT coalesce(json_agg(json_build_object('role', u.rolname, 'config', s.setconfig)
         ORDER BY u.rolname NULLS FIRST), '[]')
       FROM pg_db_role_setting s LEFT JOIN pg_authid u ON u.oid = s.setrole WHERE s.setdatabase = d.oid))
     ORDER BY (d.datname <> 'template1'), d.datname), '[]') FROM pg_database d))
 """  # noqa: S608  constants of this file
+
+#: the same for a role that may read neither passwords nor the server's files
+_WITHOUT_SUPERUSER = (
+    GLOBALS_SQL.replace(" pg_authid", " pg_roles")
+    .replace("to_jsonb(r)", "to_jsonb(r) - 'rolpassword'")
+    .replace(_IN_FILES, "NULL")
+)
 
 #: GRANT ... ON PARAMETER, since PostgreSQL 15
 PARAMETERS_SQL = """
@@ -82,7 +99,6 @@ FROM pg_parameter_acl p, aclexplode(p.paracl) a WHERE a.grantee <> 10
 """
 _PARAMETERS_FROM = 15
 
-_SPACES = "n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'"
 _OWN = (
     "NOT EXISTS (SELECT FROM pg_depend e"
     " WHERE e.classid = '{0}'::regclass AND e.objid = {1} AND e.deptype = 'e')"
@@ -97,7 +113,7 @@ def _relations(kind: str, letters: str) -> str:
     return _count(
         kind,
         "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace",
-        f"c.relkind IN ({letters}) AND {_SPACES} AND {_OWN.format('pg_class', 'c.oid')}",
+        f"c.relkind IN ({letters}) AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'c.oid')}",
     )
 
 
@@ -105,7 +121,7 @@ _INDEX_SOURCE = (
     "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_index i ON i.indexrelid = c.oid"
 )
 #: pg_dump skips invalid indexes, except those of partitioned tables
-_COUNTED_INDEX = f"(i.indisvalid OR c.relkind = 'I') AND {_SPACES} AND {_OWN.format('pg_class', 'c.oid')}"
+_COUNTED_INDEX = f"(i.indisvalid OR c.relkind = 'I') AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'c.oid')}"
 _INDEXES = _count("indexes", _INDEX_SOURCE, _COUNTED_INDEX)
 #: Those among them on tables of extensions. No dump holds them: a restore gets what the extension's version
 #: creates, and none that a user added.
@@ -117,7 +133,7 @@ _OF_EXTENSIONS = _count(
 _SCHEMAS = _count(
     "schemas",
     "(SELECT oid, nspname FROM pg_namespace WHERE nspname <> 'public' UNION ALL SELECT 0, 'public') n",
-    f"{_SPACES} AND {_OWN.format('pg_namespace', 'n.oid')}",
+    f"{USER_SCHEMA} AND {_OWN.format('pg_namespace', 'n.oid')}",
 )
 
 #: object counts per kind, without the members of extensions
@@ -133,21 +149,21 @@ SELECT json_build_object(
     _count(
         "functions",
         "pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace",
-        f"{_SPACES} AND {_OWN.format('pg_proc', 'p.oid')}",
+        f"{USER_SCHEMA} AND {_OWN.format('pg_proc', 'p.oid')}",
     )
 },
  {
     _count(
         "triggers",
         "pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace",
-        f"NOT t.tgisinternal AND {_SPACES} AND {_OWN.format('pg_class', 'c.oid')}",
+        f"NOT t.tgisinternal AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'c.oid')}",
     )
 },
  {
     _count(
         "constraints",
         "pg_constraint k JOIN pg_namespace n ON n.oid = k.connamespace",
-        f"k.contype IN ('c','f','p','u','x') AND {_SPACES} AND {_OWN.format('pg_class', 'k.conrelid')}",
+        f"k.contype IN ('c','f','p','u','x') AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'k.conrelid')}",
     )
 },
  {
@@ -155,7 +171,7 @@ SELECT json_build_object(
         "types",
         "pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace LEFT JOIN pg_class c ON c.oid = t.typrelid",
         "t.typelem = 0 AND t.typtype IN ('b','c','d','e','r') AND (c.oid IS NULL OR c.relkind = 'c')"
-        f" AND {_SPACES} AND {_OWN.format('pg_type', 't.oid')}",
+        f" AND {USER_SCHEMA} AND {_OWN.format('pg_type', 't.oid')}",
     )
 },
  {_SCHEMAS},
@@ -171,7 +187,7 @@ SELECT coalesce(json_object_agg(name, bytes), '{{}}') FROM (
  SELECT format('%I.%I', n.nspname, c.relname) AS name,
   (c.relpages + coalesce(t.relpages, 0)) * current_setting('block_size')::bigint AS bytes
  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_class t ON t.oid = c.reltoastrelid
- WHERE c.relkind IN ('r','m') AND {_SPACES} ORDER BY 2 DESC, 1 LIMIT {SIZED}) s WHERE bytes > 0
+ WHERE c.relkind IN ('r','m') AND {USER_SCHEMA} ORDER BY 2 DESC, 1 LIMIT {SIZED}) s WHERE bytes > 0
 """  # noqa: S608  constants of this file
 
 
@@ -197,7 +213,7 @@ class Globals:
 
 def read_globals(context: EngineContext, login: Login) -> Globals:
     """The shared catalogs of one server, and the digest program that its container has."""
-    answer = ask(context, login, GLOBALS_SQL, seconds=_SECONDS)
+    answer = ask(context, login, GLOBALS_SQL if login.superuser else _WITHOUT_SUPERUSER, seconds=_SECONDS)
     document = decode(answer, login)
     return Globals(
         roles=tuple(document["roles"]),

@@ -67,6 +67,8 @@ SETTINGS: Final = (
 )
 #: for superusers: disables event triggers, which may belong to others or block a restore
 NO_TRIGGERS: Final = "session_replication_role=replica"
+#: the server refuses the connection of any other role that sends these
+_OF_SUPERUSERS = ("lc_messages=", "session_replication_role=")
 #: the password prompt of the client programs
 _PROMPT = re.compile(r"Password(?: for user [^\n]*)?: \n*")
 _SSL_MODES = {Tls.DISABLE: "disable", Tls.REQUIRE: "require", Tls.VERIFY: "verify-full"}
@@ -81,7 +83,8 @@ class Login:
     `variables` are more of libpq's, as ``NAME=value``, and never a secret.
 
     Known once connected: `major`, the server's version; `programs`, their folder if they are not those on the
-    PATH; and whether the connection is `pooled`. A pooler passes on no settings when a client connects.
+    PATH; whether the user is a `superuser`; and whether the connection is `pooled`. A pooler passes on no
+    settings when a client connects.
     """
 
     place: Place
@@ -94,6 +97,7 @@ class Login:
     variables: tuple[str, ...] = ()
     programs: str = ""
     pooled: bool = False
+    superuser: bool = True
 
     def __str__(self) -> str:
         return self.address.seen_from(self.place)
@@ -168,6 +172,8 @@ def environment(
         if login.pooled:
             # the time zone is among the few settings that PgBouncer knows
             return [*argv, "PGTZ=UTC", "PGOPTIONS="]
+        if not login.superuser:
+            options = tuple(one for one in options if not one.startswith(_OF_SUPERUSERS))
     return [*argv, "PGOPTIONS=" + " ".join(f"-c {setting}" for setting in (*settings, *options))]
 
 

@@ -13,7 +13,7 @@ _SERVER = """
 SELECT json_build_object('system', (SELECT system_identifier::text FROM pg_control_system()),
  'databases', (SELECT coalesce(json_agg(json_build_object('name', datname,
    'comment', shobj_description(oid, 'pg_database')) ORDER BY datname), '[]')
-   FROM pg_database WHERE datallowconn AND datconnlimit <> -2))
+   FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND has_database_privilege(oid, 'CONNECT')))
 """
 #: A table that never had rows has an empty file. Tables of extensions are ignored. A locked table counts as
 #: data, because asking for its size would wait for the lock.

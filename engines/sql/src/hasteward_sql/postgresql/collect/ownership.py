@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Any
 
 from hasteward import EngineContext
-from hasteward_sql.postgresql.collect.catalog import COUNTS, SIZES
+from hasteward_sql.postgresql.collect.catalog import COUNTS, LASTING_GRANT, SIZES, USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, Query, json_queries
 from hasteward_sql.postgresql.collect.extension_tables import MEMBERS
 from hasteward_sql.postgresql.facts.encoding import printable
@@ -23,10 +23,12 @@ _FIRST_OWN_OID = 16384
 _PUBLICATION_SCHEMAS_FROM = 15
 
 _HERE = "(SELECT oid FROM pg_database WHERE datname = current_database())"
+#: pg_dump leaves them out for any role but a superuser
+_DUMPED_SUBSCRIPTION = f"subdbid = {_HERE} AND current_setting('is_superuser')::bool"
 #: schemas with user content, and pg_catalog, whose privileges are dumped too
 _SPACES = (
     "n AS (SELECT oid, nspname <> 'pg_catalog' AS own FROM pg_namespace"
-    " WHERE nspname = 'pg_catalog' OR nspname !~ '^pg_' AND nspname <> 'information_schema')"
+    f" WHERE nspname = 'pg_catalog' OR {USER_SCHEMA})"
 )
 #: members of extensions
 _MEMBERS = "e AS (SELECT classid c, objid o FROM pg_depend WHERE deptype = 'e')"
@@ -87,7 +89,7 @@ _WITHOUT = (
     _in_schema("'TEXT SEARCH CONFIGURATION'", "pg_ts_config", "cfg"),
     _without_schema("PUBLICATION", "pg_publication", "pub"),
     _without_schema("EVENT TRIGGER", "pg_event_trigger", "evt"),
-    _without_schema("SUBSCRIPTION", "pg_subscription", "sub", where=f"subdbid = {_HERE}"),
+    _without_schema("SUBSCRIPTION", "pg_subscription", "sub", where=_DUMPED_SUBSCRIPTION),
 )
 _HEAD = f"WITH {_SPACES}, {_MEMBERS}, t(kind, class, id, owner, acl, own) AS ("
 #: a procedure is named with its OUT parameters too, because two procedures may differ in those alone
@@ -107,7 +109,8 @@ _GRANTS = (
     "(SELECT coalesce(json_agg(json_build_object('grantor', pg_get_userbyid(grantor), 'grantee',"
     " CASE WHEN grantee <> 0 THEN pg_get_userbyid(grantee) END, 'privilege', privilege_type,"
     " 'grantable', is_grantable) ORDER BY n), '[]')"
-    " FROM aclexplode({0}) WITH ORDINALITY a(grantor, grantee, privilege_type, is_grantable, n))"
+    " FROM aclexplode({0}) WITH ORDINALITY a(grantor, grantee, privilege_type, is_grantable, n)"
+    f" WHERE {LASTING_GRANT})"
 )
 _RIGHTS = f"""
 , c AS (SELECT kind, class, id, owner, acl, 0 AS sub, NULL AS col FROM t UNION ALL
@@ -188,7 +191,7 @@ _SUPERUSERS = (
     " lanname) FROM pg_transform t JOIN pg_language l ON l.oid = trflang",
     _named("foreign-data wrapper", "pg_foreign_data_wrapper", "fdwname"),
     _named("publication", "pg_publication", "pubname", "puballtables"),
-    _named("subscription", "pg_subscription", "subname", f"subdbid = {_HERE}"),
+    _named("subscription", "pg_subscription", "subname", _DUMPED_SUBSCRIPTION),
     _user_mappings("without a password", "password_required=(false|off)"),
     _user_mappings("with a certificate", "sslcert=|sslkey="),
     "SELECT 'pg_class'::regclass, ftrelid, format('foreign table %s (file_fdw)', ftrelid::regclass)"

@@ -71,7 +71,7 @@ def connect(context: EngineContext, login: Login) -> Server:
     if dumps < release.major:
         folder, client, _ = choose_programs(context, login, release.major)
     return Server(
-        login=replace(login, major=release.major, programs=folder),
+        login=replace(login, major=release.major, programs=folder, superuser=bool(facts["superuser"])),
         release=release,
         client=client,
         in_recovery=bool(facts["recovery"]),

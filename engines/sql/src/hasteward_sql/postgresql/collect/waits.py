@@ -12,13 +12,14 @@ from hasteward import EngineContext, HastewardError, short
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
 
-#: the standbys that commits wait for, and those of them that are connected; null if commits do not wait
+#: the standbys that commits wait for, and those of them that are connected; null if commits do not wait,
+#: or if we may not see the standbys
 STANDBYS: Final = """
 (SELECT json_build_object('names', names, 'there', (SELECT coalesce(json_agg(application_name), '[]')
    FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')))
  FROM current_setting('synchronous_standby_names') names WHERE names <> '' AND NOT pg_is_in_recovery()
  AND current_setting('synchronous_commit') NOT IN ('off', 'local')
- AND current_setting('max_wal_senders') <> '0')
+ AND current_setting('max_wal_senders') <> '0' AND pg_has_role('pg_read_all_stats', 'USAGE'))
 """
 #: Who holds the only kind of lock that stops a reader, or waits for one and so has all later readers behind
 #: it; and whoever blocks a session of ours. Never a statement: it may hold a secret.

@@ -7,8 +7,7 @@ their order replay with plain psql.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
 from typing import Any
 
 from hasteward import (
@@ -27,6 +26,7 @@ from hasteward_sql.postgresql.collect.client import Login, Query, environment, o
 from hasteward_sql.postgresql.collect.ownership import before_query
 from hasteward_sql.postgresql.dump.catalog import catalog_entry
 from hasteward_sql.postgresql.dump.databases import DatabaseWriter, Source
+from hasteward_sql.postgresql.dump.selection import Choice, choose_databases, select
 from hasteward_sql.postgresql.dump.sql import (
     HEADER,
     everybody_sql,
@@ -36,44 +36,9 @@ from hasteward_sql.postgresql.dump.sql import (
     tablespaces_sql,
 )
 from hasteward_sql.postgresql.facts.grants import membership_entry
-from hasteward_sql.postgresql.facts.marks import marked_loading
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.facts.without_rows import shown
 
-__all__ = ["Choice", "Source", "choose_databases", "write"]
-
-_INVALID = -2
-
-
-@dataclass(frozen=True, slots=True)
-class Choice:
-    """The databases to dump, template1 first as in pg_dumpall, and the names of those left out."""
-
-    databases: tuple[Mapping[str, Any], ...]
-    excluded: tuple[str, ...]
-
-    @property
-    def names(self) -> list[str]:
-        """The names of the databases."""
-        return [str(row["datname"]) for row in self.databases]
-
-    @property
-    def sizes(self) -> list[tuple[str, int]]:
-        """The names with their size on disk."""
-        return [(str(row["datname"]), int(row["bytes"] or 0)) for row in self.databases]
-
-
-def choose_databases(found: Globals) -> Choice:
-    """Every database that accepts connections, except template0 and those created by a restore."""
-    databases: list[Mapping[str, Any]] = []
-    excluded: list[str] = []
-    for row in found.databases:
-        name = str(row["datname"])
-        ours = name.startswith((NEW_PREFIX, OLD_PREFIX)) or marked_loading(row["comment"])
-        if row["datallowconn"] and row["datconnlimit"] != _INVALID and not ours:
-            databases.append(row)
-        elif name != "template0":
-            excluded.append(name)
-    return Choice(tuple(databases), tuple(excluded))
+__all__ = ["Choice", "Source", "choose_databases", "select", "write"]
 
 
 def write(
@@ -104,13 +69,18 @@ def write(
     parameters = parameters_query(context, login, major)
     first = before_query(context, login, choice.names[0], major) if choice.databases else None
     run_each(context, options, parameters, first)
-    databases = DatabaseWriter(context, source, writer, options.result())
+    databases = DatabaseWriter(context, source, writer, options.result(), choice.without_rows)
     entries = databases.write(choice.databases, first) if first else {}
     rights = parameters.result() if parameters else []
     # last, so that a replay loads the content without these settings
     writer.text("everybody", "", everybody_sql(found.settings, rights, found.superuser))
     excluded = [*choice.excluded, *databases.gone]
-    return writer, catalog_entry(found, rights) | {"databases": entries, "excluded": excluded}
+    catalog = catalog_entry(found, rights) | {"databases": entries, "excluded": excluded}
+    if emptied := {name: one.tables for name, one in choice.without_rows.items() if name in entries}:
+        catalog["without_rows"] = {name: list(map(shown, tables)) for name, tables in emptied.items()}
+    if choice.unseen:
+        catalog["unseen"] = list(choice.unseen)
+    return writer, catalog
 
 
 def _write_globals(context: EngineContext, writer: SectionWriter, found: Globals) -> None:

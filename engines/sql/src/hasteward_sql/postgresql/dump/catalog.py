@@ -11,6 +11,8 @@ JSON::
                           "extension_indexes": how many of its indexes are on tables of extensions | null,
                           "sizes": {SCHEMA.TABLE: bytes on disk as last counted, the largest ones},
                           "left_out": [table of an extension whose rows are not in the dump, ...],
+                          "emptied": [[schema, table whose rows were excluded], ...], and with it
+                          "not_valid": [[schema, table, foreign key into one of them], ...],
                           "superuser": [what only a superuser can create, ...],
                           "extensions": [{"name", "version", "schema", "config": has tables whose rows are
                           dumped, "outside": its schema is there before the content is}, ...]}},
@@ -20,6 +22,8 @@ JSON::
      "configuration": {NAME: value of a setting of the server on which a load depends},
      "parameters": [{"name", "grantor", "grantee" (null: PUBLIC), "privilege", "grantable"}, ...],
      "memberships": [{"role", "member", "grantor", "admin", "inherit", "set"}, ...],
+     "without_rows": {NAME: [SCHEMA.TABLE whose rows were excluded, ...]}, only if there are any,
+     "unseen": [what was not dumped, ...], only if the login was no superuser,
      "excluded": [NAME, ...], "tablespaces": [{"name", "owner", "location", "options"}, ...]}
 
 An engine may add facts about the server. `counts` is null when objects were created or dropped during the

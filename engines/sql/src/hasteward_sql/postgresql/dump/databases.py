@@ -5,7 +5,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -20,6 +20,7 @@ from hasteward import (
     Warned,
     require_end,
 )
+from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import (
     Login,
     Query,
@@ -35,16 +36,22 @@ from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
 from hasteward_sql.postgresql.dump.catalog import database_entry
 from hasteward_sql.postgresql.dump.failures import explained
 from hasteward_sql.postgresql.dump.sql import SESSION, connect_sql, sequences_sql
+from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, printable
 from hasteward_sql.postgresql.facts.inventory import title
 from hasteward_sql.postgresql.facts.ownership import Ownership, rights_sql
-from hasteward_sql.postgresql.facts.quoting import conninfo, literal
+from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
 from hasteward_sql.postgresql.facts.release import Release
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES
+from hasteward_sql.postgresql.facts.without_rows import WithoutRows
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX
 
 _END_MARKER = b"-- PostgreSQL database dump complete"
 _UNRESTRICT = re.compile(rb"\n(\\unrestrict [A-Za-z0-9]+\n)\n*\Z")
 _LIMITED = 'ulimit -v "$1" && shift && exec "$@"'
-_SHOWN = 8
+#: Adds the tables on standard input, up to an empty line: the arguments of an exec are limited to 8 KiB.
+#: pg_dump reads them in the encoding of the dump.
+_WITHOUT_ROWS = (
+    'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-table-data=$t"; done; exec "$@"'
+)
 _PUBLIC = ("SCHEMA", "public")
 #: since PostgreSQL 15 the schema "public" belongs to pg_database_owner
 _DATABASE_OWNER_FROM = 15
@@ -78,12 +85,18 @@ class DatabaseWriter:
     """Writes databases of one server into one dump."""
 
     def __init__(
-        self, context: EngineContext, source: Source, writer: SectionWriter, options: Sequence[str]
+        self,
+        context: EngineContext,
+        source: Source,
+        writer: SectionWriter,
+        options: Sequence[str],
+        without_rows: Mapping[str, WithoutRows],
     ) -> None:
         self._context = context
         self._source = source
         self._writer = writer
         self._options = options
+        self._without_rows = without_rows
         self._any_bytes: set[str] = set()
         self.gone: list[str] = []
 
@@ -148,6 +161,9 @@ class DatabaseWriter:
             context.reporter.emit(Warned("dump.counts", text))
         entry = database_entry(row, after if counts == after else None, ownership)
         entry["sizes"] = sizes
+        if emptied := self._without_rows.get(name):
+            entry["emptied"] = printable(emptied.tables)
+            entry["not_valid"] = printable([[*key.table, key.name] for key in emptied.keys])
         entry["left_out"] = self._report_missing(name, ownership)
         return entry, _Prefetched(upcoming, created)
 
@@ -197,7 +213,7 @@ class DatabaseWriter:
         if ownership.superuser:
             text = (
                 f"database {name} has objects that only a superuser can create, so its restore needs"
-                f" --as-superuser: {_some(ownership.superuser)}"
+                f" --as-superuser: {some(ownership.superuser)}"
             )
             reporter.emit(Warned("dump.superuser", text))
         return [table for table, _ in left_out]
@@ -237,14 +253,19 @@ class DatabaseWriter:
         else:
             writer.text("create", name, created.result(), closing=closing_length)
             writer.text("session", name, SESSION)
+        argv, feed = [*content_argv(self._context, name, encoding, source.login), *self._options], ""
+        if tables := self._without_rows.get(name, WithoutRows()).tables:
+            argv = ["sh", "-c", _WITHOUT_ROWS, "sh", *argv]
+            listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in tables)
+            feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
         writer.stream(
             "database",
             name,
             source.login.place,
-            [*content_argv(self._context, name, encoding, source.login), *self._options],
+            argv,
             end_marker=_END_MARKER,
             memory_limit=source.memory_limit,
-            feed=source.login.feed,
+            feed=feed + source.login.feed,
             closing=closing_length,
             title=title,
         )
@@ -274,7 +295,7 @@ def content_argv(
     # Owners and privileges have their own section, so that an unprivileged role can load the content. The
     # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
     plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
-    return [*_pg_dump(context, login), *plain]
+    return [*_pg_dump(context, login), f"--exclude-schema={NEW_PREFIX}*", *plain]
 
 
 def _pg_dump(context: EngineContext, login: Login | None) -> list[str]:
@@ -295,10 +316,3 @@ def closing_length(tail: bytes) -> int:
     """
     found = _UNRESTRICT.search(tail)
     return len(tail) - found.start(1) if found else 0
-
-
-def _some(names: Iterable[str]) -> str:
-    """The first names, and how many more there are."""
-    listed = list(names)
-    more = len(listed) - _SHOWN
-    return "; ".join(listed[:_SHOWN]) + (f"; and {more} more" if more > 0 else "")

@@ -6,6 +6,7 @@ switch to SQL_ASCII, and bytes that are not UTF-8 are kept as surrogates, as Pyt
 
 from __future__ import annotations
 
+import codecs
 import json
 from typing import Final, TypeVar
 
@@ -26,6 +27,14 @@ def decoded(data: bytes) -> str:
 def encoded(text: str) -> bytes:
     """The bytes for the server."""
     return text.encode("utf-8", "surrogateescape")
+
+
+def codec_of(encoding: str) -> str:
+    """Python's codec for the encoding of a database; UTF-8 if it has none, as for SQL_ASCII."""
+    try:
+        return codecs.lookup(encoding.replace("WIN", "cp").replace("KOI8", "koi8_")).name
+    except LookupError:
+        return "utf-8"
 
 
 def set_encoding(text: str) -> str:

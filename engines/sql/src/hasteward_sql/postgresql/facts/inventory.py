@@ -23,13 +23,11 @@ from typing import Final
 
 from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, heading, ignored, whole
+from hasteward_sql.postgresql.facts.statements import NAME
 
 _TITLE = re.compile(rb"(?:Data for )?Name: (.*); Type: (.*); Schema: (.*); Owner: .*?(; Tablespace: .*)?$")
-_NAME = rb'(?:"(?:[^"]|"")*"|[^\s".,()]+)'
 #: with the table and its columns; a table without columns has no list
-_COPY = re.compile(
-    rb"^COPY (%s\.%s) (?:\((.*?)\))? ?FROM stdin;\n" % (_NAME, _NAME), re.MULTILINE | re.DOTALL
-)
+_COPY = re.compile(rb"^COPY (%s\.%s) (?:\((.*?)\))? ?FROM stdin;\n" % (NAME, NAME), re.MULTILINE | re.DOTALL)
 _VIA_ROOT = b"-- load via partition root "
 _END = b"\n\\.\n"
 #: lines that describe the dump, or set defaults that the headings show or that do not matter
@@ -286,7 +284,7 @@ def _said(lines: bytes) -> list[bytes]:
 
 def _names(listed: bytes) -> list[bytes]:
     """Without quotes: which words need them depends on the version of pg_dump."""
-    return [name.removeprefix(b'"').removesuffix(b'"') for name in re.findall(_NAME, listed)]
+    return [name.removeprefix(b'"').removesuffix(b'"') for name in re.findall(NAME, listed)]
 
 
 def _nothing(_lines: bytes) -> None:

@@ -10,22 +10,36 @@ writes that mark in the same transaction as the rename. JSON::
      "database": its former name, "oid": of the database that has this name now (null: none),
      "template": whether it was one, "kept": [all databases that this swap keeps, ...],
      "free": {NAME: oid of a restored database that replaced none, ...}}
+
+A copy that replaces nothing keeps no database, and a mark on the copy would be part of its dumps. Its record
+is in the same setting for template0, which no dump reads (`Additions`)::
+
+    {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...]}
+
+Only a superuser may store a setting that the server does not know. Any other role uses `KEPT_BY_OWNER`.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
 #: the setting with the mark of a kept database
 KEPT = "hasteward.kept"
+KEPT_BY_OWNER = "application_name"
 #: SQL expression for the mark of database `d`
 KEPT_OF_D = (
-    "(SELECT substr(c, 16) FROM pg_db_role_setting s, unnest(s.setconfig) c"
-    " WHERE s.setdatabase = d.oid AND s.setrole = 10 AND starts_with(c, 'hasteward.kept='))"
+    "(SELECT substring(c, '=(.*)') FROM pg_db_role_setting s, unnest(s.setconfig) c, pg_roles r"
+    " WHERE s.setdatabase = d.oid AND rolname = user"
+    " AND s.setrole = CASE WHEN rolsuper THEN 10 ELSE r.oid END"
+    " AND c ~ '^(hasteward.kept=|application_name=[{])' LIMIT 1)"
 )
+#: the database with the `Additions`
+ADDED_IN = "template0"
+#: this many copies, and as many tables, can be undone
+_REMEMBERED = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +63,56 @@ class Kept:
     successor: int | None
     template: bool
     swap: Swap
+
+
+@dataclass(frozen=True, slots=True)
+class AddedTable:
+    """A table restored into the database with the oid `database`. Its `oid` is 0 while it is loaded. If an
+    undo has given it its `name`, `former` is the one that it had.
+    """
+
+    run: str
+    job: str
+    database: int
+    oid: int = 0
+    name: str = ""
+    former: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Additions:
+    """What the last restores have added without replacing anything, oldest first."""
+
+    copies: tuple[Swap, ...] = ()
+    tables: tuple[AddedTable, ...] = ()
+
+    @classmethod
+    def of(cls, setting: str | None) -> Additions:
+        """Empty if the mark is missing or unreadable."""
+        mark = read_mark(setting)
+        try:
+            copies = tuple(Swap(**{**one, "kept": ()}) for one in mark["copies"])
+            return cls(copies, tuple(AddedTable(**one) for one in mark["tables"]))
+        except (KeyError, TypeError):
+            return cls()
+
+    @property
+    def mark(self) -> str:
+        """The text of the setting."""
+        return json.dumps({"role": "added", **asdict(self)})
+
+    @property
+    def finished(self) -> Additions:
+        """Without the tables that were still being loaded."""
+        return Additions(self.copies, tuple(one for one in self.tables if one.oid))
+
+    def with_copy(self, swap: Swap) -> Additions:
+        """The `finished` ones, and `swap`."""
+        return Additions((*self.copies, swap)[-_REMEMBERED:], self.finished.tables)
+
+    def with_table(self, table: AddedTable) -> Additions:
+        """The `finished` ones, and `table`."""
+        return Additions(self.copies, (*self.finished.tables, table)[-_REMEMBERED:])
 
 
 def new_mark(run: str, database: str) -> str:

@@ -15,6 +15,7 @@ from hasteward import (
     HastewardError,
     Manifest,
     PhaseStarted,
+    Plan,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
@@ -24,22 +25,26 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
 from hasteward_sql.postgresql.facts.errors import what_to_provide
+from hasteward_sql.postgresql.facts.marks import Swap
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
-from hasteward_sql.postgresql.restore import timescale
+from hasteward_sql.postgresql.restore import copies, timescale
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_live,
+    check_name,
     check_needs,
     check_source,
     check_version,
+    name_taken,
     source_major,
 )
 from hasteward_sql.postgresql.restore.load import Loader
+from hasteward_sql.postgresql.restore.owner import OwnerLoader, owned_only, within_rights
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, restore_plan
 from hasteward_sql.postgresql.restore.selection import expected_counts, select_databases
 from hasteward_sql.postgresql.restore.server_settings import server_settings
-from hasteward_sql.postgresql.restore.sql import drop_database, swap_record
+from hasteward_sql.postgresql.restore.sql import drop_database, record, swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.swap import (
     SwapUnknown,
@@ -49,19 +54,37 @@ from hasteward_sql.postgresql.restore.swap import (
     swap_all,
     swapped,
 )
+from hasteward_sql.postgresql.restore.table import restore_table
 from hasteward_sql.postgresql.restore.target import (
+    CapacityCheck,
     Destination,
     Exchange,
     Incoming,
     Item,
+    NotesFor,
     Survey,
     SwapContext,
     Target,
 )
 
-#: checks the free space for these databases and this growth of the WAL; returns notes for the plan, or
-#: refuses
-CapacityCheck = Callable[[Sequence[Item], int], list[str]]
+
+def restore(
+    context: EngineContext,
+    destination: Destination,
+    source: RestoreSource,
+    options: RestoreOptions,
+    *,
+    notes_for: NotesFor,
+    check_capacity: CapacityCheck,
+) -> RestoreOutcome:
+    """Check, show the plan, and restore the databases or the table."""
+    asked = (context, destination, source, options)
+    if options.table:
+        return restore_table(*asked, notes_for=notes_for, check_capacity=check_capacity)
+    target = prepare(*asked, notes_for=notes_for, check_capacity=check_capacity)
+    if not context.approve(target.plan):
+        return RestoreOutcome(planned_only=True)
+    return execute(context, target, source)
 
 
 def prepare(
@@ -70,22 +93,29 @@ def prepare(
     source: RestoreSource,
     options: RestoreOptions,
     *,
-    notes_for: Callable[[Sequence[str]], list[str]],
+    notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> Target:
     """Check the snapshot and the server, and build the plan. Changes nothing.
 
-    `notes_for` returns the engine's notes about the databases to restore. The server is queried first, while
-    the manifest is still being fetched.
+    The server is queried first, while the manifest is still being fetched.
     """
     found = survey(context, destination.login)
     manifest = source.manifest
     wanted = check_source(manifest, select_databases(context, destination.login, manifest, found, options))
+    if not destination.login.superuser:
+        wanted = owned_only(found, options, wanted)
     check_version(manifest, destination.server, destination.texts.whole)
-    notes = notes_for(wanted)
+    check_name(options.rename)
     left, foreign = leftovers(found, context.run.id)
-    items = tuple(_item(context, manifest, found, number, name) for number, name in enumerate(wanted, 1))
+    items = tuple(
+        _item(context, manifest, found, options, name, number=n) for n, name in enumerate(wanted, 1)
+    )
     items = tuple(replace(item, live=None) if item.name in left.databases else item for item in items)
+    if options.rename and items[0].live:
+        raise name_taken(f"{destination.texts.whole} has a database {options.rename} already")
+    names = [item.name for item in items]
+    notes = [*notes_for(names), *copies.notes(items)]
     snapshot_roles = [str(role["name"]) for role in manifest.catalog.get("roles", [])]
     new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
     check_commits(destination.texts, found)
@@ -97,21 +127,14 @@ def prepare(
     ]
     grants, of_grants = _grants(manifest, found, new_roles)
     whole = not options.databases or set(manifest.catalog["databases"]) <= set(options.databases)
+    whole &= not options.rename and not manifest.selected.databases
     more, of_server = server_settings(manifest.catalog, found, new_roles, whole=whole)
-    notes += [*_notes(manifest, found, wanted, foreign), *of_grants, *of_server]
-    facts = RestoreFacts(
-        snapshot=source.snapshot_id,
-        member=manifest.member,
-        finished=manifest.started,
-        place=destination.texts.place,
-        new_roles=new_roles,
-        leftovers=left.names,
-        keep_old=options.keep_old,
-        notes=tuple(notes),
-    )
+    notes += _notes(manifest, found, wanted, foreign)
+    if options.from_cluster and new_roles and "unseen" not in manifest.catalog:
+        notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
     keys = [f"{kind}:{name}" for kind in ("role", "role-settings") for name in new_roles]
-    session = session_database(context, found, {*wanted, *left.names})
-    return Target(
+    session = session_database(context, found, {*names, *left.names})
+    target = Target(
         swap_context=SwapContext(destination, found.algorithm, session, found.superuser, more),
         items=items,
         new_roles=new_roles,
@@ -123,15 +146,35 @@ def prepare(
         as_superuser=options.as_superuser,
         analyse=not found.autovacuum,
         source_major=source_major(manifest),
-        plan=restore_plan([_replacement(item) for item in items], facts),
+        additions=found.additions,
+        plan=Plan("", ()),
     )
+    if not destination.login.superuser:
+        target, of_server = within_rights(context, target, source, found, force=options.force)
+    notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
+    return replace(target, plan=_plan(target, source, [*notes, *of_grants, *of_server]))
+
+
+def _plan(target: Target, source: RestoreSource, notes: Sequence[str]) -> Plan:
+    facts = RestoreFacts(
+        snapshot=source.snapshot_id,
+        member=source.manifest.member,
+        finished=source.manifest.started,
+        place=target.swap_context.destination.texts.place,
+        new_roles=target.new_roles,
+        leftovers=target.leftovers.names,
+        keep_old=target.keep_old,
+        notes=tuple(notes),
+    )
+    return restore_plan([_replacement(item) for item in target.items], facts)
 
 
 def execute(context: EngineContext, target: Target, source: RestoreSource) -> RestoreOutcome:
     """Load, compare and swap, after the plan was approved."""
-    loader = Loader(context, target)
+    superuser = target.swap_context.destination.login.superuser
+    loader = Loader(context, target) if superuser else OwnerLoader(context, target)
     context.reporter.emit(PhaseStarted("restore", "loading beside the live databases"))
-    if target.as_superuser:
+    if target.as_superuser and superuser:
         text = "the dump is replayed as superuser: its functions can do anything"
         context.reporter.emit(Warned("restore.as_superuser", text))
     exchanges: tuple[Exchange, ...] = ()
@@ -142,8 +185,8 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
         target.swap_context.destination.check_unchanged(context)
         exchanges = _exchanges(context, target)
         run = context.run
-        record = swap_record(exchanges, run.id, run.job, undo=False, keep=target.keep_old)
-        swap_all(context, target.swap_context, exchanges, record)
+        noted = swap_record(exchanges, run.id, run.job, undo=False, keep=target.keep_old)
+        swap_all(context, _recording(target, noted), exchanges, noted)
     except SwapUnknown:
         raise
     except HastewardError as error:
@@ -154,6 +197,15 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
         _revert(context, target, loader, exchanges)
         raise
     return _finish(context, target, loader)
+
+
+def _recording(target: Target, noted: Swap) -> SwapContext:
+    """A copy that keeps no database has nowhere to put its mark, and is recorded among the additions."""
+    swap_context = target.swap_context
+    if noted.kept or not target.items[0].copy:
+        return swap_context
+    added = record(swap_context.destination.login, swap_context.superuser, target.additions.with_copy(noted))
+    return replace(swap_context, more=(*swap_context.more, added))
 
 
 def _explained(context: EngineContext, destination: Destination, error: HastewardError) -> HastewardError:
@@ -226,9 +278,8 @@ def _finish(context: EngineContext, target: Target, loader: Loader) -> RestoreOu
     if not target.keep_old:
         kept = drop_kept(context, target.swap_context, kept)
     caught_up = standbys_caught_up(context, target.swap_context)
-    return RestoreOutcome(
-        restored=restored, kept=tuple(kept), checks=(*loader.checks, *filter(None, [caught_up]))
-    )
+    checks = (*loader.checks, *filter(None, [caught_up]))
+    return RestoreOutcome(restored, tuple(kept), checks, switched_off=tuple(loader.switched_off))
 
 
 def describe_swap(items: Sequence[Item]) -> str:
@@ -244,15 +295,14 @@ def describe_swap(items: Sequence[Item]) -> str:
 def _grants(
     manifest: Manifest, found: Survey, new_roles: Sequence[str]
 ) -> tuple[list[Mapping[str, Any]], list[str]]:
-    """Memberships to restore, and notes for the plan about them and about the others."""
+    """Memberships to restore, and notes for the plan about the others."""
     missing = [
         row
         for row in manifest.catalog.get("memberships", [])
         if (row["role"], row["member"]) not in found.memberships
     ]
     grants, left = split_memberships(missing, new_roles)
-    notes = [f"role {row['member']} becomes a member of {row['role']}" for row in grants]
-    notes += [
+    notes = [
         f"role {row['member']} was a member of {row['role']} and is not added: both roles exist, so the"
         " membership was revoked"
         for row in left
@@ -268,7 +318,15 @@ def split_memberships(
     return grants, [row for row in missing if row not in grants]
 
 
-def _item(context: EngineContext, manifest: Manifest, found: Survey, number: int, name: str) -> Item:
+def _item(
+    context: EngineContext,
+    manifest: Manifest,
+    found: Survey,
+    options: RestoreOptions,
+    name: str,
+    *,
+    number: int,
+) -> Item:
     section = manifest.section(f"database:{name}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
     entry = manifest.catalog["databases"][name]
@@ -277,13 +335,14 @@ def _item(context: EngineContext, manifest: Manifest, found: Survey, number: int
         for one in entry["settings"]
     ]
     return Item(
-        name=name,
+        name=options.rename or name,
         new_name=f"{NEW_PREFIX}{context.run.job}_{number}",
-        old_name=kept_name(context.run.job, number, name),
+        old_name=kept_name(context.run.job, number, options.rename or name),
         section=section,
         entry={**entry, "settings": settings, "counts": expected_counts(manifest, name)},
-        live=found.databases.get(name),
+        live=found.databases.get(options.rename or name),
         search_path=_search_path(entry, manifest.catalog.get("roles", [])),
+        copy=options.is_copy,
     )
 
 
@@ -314,7 +373,9 @@ def kept_name(job: str, number: int, name: str) -> str:
 def _replacement(item: Item) -> Replacement:
     live = item.live
     if live is None:
-        return Replacement(item.name, item.old_name, None)
+        return Replacement(
+            item.name, item.old_name, None, "" if item.dumped_as == item.name else item.dumped_as
+        )
     words = Live(live.size, live.sessions, live.applications, live.activity)
     return Replacement(item.name, item.old_name, words)
 
@@ -345,6 +406,13 @@ def _notes(manifest: Manifest, found: Survey, wanted: Sequence[str], foreign: Se
             "named like databases of a restore, but not created by one, left as they are:"
             f" {', '.join(sorted(foreign))}"
         )
+    if unseen := catalog.get("unseen"):
+        notes.append(f"not in the snapshot, which no superuser has made: {'; '.join(unseen)}")
+    notes += [
+        f"foreign key {key} of {name}.{schema}.{table} refers to excluded rows, and is created NOT VALID"
+        for name in wanted
+        for schema, table, key in catalog["databases"][name].get("not_valid", ())
+    ]
     left_out = [table for name in wanted for table in catalog["databases"][name].get("left_out", ())]
     if left_out:
         notes.append(f"not in the snapshot: the rows of {', '.join(left_out)}, which belong to extensions")

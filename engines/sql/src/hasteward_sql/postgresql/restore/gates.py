@@ -9,9 +9,13 @@ from hasteward import InvalidInput, Manifest, Refused, RestoreOptions
 from hasteward_sql.postgresql.collect.waits import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.facts.release import Release
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.replay import restricts
 from hasteward_sql.postgresql.restore.target import Destination, Item, LiveDatabase, Survey, Texts
+
+_AS_SUPERUSER = (
+    "--as-superuser runs all code in the dump as superuser: only if you trust everyone who could write to it"
+)
 
 
 def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
@@ -48,6 +52,26 @@ def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
             code="restore.no_section",
         )
     return wanted
+
+
+def check_name(name: str) -> None:
+    """Raise InvalidInput for a value of ``--as`` that the server would change, or that is one of ours."""
+    if not name.isprintable():
+        why = "has characters that cannot be printed"
+    elif len(name.encode()) > NAME_BYTES:
+        why = f"is longer than {NAME_BYTES} bytes"
+    elif name.startswith((NEW_PREFIX, OLD_PREFIX)):
+        why = "begins like the names that a restore uses itself"
+    else:
+        return
+    raise InvalidInput(f"--as {name!r} {why}", hint="choose another name", code="restore.name")
+
+
+def name_taken(message: str) -> Refused:
+    """The refusal of a value of ``--as``."""
+    return Refused(
+        f"{message}, and --as replaces nothing", hint="choose another name", code="restore.name_taken"
+    )
 
 
 def source_major(manifest: Manifest) -> int:
@@ -87,7 +111,7 @@ def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozen
     """Check what is tied to the replaced databases, and that owners and tablespaces of the new ones exist."""
     for item in items:
         if item.live is not None:
-            check_bound(texts, item.live)
+            check_bound(texts, item.live, copy=item.copy)
         if item.entry["owner"] not in roles:
             raise Refused(
                 f"database {item.name} belongs to role {item.entry['owner']}, which is neither in"
@@ -110,12 +134,27 @@ def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozen
             )
 
 
-def check_bound(texts: Texts, live: LiveDatabase) -> None:
-    """Refuse objects outside the database that refer to it."""
+def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool) -> None:
+    """Refuse a database that we cannot rename, and objects outside it that refer to it. A `copy` may replace
+    one whose subscriptions are switched off, as its own are.
+    """
+    subscriptions = [name for name in live.subscriptions if not (copy and name in live.switched_off)]
+    if not live.owned:
+        raise Refused(
+            f"database {live.name} belongs to another role, and only its owner or a superuser can replace it",
+            hint="give its owner with --db-user, or restore it beside itself with --as NAME",
+            code="restore.not_owner",
+        )
+    if live.strangers:
+        raise Refused(
+            f"database {live.name} has sessions of {', '.join(live.strangers)}, which this login may not end",
+            hint="end them, or have pg_signal_backend granted; then run the same command again",
+            code="restore.sessions",
+        )
     for what, names, remedy in (
         ("prepared transactions", live.prepared, "COMMIT PREPARED or ROLLBACK PREPARED"),
         ("logical replication slots", live.slots, "SELECT pg_drop_replication_slot(...)"),
-        ("subscriptions", live.subscriptions, "DROP SUBSCRIPTION"),
+        ("subscriptions", subscriptions, "DROP SUBSCRIPTION"),
     ):
         if names:
             raise Refused(
@@ -139,24 +178,29 @@ def check_needs(
                 code="restore.extension",
             )
     if options.as_superuser:
-        return [
-            "AS SUPERUSER: all code in the dump runs with superuser rights, in this database and in others"
-        ]
+        note = "AS SUPERUSER: all code in the dump runs with superuser rights, in this database and in others"
+        return [note] if destination.login.superuser else []
     _check_role(destination, found, items)
     return []
 
 
-def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) -> None:
-    hint = (
-        "--as-superuser runs all code in the dump as superuser: only if you trust everyone who could write"
-        " to it"
-    )
+def check_restricts(destination: Destination) -> None:
+    """Refuse a psql that would run the commands in a dump."""
     if not restricts(destination.client.number):
         raise Refused(
             f"psql of PostgreSQL {destination.client.text} has no \\restrict, so commands in the dump could"
             " run programs",
-            hint=f"{destination.texts.update}; or {hint}",
+            hint=f"{destination.texts.update}; or {_AS_SUPERUSER}",
             code="restore.unrestricted",
+        )
+
+
+def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) -> None:
+    check_restricts(destination)
+    hint = _AS_SUPERUSER
+    if not destination.login.superuser:
+        hint = (
+            f"give a superuser with --db-user; or --as-superuser, if {destination.login.user} may create them"
         )
     for item in items:
         reasons = item.entry["superuser"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from hasteward import (
@@ -37,7 +38,10 @@ from hasteward_sql.postgresql.facts.grants import grant_or_fallback, grants_in_o
 from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import identifier
-from hasteward_sql.postgresql.restore import timescale
+from hasteward_sql.postgresql.facts.statements import Edit, edited
+from hasteward_sql.postgresql.facts.without_rows import not_valid
+from hasteward_sql.postgresql.names import CRON, NEW_PREFIX
+from hasteward_sql.postgresql.restore import copies, timescale
 from hasteward_sql.postgresql.restore.load_triggers import (
     FINDINGS,
     RUN_CHECKS,
@@ -58,9 +62,10 @@ from hasteward_sql.postgresql.restore.sql import (
     inside,
     prepare_database,
     properties,
+    record,
     unconverted,
 )
-from hasteward_sql.postgresql.restore.swap import run_as_superuser
+from hasteward_sql.postgresql.restore.swap import drop, run_as_superuser
 from hasteward_sql.postgresql.restore.target import Destination, Item, Leftovers, Target
 
 #: the scratch server can lock this many objects in one transaction
@@ -78,17 +83,66 @@ def drop_all(
     phase: str = "restore",
 ) -> None:
     """Drop what interrupted runs left."""
+    for database, job in left.tables:
+        context.check_lease()
+        schema = f"{NEW_PREFIX}{job}"
+        sql = (
+            f"BEGIN;\nDROP SCHEMA IF EXISTS {identifier(schema)} CASCADE;\n{drop_role(LoadRole.of(job).name)}"
+        )
+        sql += f"{record(destination.login, left.superuser, left.additions)}\nCOMMIT;\n"
+        run_as_superuser(context, destination, algorithm, sql, f"dropping {schema}", database=database)
+        context.reporter.emit(StepDone(phase, f"dropped the half-loaded table in {database}.{schema}"))
     for name in (*left.databases, *left.unwanted):
         context.check_lease()
         what = f"dropping {name}, left by an interrupted run,"
         sql = drop_loading(name) if name in left.databases else drop_database(name)
-        run_as_superuser(context, destination, algorithm, sql, what)
+        drop(context, destination, algorithm, sql, what, database=name)
         context.reporter.emit(StepDone(phase, f"dropped {name}, left by an interrupted run"))
     for name in left.roles:
         context.check_lease()
         what = f"dropping role {name}, left by an interrupted run,"
         run_as_superuser(context, destination, algorithm, drop_role(name), what)
         context.reporter.emit(StepDone(phase, f"dropped role {name}, left by an interrupted run"))
+
+
+def log_in(
+    context: EngineContext, destination: Destination, algorithm: Algorithm, role: LoadRole, database: str = ""
+) -> Login:
+    """The login of the loading role, through the first host that lets it in."""
+    problem, texts = "", destination.texts
+    for host in destination.login_hosts:
+        login, what = role.login(destination.login, host), f"the log-in of {role.name}"
+        try:
+            asked = (context, login, ANY_BYTES)
+            run_script(*asked, what=what, algorithm=algorithm, database=database, settings=LOAD_SETTINGS)
+        except RunFailed as error:
+            problem = error.message
+        else:
+            return login
+    raise RunFailed(
+        f"{texts.server} rejects the login of the unprivileged role that loads the dump: {problem}",
+        hint=f"{texts.login}; or --as-superuser, which runs all code in the dump as superuser",
+        code="restore.login",
+    )
+
+
+def replay_command(
+    context: EngineContext,
+    destination: Destination,
+    login: Login,
+    database: str,
+    options: Sequence[str],
+    *,
+    settings: Sequence[str] = LOAD_SETTINGS,
+    skipped: int = 0,
+    whole: bool = False,
+) -> list[str]:
+    """The command that runs SQL of the dump, and says the SQLSTATE of an error."""
+    login = replace(login, major=destination.server.major)
+    argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
+    argv += ["--single-transaction"] if whole else []
+    argv += restriction(restricted=restricts(destination.client.number))
+    return replaying(argv, skipped=skipped, fed=bool(login.feed))
 
 
 class Loader:
@@ -98,11 +152,13 @@ class Loader:
         self._context = context
         self._target = target
         self._destination = target.swap_context.destination
-        self._role = None if target.as_superuser else LoadRole.of(context.run.job)
+        itself = target.as_superuser or not self._destination.login.superuser
+        self._role = None if itself else LoadRole.of(context.run.job)
         self._load_login = self._destination.login
         self._roles: list[str] = []
         self._databases: list[Item] = []
         self.checks: list[str] = []
+        self.switched_off: list[str] = []
         self._all = self._fed = self._told = 0
 
     def script(
@@ -132,7 +188,7 @@ class Loader:
     def load(self, source: RestoreSource) -> None:
         """Load every selected section in stored order: roles come before the databases that need them."""
         items = {
-            f"{kind}:{item.name}": item
+            f"{kind}:{item.dumped_as}": item
             for item in self._target.items
             for kind in ("database", "sequences", "rights")
         }
@@ -173,24 +229,6 @@ class Loader:
             script = "\n".join(["BEGIN;", *(grant_or_fallback(row, major) for row in rows), "COMMIT;", ""])
             self.script(script, "granting memberships")
 
-    def _log_in(self, role: LoadRole) -> None:
-        """Find the host through which the loading role can log in."""
-        texts = self._destination.texts
-        problem = ""
-        for host in self._destination.login_hosts:
-            self._load_login = role.login(self._destination.login, host)
-            try:
-                self._load_script("", f"the log-in of {role.name}")
-            except RunFailed as error:
-                problem = error.message
-            else:
-                return
-        raise RunFailed(
-            f"{texts.server} rejects the login of the unprivileged role that loads the dump: {problem}",
-            hint=f"{texts.login}; or --as-superuser, which runs all code in the dump as superuser",
-            code="restore.login",
-        )
-
     def _create(self, item: Item, *, rows: bool = True) -> None:
         """Create the empty database, and with the first one the loading role."""
         role, destination = self._role, self._destination
@@ -205,7 +243,7 @@ class Loader:
         script += prepare_database(destination.login, item) + inside(destination.login, item.loaded_as, aids)
         self.script(script, f"creating {item.name} and its extensions", settings=LOAD_SETTINGS)
         if role is not None and first:
-            self._log_in(role)
+            self._load_login = log_in(self._context, destination, self._target.swap_context.algorithm, role)
 
     def _content(self, item: Item, section: Section, stored: SectionBytes) -> None:
         self._create(item)
@@ -215,7 +253,14 @@ class Loader:
         whole = self._destination.disposable and counts is not None and sum(counts.values()) < _LOCKABLE
         asked = (item.loaded_as, section, stored, self._load_login)
         try:
-            self._feed(*asked, "synchronous_commit=off", *quiet, settings=LOAD_SETTINGS, whole=whole)
+            self._feed(
+                *asked,
+                "synchronous_commit=off",
+                *quiet,
+                settings=LOAD_SETTINGS,
+                whole=whole,
+                edit=self._edit(item),
+            )
         except RunFailed as error:
             if self._role is None or error.hint or not is_of_rights(error.message):
                 raise
@@ -226,14 +271,23 @@ class Loader:
                 code=error.code,
             ) from error
 
+    def _edit(self, item: Item) -> Edit | None:
+        """A foreign key into a table whose rows are not in the dump cannot be validated."""
+        keys = item.entry.get("not_valid")
+        return partial(not_valid, keys=keys, encoding=item.entry["encoding"]) if keys else None
+
     def define(self, item: Item, definitions: bytes) -> None:
         """Create a database of a disposable server from a dump without data, with the rights of a load."""
         self._create(item, rows=False)
         quiet = [] if self._role else [NO_TRIGGERS]
-        argv = self._replaying(self._load_login, item.loaded_as, quiet, LOAD_SETTINGS)
-        what, algorithm = f"defining {item.name}", self._target.swap_context.algorithm
+        script = b"".join(edited([unwrapped(definitions)], self._edit(item) or bytes))
+        self._replay(self._load_login, item.loaded_as, script, f"defining {item.name}", *quiet)
+
+    def _replay(self, login: Login, database: str, script: bytes, what: str, *options: str) -> None:
+        """Run a short piece of the dump."""
+        argv = replay_command(self._context, self._destination, login, database, options)
         feed_section(
-            self._context, self._load_login, argv, [unwrapped(definitions)], what=what, algorithm=algorithm
+            self._context, login, argv, [script], what=what, algorithm=self._target.swap_context.algorithm
         )
 
     def _restore_rights(self, item: Item, section: Section, stored: SectionBytes) -> None:
@@ -241,6 +295,7 @@ class Loader:
         the owners are restored; materialized views are refreshed afterwards.
         """
         role, name = self._role, item.loaded_as
+        self._switch_off(item)
         noted = self._noted(name)
         if noted["checked"]:
             self._load_script(RUN_CHECKS, f"evaluating the CHECK constraints of {name}", name)
@@ -256,10 +311,26 @@ class Loader:
         script += with_maintain(self._target.source_major, self._destination.server.major)
         script += role.hand_over(item, superuser) if role else "\n".join([*remove(superuser), ""])
         self.script(
-            script + properties(item), f"the owner, rights and settings of {item.name}", database=name
+            script + properties(item, self._destination.login),
+            f"the owner, rights and settings of {item.name}",
+            database=name,
         )
         self._check_counts(item)
         self._context.reporter.emit(StepDone("restore", f"database {item.name}: loaded, digest verified"))
+
+    def _switch_off(self, item: Item) -> None:
+        """The loading role changes the jobs, because their table may have triggers of the dump."""
+        if not item.copy:
+            return
+        context, name = self._context, item.loaded_as
+        if item.uses(CRON):
+            jobs = query(context, self._load_login, copies.ACTIVE_JOBS, database=name)
+            self._load_script(copies.stop_jobs(item), f"switching off the jobs of {item.name}", name)
+            self.switched_off += [copies.start_jobs(item, jobs)] if jobs else []
+        if found := printable(query(context, self._destination.login, copies.SUBSCRIPTIONS, database=name)):
+            what = f"switching off the subscriptions of {item.name}"
+            self.script(ANY_BYTES + copies.WITHOUT_SLOTS, what, database=name)
+            self.switched_off += [copies.start_subscription(item, one, context.run.job) for one in found]
 
     def _grant(self, item: Item, section: Section, stored: SectionBytes) -> None:
         """Replay the owners and privileges, which are SQL of ours."""
@@ -319,39 +390,24 @@ class Loader:
         *options: str,
         settings: Sequence[str] = SETTINGS,
         whole: bool = False,
+        edit: Edit | None = None,
     ) -> None:
         """Run one section through psql, in one transaction if `whole`. Its digest is computed on arrival
         and compared with the manifest.
         """
         what = f"the load of {section.kind} {section.name}"
-        content = Replayed(stored, section)
+        content = Replayed(stored, section, edit)
+        asked = (self._context, self._destination, login, database, options)
         feed_section(
             self._context,
             login,
-            self._replaying(login, database, options, settings, skipped=content.opening, whole=whole),
+            replay_command(*asked, settings=settings, skipped=content.opening, whole=whole),
             self._with_progress(content),
             what=what,
             algorithm=Algorithm(section.algorithm),
             known=content.digest,
             short=section.kind != "database",
         )
-
-    def _replaying(
-        self,
-        login: Login,
-        database: str,
-        options: Sequence[str],
-        settings: Sequence[str],
-        *,
-        skipped: int = 0,
-        whole: bool = False,
-    ) -> list[str]:
-        """The command that runs SQL of the dump, and says the SQLSTATE of an error."""
-        login = replace(login, major=self._destination.server.major)
-        argv = [*psql(self._context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
-        argv += ["--single-transaction"] if whole else []
-        argv += restriction(restricted=restricts(self._destination.client.number))
-        return replaying(argv, skipped=skipped, fed=bool(login.feed))
 
     def _with_progress(self, pieces: Iterable[bytes | memoryview]) -> Iterator[bytes | memoryview]:
         """Pass the pieces on and emit progress."""
@@ -389,19 +445,26 @@ class Loader:
         """Drop everything that this run created, and report what could not be dropped."""
         run = self._context.run.id
         made = [
-            (f"database {item.loaded_as}", drop_loading(item.new_name, new_mark(run, item.name)))
+            (
+                f"database {item.loaded_as}",
+                drop_loading(item.new_name, new_mark(run, item.name)),
+                item.loaded_as,
+            )
             for item in reversed(self._databases)
         ]
         if self._role is not None:
-            made.append((f"role {self._role.name}", drop_role(self._role.name)))
+            made.append((f"role {self._role.name}", drop_role(self._role.name), ""))
         made += [
-            (f"role {name}", f"DROP ROLE IF EXISTS {identifier(name)};\n") for name in reversed(self._roles)
+            (f"role {name}", f"DROP ROLE IF EXISTS {identifier(name)};\n", "")
+            for name in reversed(self._roles)
         ]
         stayed = []
-        for what, sql in made:
+        asked = (self._context, self._destination, self._target.swap_context.algorithm)
+        # a synchronous standby may be what the load has failed of
+        settings = (*SETTINGS, "synchronous_commit=local")
+        for what, sql, database in made:
             try:
-                # a synchronous standby may be what the load has failed of
-                self.script(sql, f"dropping {what}", settings=(*SETTINGS, "synchronous_commit=local"))
+                drop(*asked, sql, f"dropping {what}", database=database, settings=settings)
             except HastewardError as error:
                 stayed.append(f"{what} ({error.message})")
         reporter = self._context.reporter

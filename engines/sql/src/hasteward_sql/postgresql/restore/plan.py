@@ -21,11 +21,12 @@ class Live:
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """One database of a restore; `live` is None if its name is free."""
+    """One database of a restore; `live` is None if its name is free. `dumped_as` is set if it is renamed."""
 
     name: str
     old_name: str
     live: Live | None
+    dumped_as: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,16 +47,13 @@ class RestoreFacts:
 
 def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
     """The steps of a restore in their order, and the live databases that it replaces."""
-    steps = []
-    if facts.leftovers:
-        steps.append(
-            Step(f"drop what an interrupted run left: {', '.join(facts.leftovers)}", Reversal.FORWARD_ONLY)
-        )
+    steps = leftover_steps(facts.leftovers)
     if facts.new_roles:
         steps.append(Step(f"create the missing roles {', '.join(facts.new_roles)}", Reversal.REVERSIBLE))
     steps += [
         Step(
-            f"load database {item.name} beside the live ones and verify its digest and object counts",
+            f"load database {f'{item.dumped_as} as ' if item.dumped_as else ''}{item.name}"
+            " beside the live ones and verify its digest and object counts",
             Reversal.REVERSIBLE,
         )
         for item in databases
@@ -66,10 +64,7 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
         steps.append(Step("drop the replaced databases", Reversal.FORWARD_ONLY))
     steps.append(Step("wait until the replicas have replayed the change"))
     return Plan(
-        title=(
-            f"restore {facts.place} from snapshot {facts.snapshot[:8]}"
-            f" (dumped from {facts.member}, finished {facts.finished})"
-        ),
+        title=restore_title(facts.place, facts.snapshot, facts.member, facts.finished),
         steps=tuple(steps),
         gives_up=tuple(_gives_up(item, item.live, keep_old=facts.keep_old) for item in replaced if item.live),
         notes=(
@@ -77,6 +72,17 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
             *facts.notes,
         ),
     )
+
+
+def restore_title(place: str, snapshot: str, member: str, finished: str) -> str:
+    """The title of the plan."""
+    return f"restore {place} from snapshot {snapshot[:8]} (dumped from {member}, finished {finished})"
+
+
+def leftover_steps(names: Sequence[str]) -> list[Step]:
+    """The first step, if an interrupted run has left something."""
+    step = Step(f"drop what an interrupted run left: {', '.join(names)}", Reversal.FORWARD_ONLY)
+    return [step] if names else []
 
 
 def activity_notes(activities: Iterable[tuple[str, str]]) -> list[str]:

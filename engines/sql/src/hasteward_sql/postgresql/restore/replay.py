@@ -19,6 +19,7 @@ import secrets
 from collections.abc import Iterator
 
 from hasteward import FED_DESCRIPTOR, Section, SectionBytes, Unproven
+from hasteward_sql.postgresql.facts.statements import Edit, edited
 
 _EDGE = 2048
 _COMMENTS = rb"(?:--[^\n]*\n|\n)*"
@@ -63,15 +64,28 @@ def unwrapped(dump: bytes) -> bytes:
     return _CLOSE.sub(b"\n", dump[found.end() if found else 0 :])
 
 
+def _checked(stored: SectionBytes, section: Section) -> Iterator[memoryview]:
+    """Like `SectionBytes.fed`, but raises Unproven at the end of a damaged section."""
+    left = section.length - section.closing
+    for chunk in stored:
+        yield chunk[:left]
+        left = max(0, left - len(chunk))
+
+
 class Replayed:
     r"""A section as it is sent, without its closing lines; `digest` is that of the sent bytes.
 
     `opening` is the number of lines to skip on arrival: comments, timeouts and the file's own
     ``\restrict``. Raises Unproven if a section starts with one and has no closing part.
+
+    With an `edit`, the digest is not known: the section is checked here when it ends, and the upload compares
+    what was sent.
     """
 
-    def __init__(self, stored: SectionBytes, section: Section) -> None:
-        self._pieces = stored.fed()
+    def __init__(self, stored: SectionBytes, section: Section, edit: Edit | None = None) -> None:
+        self._pieces: Iterator[bytes | memoryview] = (
+            stored.fed() if edit is None else edited(_checked(stored, section), edit)
+        )
         self._head = b""
         while len(self._head) < _EDGE and (piece := next(self._pieces, None)) is not None:
             self._head += bytes(piece)
@@ -81,7 +95,7 @@ class Replayed:
                 "a section starts with \\restrict and does not end with \\unrestrict", code="restore.restrict"
             )
         self.opening = found[0].count(b"\n") if found else 0
-        self.digest = section.fed_digest
+        self.digest = section.fed_digest if edit is None else ""
 
     def __iter__(self) -> Iterator[bytes | memoryview]:
         """The pieces in order. Only the start is inspected."""

@@ -29,7 +29,8 @@ def select_databases(
     if options.databases or not _has_content(databases.get(_POSTGRES, {}).get("counts", {})):
         return options
     others = [name for name in databases if name not in BUILTIN_DATABASES]
-    if others and _POSTGRES in found.databases and _has_content(read_counts(context, login, _POSTGRES)):
+    live = found.databases.get(_POSTGRES)
+    if others and live and (not live.owned or _has_content(read_counts(context, login, _POSTGRES))):
         return options
     return replace(options, databases=(*others, _POSTGRES))
 

@@ -2,18 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.facts.marks import KEPT, Kept, Swap, kept_mark, new_mark
+from hasteward_sql.postgresql.facts.marks import (
+    ADDED_IN,
+    KEPT,
+    KEPT_BY_OWNER,
+    Additions,
+    Kept,
+    Swap,
+    kept_mark,
+    new_mark,
+)
 from hasteward_sql.postgresql.facts.ownership import privileges_in_order
 from hasteward_sql.postgresql.facts.quoting import connect, identifier, literal, set_clause
 from hasteward_sql.postgresql.names import NEW_PREFIX, TEST_DATABASE
 from hasteward_sql.postgresql.restore import timescale
-from hasteward_sql.postgresql.restore.target import Exchange, Item
+from hasteward_sql.postgresql.restore.target import Exchange, Item, SwapContext
 
+_Mark = Callable[[str, str | None], str]
 _ICU_FROM = 15
+#: whether we may end the session `a`
+ENDABLE = (
+    "(current_setting('is_superuser')::bool OR a.usesysid IN (SELECT oid FROM pg_roles WHERE NOT rolsuper"
+    " AND (pg_has_role(oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))))"
+)
 
 _END_SESSIONS = """
 DECLARE seen boolean := false; found boolean;
@@ -26,11 +42,12 @@ BEGIN FOR i IN 1..1200 LOOP
   PERFORM pg_terminate_backend(a.pid) FROM pg_locks l
     JOIN pg_stat_activity s ON s.pid = l.pid AND s.application_name = $swapper
     JOIN pg_stat_activity a ON a.datid = l.objid AND a.pid <> l.pid AND a.pid <> pg_backend_pid()
+      AND $endable
     WHERE l.locktype = 'object' AND l.classid = 'pg_database'::regclass
     AND l.mode = 'AccessExclusiveLock' AND l.granted;
   PERFORM pg_sleep(0.05);
 END LOOP; END
-"""
+""".replace("$endable", ENDABLE)
 
 
 def create_database(item: Item, run: str, major: int, load_role: str | None = None) -> str:
@@ -41,7 +58,7 @@ def create_database(item: Item, run: str, major: int, load_role: str | None = No
         f"ENCODING {literal(entry['encoding'])}",
         f"LC_COLLATE {literal(entry['collate'])} LC_CTYPE {literal(entry['ctype'])}",
         f"OWNER {identifier(load_role or entry['owner'])}",
-        f"TABLESPACE {identifier(entry['tablespace'])}",
+        *([f"TABLESPACE {identifier(entry['tablespace'])}"] if entry["tablespace"] else []),
         "CONNECTION LIMIT 0",
     ]
     if major >= _ICU_FROM:
@@ -68,7 +85,7 @@ def inside(login: Login, database: str, lines: Sequence[str]) -> str:
     return "\n".join(
         [
             f"{connect(database)}\n{login.feed}SET search_path = pg_catalog;",
-            "SET session_replication_role = origin;",
+            *(["SET session_replication_role = origin;"] if login.superuser else []),
             *lines,
             "",
         ]
@@ -116,7 +133,7 @@ def _settings(item: Item) -> list[str]:
     return lines
 
 
-def properties(item: Item) -> str:
+def properties(item: Item, login: Login) -> str:
     """Privileges and settings of the database itself, which its section does not contain."""
     name = identifier(item.loaded_as)
     owner = item.entry["owner"]
@@ -126,6 +143,8 @@ def properties(item: Item) -> str:
         lines.append(f"REVOKE ALL ON DATABASE {name} FROM PUBLIC, {identifier(owner)};")
         for grant in privileges_in_order(grants or (), owner):
             lines += _grant(name, owner, grant)
+    elif not login.superuser:
+        lines.append(f"GRANT CONNECT, TEMPORARY ON DATABASE {name} TO PUBLIC;")
     else:
         # default privileges: datacl must be NULL again, not a list of the same grants
         lines.append(f"UPDATE pg_database SET datacl = NULL WHERE datname = {literal(item.loaded_as)};")  # noqa: S608  quoted
@@ -146,15 +165,27 @@ def _grant(name: str, owner: str, grant: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def swap(exchanges: Sequence[Exchange], superuser: str, record: Swap, more: Sequence[str] = ()) -> str:
-    """Rename all databases in one transaction, mark the replaced ones, and run the `more` statements.
+def _mark(login: Login, superuser: str, database: str, mark: str | None) -> str:
+    """The statement that writes the mark of a database, or removes it."""
+    role, setting = (superuser, KEPT) if login.superuser else (login.user, KEPT_BY_OWNER)
+    change = f"RESET {setting}" if mark is None else f"SET {setting} TO {literal(mark)}"
+    return f"ALTER ROLE {identifier(role)} IN DATABASE {identifier(database)} {change};"
+
+
+def record(login: Login, superuser: str, additions: Additions) -> str:
+    """The statement that stores what restores have added."""
+    return _mark(login, superuser, ADDED_IN, additions.mark)
+
+
+def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, noted: Swap) -> str:
+    """Rename all databases in one transaction, mark the replaced ones, and run the other statements.
 
     The last statement is the COMMIT, so a stream that is cut changes nothing.
     """
-    lines = ["BEGIN;"]
+    lines, mark = ["BEGIN;"], partial(_mark, swap_context.destination.login, swap_context.superuser)
     for one in exchanges:
-        lines += [*_rename_live(one, superuser, record), *_rename_incoming(one, superuser)]
-    return "\n".join([*lines, *more, "COMMIT;", ""])
+        lines += [*_rename_live(one, mark, noted), *_rename_incoming(one, mark)]
+    return "\n".join([*lines, *swap_context.more, "COMMIT;", ""])
 
 
 def swap_record(exchanges: Sequence[Exchange], run: str, job: str, *, undo: bool, keep: bool) -> Swap:
@@ -164,24 +195,23 @@ def swap_record(exchanges: Sequence[Exchange], run: str, job: str, *, undo: bool
     return Swap(run, job, undo, keep, outgoing, free)
 
 
-def _rename_live(one: Exchange, superuser: str, record: Swap) -> list[str]:
+def _rename_live(one: Exchange, mark: _Mark, noted: Swap) -> list[str]:
     live, incoming = one.outgoing, one.incoming
     if live is None:
         there = incoming.oid if incoming is not None and incoming.name == one.name else 0
         return [_unchanged(one.name, there)]
     successor = None if one.incoming is None else one.incoming.oid
-    mark = kept_mark(Kept(one.old_name, one.name, successor, live.template, record))
     old = identifier(one.old_name)
     lines = [
         _unchanged(one.name, live.oid),
         _end_sessions(live.oid),
         f"ALTER DATABASE {identifier(one.name)} RENAME TO {old};",
-        f"ALTER ROLE {identifier(superuser)} IN DATABASE {old} SET {KEPT} TO {literal(mark)};",
+        mark(one.old_name, kept_mark(Kept(one.old_name, one.name, successor, live.template, noted))),
     ]
     return [*lines, f"ALTER DATABASE {old} IS_TEMPLATE false;"] if live.template else lines
 
 
-def _rename_incoming(one: Exchange, superuser: str) -> list[str]:
+def _rename_incoming(one: Exchange, mark: _Mark) -> list[str]:
     incoming, name = one.incoming, identifier(one.name)
     if incoming is None:
         return []
@@ -197,7 +227,7 @@ def _rename_incoming(one: Exchange, superuser: str) -> list[str]:
         f"COMMENT ON DATABASE {name} IS {comment};",
     ]
     if incoming.kept:
-        lines.append(f"ALTER ROLE {identifier(superuser)} IN DATABASE {name} RESET {KEPT};")
+        lines.append(mark(one.name, None))
     if incoming.limit is not None:
         lines.append(f"ALTER DATABASE {name} CONNECTION LIMIT {incoming.limit};")
     return [*lines, f"ALTER DATABASE {name} IS_TEMPLATE true;"] if incoming.template else lines
@@ -214,8 +244,8 @@ def _unchanged(name: str, oid: int) -> str:
 
 def _end_sessions(oid: int) -> str:
     body = (
-        "BEGIN PERFORM pg_stat_clear_snapshot(); PERFORM pg_terminate_backend(pid) FROM pg_stat_activity"
-        f" WHERE datid = {oid} AND pid <> pg_backend_pid(); END"
+        "BEGIN PERFORM pg_stat_clear_snapshot(); PERFORM pg_terminate_backend(pid) FROM pg_stat_activity a"
+        f" WHERE datid = {oid} AND pid <> pg_backend_pid() AND {ENDABLE}; END"
     )
     return f"DO {literal(body)};"
 

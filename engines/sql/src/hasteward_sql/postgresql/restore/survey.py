@@ -6,18 +6,23 @@ from collections.abc import Mapping
 from typing import Any
 
 from hasteward import EngineContext
+from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D
 from hasteward_sql.postgresql.collect.client import Login, ask, decode
 from hasteward_sql.postgresql.collect.waits import STANDBYS, missing_standby
 from hasteward_sql.postgresql.facts.marks import KEPT_OF_D, marked_loading, read_kept, read_mark
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.restore.sql import ENDABLE
 from hasteward_sql.postgresql.restore.target import Leftovers, LiveDatabase, Survey
 
 _SQL = """
 SELECT json_build_object(
  'databases', (SELECT json_agg(json_build_object('oid', d.oid::bigint, 'name', d.datname,
-    'bytes', pg_database_size(d.oid), 'comment', shobj_description(d.oid, 'pg_database'),
-    'kept', $kept,
-    'template', d.datistemplate, 'connectable', d.datallowconn AND d.datconnlimit <> -2,
+    'bytes', $bytes, 'comment', shobj_description(d.oid, 'pg_database'),
+    'kept', $kept, 'owned', pg_has_role(datdba, 'USAGE'),
+    'strangers', (SELECT json_agg(DISTINCT usename) FROM pg_stat_activity a WHERE a.datid = d.oid
+       AND usename IS NOT NULL AND NOT $endable),
+    'template', d.datistemplate, 'connectable', d.datallowconn AND d.datconnlimit <> -2
+       AND has_database_privilege(d.oid, 'CONNECT'),
     'sessions', (SELECT count(*) FROM pg_stat_activity a WHERE a.datid = d.oid
        AND a.backend_type = 'client backend' AND a.pid <> pg_backend_pid()),
     'applications', (SELECT coalesce(json_agg(DISTINCT a.application_name), '[]') FROM pg_stat_activity a
@@ -29,16 +34,16 @@ SELECT json_build_object(
        WHERE p.database = d.datname),
     'slots', (SELECT coalesce(json_agg(s.slot_name), '[]') FROM pg_replication_slots s
        WHERE s.database = d.datname),
-    'subscriptions', (SELECT coalesce(json_agg(s.subname), '[]') FROM pg_subscription s
-       WHERE s.subdbid = d.oid))
+    'subscriptions', (SELECT coalesce(json_object_agg(subname, subenabled OR subslotname IS NOT NULL), '{}')
+       FROM pg_subscription WHERE subdbid = d.oid))
     ORDER BY d.datname) FROM pg_database d),
- 'roles', (SELECT json_object_agg(rolname, shobj_description(oid, 'pg_authid')) FROM pg_authid),
- 'superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
+ 'roles', (SELECT json_object_agg(rolname, shobj_description(oid, 'pg_authid')) FROM pg_roles),
+ 'superuser', pg_get_userbyid(10),
  'extensions', (SELECT coalesce(json_object_agg(v.name, v.trusted OR NOT v.superuser), '{}')
     FROM pg_available_extension_versions v JOIN pg_available_extensions e
     ON e.name = v.name AND e.default_version = v.version),
  'memberships', (SELECT coalesce(json_agg(json_build_array(g.rolname, u.rolname)), '[]')
-    FROM pg_auth_members m JOIN pg_authid g ON g.oid = m.roleid JOIN pg_authid u ON u.oid = m.member),
+    FROM pg_auth_members m JOIN pg_roles g ON g.oid = m.roleid JOIN pg_roles u ON u.oid = m.member),
  'tablespaces', (SELECT json_agg(spcname) FROM pg_tablespace),
  'wal_growth', (SELECT sum(pg_size_bytes(current_setting(name))) FROM pg_settings
     WHERE name IN ('max_wal_size', 'wal_keep_size')),
@@ -50,6 +55,7 @@ SELECT json_build_object(
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
     THEN (SELECT timestamp FROM pg_last_committed_xact()) END)
 """.replace("$kept", KEPT_OF_D).replace("$standbys", STANDBYS)
+_SQL = _SQL.replace("$bytes", BYTES_OF_D).replace("$endable", ENDABLE)
 
 
 #: parameters that every version has but pg_settings omits
@@ -94,6 +100,9 @@ def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
         slots=tuple(row["slots"]),
         subscriptions=tuple(row["subscriptions"]),
         kept=row["kept"],
+        switched_off=tuple(name for name, active in row["subscriptions"].items() if not active),
+        owned=bool(row["owned"]),
+        strangers=tuple(row["strangers"] or ()),
     )
 
 
@@ -115,6 +124,8 @@ def leftovers(found: Survey, run: str) -> tuple[Leftovers, list[str]]:
     unwanted: list[str] = []
     foreign: list[str] = []
     for name, database in found.databases.items():
+        if not database.owned:
+            continue
         if name.startswith(OLD_PREFIX):
             kept = read_kept(name, database.kept)
             if kept is not None and not kept.swap.keep:
@@ -125,7 +136,11 @@ def leftovers(found: Survey, run: str) -> tuple[Leftovers, list[str]]:
             (loading if database.comment is None or ours else foreign).append(name)
         elif marked_loading(database.comment) and read_mark(database.comment).get("run") != run:
             loading.append(name)
-    return Leftovers(tuple(loading), tuple(unwanted), _dead_roles(found, run)), foreign
+    names = {database.oid: name for name, database in found.databases.items()}
+    unfinished = [one for one in found.additions.tables if not one.oid and one.database in names]
+    tables = tuple((names[one.database], one.job) for one in unfinished)
+    roles, additions = _dead_roles(found, run), found.additions.finished
+    return Leftovers(tuple(loading), tuple(unwanted), roles, tables, additions, found.superuser), foreign
 
 
 def _dead_roles(found: Survey, run: str) -> tuple[str, ...]:

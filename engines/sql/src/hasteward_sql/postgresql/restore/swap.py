@@ -25,16 +25,19 @@ from hasteward_sql.postgresql.collect.client import (
     query_all,
     run_script,
 )
+from hasteward_sql.postgresql.facts.errors import sqlstate
 from hasteward_sql.postgresql.facts.marks import Swap, marked_loading
 from hasteward_sql.postgresql.facts.quoting import conninfo, literal
+from hasteward_sql.postgresql.restore.copies import UNSUBSCRIBE
 from hasteward_sql.postgresql.restore.sql import drop_database, session_ender, swap
 from hasteward_sql.postgresql.restore.target import Destination, Exchange, SwapContext
 
 _TRIES = 5
 _CHECK_TRIES = 8
 _STANDBY_SECONDS = 60.0
+_IN_USE = "55006"
 #: object in use, lock not available, deadlock: everything was rolled back
-_RETRYABLE = ("55006", "55P03", "40P01")
+_RETRYABLE = (_IN_USE, "55P03", "40P01")
 _ROLE = "swap"
 
 #: $1 connection string, $2 SQL of the session ender, $3 its application name, then the login options. The
@@ -59,14 +62,14 @@ wait "$k" 2>/dev/null
 exit "$r"
 """
 _LOADING = "SELECT json_object_agg(datname, shobj_description(oid, 'pg_database')) FROM pg_database"
-#: clients that only receive WAL and replay nothing
+#: clients that only receive WAL and replay nothing; without pg_monitor, the state of all is hidden
 _WAL_RECEIVERS = "'pg_receivewal', 'pg_basebackup'"
 _STANDBYS = """
 SELECT json_build_object('position', p.at, 'standbys', count(s.pid),
   'behind', coalesce(json_agg(s.application_name ORDER BY s.application_name)
     FILTER (WHERE s.pid IS NOT NULL AND (s.replay_lsn IS NULL OR s.replay_lsn < p.at)), '[]'))
 FROM (SELECT {0}::pg_lsn AS at) p
-LEFT JOIN pg_stat_replication s ON s.application_name NOT IN ({1})
+LEFT JOIN pg_stat_replication s ON s.application_name NOT IN ({1}) AND s.state IS NOT NULL
 GROUP BY p.at
 """
 
@@ -98,6 +101,27 @@ def run_as_superuser(
         options=(NO_TRIGGERS,),
         settings=settings,
     )
+
+
+def drop(
+    context: EngineContext,
+    destination: Destination,
+    algorithm: Algorithm,
+    script: str,
+    what: str,
+    *,
+    database: str,
+    settings: Sequence[str] = SETTINGS,
+) -> None:
+    """Run a script that drops `database`. If its subscriptions prevent that, drop them first."""
+    asked = (context, destination, algorithm)
+    try:
+        run_as_superuser(*asked, script, what, settings=settings)
+    except RunFailed as error:
+        if not database or sqlstate(error.message) != _IN_USE:
+            raise
+        run_as_superuser(*asked, UNSUBSCRIBE, what, database=database, settings=settings)
+        run_as_superuser(*asked, script, what, settings=settings)
 
 
 def oids(context: EngineContext, swap_context: SwapContext) -> dict[str, int]:
@@ -187,7 +211,7 @@ def _try(
         application_name(context, "ender"),
         *login.options,
     ]
-    sql = swap(exchanges, swap_context.superuser, record, swap_context.more)
+    sql = swap(exchanges, swap_context, record)
     feed_script(context, login, argv, sql, what="the swap", algorithm=swap_context.algorithm)
 
 
@@ -197,13 +221,8 @@ def drop_kept(context: EngineContext, swap_context: SwapContext, names: Iterable
     for name in names:
         context.check_lease()
         try:
-            run_script(
-                context,
-                swap_context.destination.login,
-                drop_database(name),
-                what=f"dropping {name}",
-                algorithm=swap_context.algorithm,
-            )
+            asked = (context, swap_context.destination, swap_context.algorithm)
+            drop(*asked, drop_database(name), f"dropping {name}", database=name)
         except HastewardError as error:
             stayed.append(name)
             context.reporter.emit(Warned("restore.old_stayed", error.message))

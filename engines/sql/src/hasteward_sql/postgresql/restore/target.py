@@ -8,10 +8,17 @@ from typing import Any
 
 from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section
 from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.facts.marks import ADDED_IN, Additions
 from hasteward_sql.postgresql.facts.release import Release
+from hasteward_sql.postgresql.names import CRON, NEW_PREFIX
 
 #: raises RunFailed if the server changed since the plan was made; called right before the swap
 UnchangedCheck = Callable[[EngineContext], None]
+#: returns the engine's notes for the plan about the databases that are swapped, or refuses
+NotesFor = Callable[[Sequence[str]], list[str]]
+#: checks the free space for these databases and this growth of the WAL; returns notes for the plan, or
+#: refuses
+CapacityCheck = Callable[[Sequence["Item"], int], list[str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +68,9 @@ class Destination:
 class LiveDatabase:
     """A database of the server now; `activity` says when it was last used, if known.
 
-    `kept` is the mark of a replaced database.
+    `kept` is the mark of a replaced database. `switched_off` are the `subscriptions` that are disabled and
+    have no slot, as in a copy. If our login is no superuser, the database may not be `owned` by it, and it
+    cannot end the sessions of the roles in `strangers`.
     """
 
     oid: int
@@ -77,6 +86,9 @@ class LiveDatabase:
     slots: tuple[str, ...]
     subscriptions: tuple[str, ...]
     kept: str | None = None
+    switched_off: tuple[str, ...] = ()
+    owned: bool = True
+    strangers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,12 +117,19 @@ class Survey:
     #: why every commit waits; "" if none does
     waiting: str = ""
 
+    @property
+    def additions(self) -> Additions:
+        """The copies and tables that restores have added."""
+        holder = self.databases.get(ADDED_IN)
+        return Additions.of(holder.kept if holder else None)
+
 
 @dataclass(frozen=True, slots=True)
 class Item:
     """One database to restore. `entry` is its part of the manifest's catalog.
 
-    `search_path` is that of its owner. The database is created as `new_name`.
+    `search_path` is that of its owner. The database is created as `new_name`. If it is a `copy`, its
+    original lives on under another name or in another cluster.
     """
 
     name: str
@@ -120,25 +139,45 @@ class Item:
     entry: Mapping[str, Any]
     live: LiveDatabase | None
     search_path: tuple[str, ...] = ()
+    copy: bool = False
+
+    @property
+    def dumped_as(self) -> str:
+        """Its name in the snapshot."""
+        return self.section.name
 
     @property
     def loaded_as(self) -> str:
-        """Its name while it is loaded: the final one if that is free."""
-        return self.name if self.live is None else self.new_name
+        """Its name while it is loaded: the final one if that is free, unless pg_cron could find it by that
+        name and run the jobs of a copy.
+        """
+        return self.name if self.live is None and not (self.copy and self.uses(CRON)) else self.new_name
+
+    def uses(self, extension: str) -> bool:
+        """Whether the database has this extension."""
+        return any(row["name"] == extension for row in self.entry["extensions"])
 
 
 @dataclass(frozen=True, slots=True)
 class Leftovers:
-    """Left by interrupted runs: half-loaded databases, replaced ones that should be gone, roles."""
+    """Left by interrupted runs: half-loaded databases, replaced ones that should be gone, roles.
+
+    `tables` are half-loaded ones, as their database and the job that loaded them; the `additions` that
+    remain are stored for the bootstrap `superuser`.
+    """
 
     databases: tuple[str, ...] = ()
     unwanted: tuple[str, ...] = ()
     roles: tuple[str, ...] = ()
+    tables: tuple[tuple[str, str], ...] = ()
+    additions: Additions = field(default_factory=Additions)
+    superuser: str = ""
 
     @property
     def names(self) -> tuple[str, ...]:
         """All of them."""
-        return (*self.databases, *self.unwanted, *self.roles)
+        schemas = (f"{database}.{NEW_PREFIX}{job}" for database, job in self.tables)
+        return (*self.databases, *self.unwanted, *schemas, *self.roles)
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +196,9 @@ class SwapContext:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Everything that the restore needs."""
+    """Everything that the restore needs. `foreign` are owners whose objects stay with a login that is no
+    superuser.
+    """
 
     swap_context: SwapContext
     items: tuple[Item, ...]
@@ -171,6 +212,8 @@ class Target:
     analyse: bool
     plan: Plan
     source_major: int = 0
+    additions: Additions = field(default_factory=Additions)
+    foreign: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ _RESUME: Final = (
 
 def uses(item: Item) -> bool:
     """Whether the database has the extension."""
-    return any(row["name"] == NAME for row in item.entry["extensions"])
+    return item.uses(NAME)
 
 
 def pause(item: Item) -> str:

@@ -5,8 +5,8 @@ Everything it needs is stored in the server (see `facts.marks`).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 
 from hasteward import (
     EngineContext,
@@ -22,7 +22,7 @@ from hasteward import (
     last_restore,
 )
 from hasteward_sql.formatting import counted, human
-from hasteward_sql.postgresql.facts.marks import Kept, read_kept, read_mark
+from hasteward_sql.postgresql.facts.marks import Kept, Swap, read_kept, read_mark
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore import (
     create_session_database,
@@ -37,18 +37,17 @@ from hasteward_sql.postgresql.restore.plan import activity_notes
 from hasteward_sql.postgresql.restore.sql import swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.swap import run_as_superuser, standbys_caught_up, swap_all
+from hasteward_sql.postgresql.restore.table_undo import added_tables, undo_table
 from hasteward_sql.postgresql.restore.target import (
     Destination,
     Exchange,
     Incoming,
     Leftovers,
     LiveDatabase,
+    NotesFor,
     Survey,
     SwapContext,
 )
-
-#: returns notes for the plan about the databases that are swapped, or refuses
-NotesFor = Callable[[Sequence[str]], list[str]]
 
 
 def undo_restore(
@@ -58,11 +57,11 @@ def undo_restore(
     found = survey(context, destination.login)
     check_commits(destination.texts, found)
     left, _ = leftovers(found, context.run.id)
-    loading = Leftovers(left.databases, (), left.roles)
+    loading = replace(left, unwanted=())
     if _is_loading(loading) and (not run or run in _runs(found, loading)):
         return _remove(context, destination, found, loading)
-    swaps = _swaps(found)
-    if run and run not in swaps:
+    swaps, tables = _swaps(found), added_tables(context, destination.login, found)
+    if run and run not in swaps and run not in tables:
         raise Refused(
             f"run {run} has kept nothing in {destination.texts.whole} that could be restored: it replaced"
             " nothing,"
@@ -70,17 +69,21 @@ def undo_restore(
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
-    kept = [KeptBy(one[0].swap.job, name, one[0].swap.undo) for name, one in swaps.items()]
-    chosen = swaps.get(run or last_restore(kept))
-    if chosen is None:
+    kept = [KeptBy(swap.job, name, swap.undo) for name, (swap, _) in swaps.items()]
+    kept += [KeptBy(one.added.job, name, bool(one.added.former)) for name, one in tables.items()]
+    chosen_run = run or last_restore(kept)
+    if chosen_run in tables:
+        notes_for(())
+        return undo_table(context, destination, found, loading, tables[chosen_run])
+    if chosen_run not in swaps:
         return PutBack()
-    moves = _moves(context, destination, found, chosen)
+    swap, chosen = swaps[chosen_run]
+    moves = _moves(context, destination, found, swap, chosen)
     notes = notes_for([move.exchange.name for move in moves])
     for move in moves:
         for database in (move.exchange.outgoing, move.back):
             if database is not None:
-                check_bound(destination.texts, database)
-    chosen_run = chosen[0].swap.run
+                check_bound(destination.texts, database, copy=True)
     plan = _plan(destination, chosen_run, moves, notes)
     if not context.approve(plan):
         return PutBack(chosen_run, planned_only=True)
@@ -106,22 +109,26 @@ def _is_loading(left: Leftovers) -> bool:
     session_databases = [
         name for name in left.databases if name.startswith(NEW_PREFIX) and name.endswith("_0")
     ]
-    return bool(left.roles) or len(session_databases) < len(left.databases)
+    return bool(left.roles or left.tables) or len(session_databases) < len(left.databases)
 
 
 def _runs(found: Survey, left: Leftovers) -> set[str]:
     comments = [found.databases[name].comment for name in left.databases]
     comments += [found.role_comments[name] for name in left.roles]
-    return {str(read_mark(comment).get("run", "")) for comment in comments}
+    tables = {one.run for one in found.additions.tables if not one.oid}
+    return {str(read_mark(comment).get("run", "")) for comment in comments} | tables
 
 
-def _swaps(found: Survey) -> dict[str, list[Kept]]:
-    """The kept databases, by the run that replaced them."""
-    swaps: dict[str, list[Kept]] = {}
+def _swaps(found: Survey) -> dict[str, tuple[Swap, list[Kept]]]:
+    """By run, each swap that can be undone and the databases that it has kept."""
+    live = {name: database.oid for name, database in found.databases.items()}
+    swaps: dict[str, tuple[Swap, list[Kept]]] = {
+        swap.run: (swap, []) for swap in found.additions.copies if swap.free.items() & live.items()
+    }
     for name, database in found.databases.items():
         kept = read_kept(name, database.kept) if name.startswith(OLD_PREFIX) else None
         if kept is not None:
-            swaps.setdefault(kept.swap.run, []).append(kept)
+            swaps.setdefault(kept.swap.run, (kept.swap, []))[1].append(kept)
     return swaps
 
 
@@ -169,10 +176,9 @@ def _undone(move: _Move) -> str:
 
 
 def _moves(
-    context: EngineContext, destination: Destination, found: Survey, chosen: Sequence[Kept]
+    context: EngineContext, destination: Destination, found: Survey, swap: Swap, chosen: Sequence[Kept]
 ) -> list[_Move]:
     """Every name of the swap. Refused if one of its databases was dropped or replaced since."""
-    swap = chosen[0].swap
     gone = sorted(set(swap.kept) - found.databases.keys())
     if gone:
         raise Refused(

@@ -1,0 +1,181 @@
+"""Chooses what a dump holds: what was selected, as far as the login may read it. Changes nothing."""
+
+# ruff: noqa: S608 - made of constants
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from hasteward import EngineContext, InvalidInput, Refused, RunFailed, Selection, Warned
+from hasteward_sql.formatting import some
+from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, Globals
+from hasteward_sql.postgresql.collect.client import Login, json_queries, query
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.marks import marked_loading
+from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward_sql.postgresql.facts.without_rows import WithoutRows, check_pattern, shown, without_rows
+from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
+
+_INVALID = -2
+_SECONDS = 60
+#: since this version a partitioned table can have a foreign key that is NOT VALID
+_NOT_VALID_FROM = 18
+_RELATIONS = f"FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE {USER_SCHEMA}"
+_OWN = "c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')"
+_TABLES = f"""
+SELECT coalesce(json_agg(json_build_object('oid', c.oid, 'schema', nspname, 'name', relname,
+ 'partitioned', relkind = 'p',
+ 'children', array(SELECT inhrelid FROM pg_inherits WHERE inhparent = c.oid))), '[]')
+{_RELATIONS} AND relkind IN ('r', 'p') AND {_OWN}
+"""
+_KEYS = """
+SELECT coalesce(json_agg(json_build_object('name', conname, 'table', conrelid, 'into', confrelid)
+ ORDER BY conname), '[]') FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND convalidated
+"""
+#: pg_dump fails on what is `denied`, and passes over what is `hidden`
+_REACH = f"""
+SELECT json_build_object('denied', array(
+  SELECT c.oid::regclass::text {_RELATIONS} AND relkind IN ('r', 'p', 'S')
+   AND ({_OWN} OR c.oid IN (SELECT unnest(extconfig) FROM pg_extension))
+   AND (row_security_active(c.oid)
+     OR NOT (has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')))
+  UNION ALL SELECT 'large object ' || oid FROM pg_largeobject_metadata
+   WHERE NOT pg_has_role(lomowner, 'USAGE') AND NOT EXISTS (SELECT FROM aclexplode(lomacl)
+     WHERE privilege_type = 'SELECT' AND (grantee = 0 OR pg_has_role(grantee, 'USAGE'))) ORDER BY 1),
+ 'hidden', array(
+  SELECT format('subscription %I', subname) FROM pg_subscription
+   WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+  UNION ALL SELECT format('the options of the user mapping of %I for server %I', usename, srvname)
+   FROM pg_user_mappings WHERE umoptions IS NULL AND usename <> current_user ORDER BY 1))
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The databases to dump, template1 first as in pg_dumpall, and the names of those that cannot be dumped.
+
+    `without_rows` is by database. `unseen` describes what the login may not read.
+    """
+
+    databases: tuple[Mapping[str, Any], ...]
+    excluded: tuple[str, ...]
+    without_rows: Mapping[str, WithoutRows] = field(default_factory=dict)
+    unseen: tuple[str, ...] = ()
+
+    @property
+    def names(self) -> list[str]:
+        """The names of the databases."""
+        return [str(row["datname"]) for row in self.databases]
+
+    @property
+    def sizes(self) -> list[tuple[str, int]]:
+        """The names with their size on disk."""
+        return [(str(row["datname"]), int(row["bytes"] or 0)) for row in self.databases]
+
+    def only(self, names: Sequence[str]) -> Choice:
+        """The same with only these databases."""
+        return replace(self, databases=tuple(row for row in self.databases if row["datname"] in names))
+
+
+def choose_databases(found: Globals) -> Choice:
+    """Every database that accepts connections, except template0 and those created by a restore."""
+    databases: list[Mapping[str, Any]] = []
+    excluded: list[str] = []
+    for row in found.databases:
+        name = str(row["datname"])
+        ours = name.startswith((NEW_PREFIX, OLD_PREFIX)) or marked_loading(row["comment"])
+        if row["datallowconn"] and row["datconnlimit"] != _INVALID and not ours:
+            databases.append(row)
+        elif name != "template0":
+            excluded.append(name)
+    return Choice(tuple(databases), tuple(excluded))
+
+
+def select(context: EngineContext, login: Login, major: int, found: Globals, selection: Selection) -> Choice:
+    """Apply `selection`, and warn of what does not match it or cannot be read."""
+    for pattern in selection.exclude_table_data:
+        check_pattern(pattern)
+    choice = choose_databases(found)
+    if unknown := [name for name in selection.databases if name not in choice.names]:
+        raise InvalidInput(
+            f"--database: {login} has no database {', '.join(unknown)} that can be dumped",
+            hint=f"name one that it has: {', '.join(choice.names)}",
+            code="dump.no_such_database",
+        )
+    for name in selection.exclude_databases:
+        if name not in {*choice.names, *choice.excluded}:
+            context.reporter.emit(Warned("dump.no_match", f"--exclude-database {name} matches no database"))
+    choice = replace(choice, excluded=tuple(filter(selection.holds, choice.excluded)))
+    choice = choice.only([name for name in choice.names if selection.holds(name)])
+    if not login.superuser:
+        choice = _within_reach(context, login, choice, selection)
+    if not choice.databases:
+        raise InvalidInput(f"no database of {login} is left to dump", code="dump.no_such_database")
+    if selection.exclude_table_data:
+        choice = _without_rows(context, login, major, choice, selection.exclude_table_data)
+    return choice
+
+
+def _within_reach(context: EngineContext, login: Login, choice: Choice, selection: Selection) -> Choice:
+    """Leave out the databases of others that cannot be read whole. One that is owned or named is refused
+    instead: a backup must not lose it because somebody has added a table.
+    """
+    readable, unseen = [], ["the passwords of roles"]
+    for row in choice.databases:
+        name = str(row["datname"])
+        try:
+            # the size is known if we have CONNECT
+            reach = (
+                printable(query(context, login, _REACH, database=name, seconds=_SECONDS))
+                if row["bytes"] is not None
+                else None
+            )
+        except RunFailed as error:
+            if "pg_hba.conf" not in error.message:
+                raise
+            reach = None
+        if reach and not reach["denied"]:
+            readable.append(name)
+            unseen += [f"{what} in database {name}" for what in reach["hidden"]]
+            continue
+        why = f"may not read all of {some(reach['denied'])}" if reach else "may not connect to it"
+        if row["owned"] or name in selection.databases:
+            raise Refused(
+                f"database {name} cannot be dumped whole: {login.user} {why}",
+                hint=f"GRANT pg_read_all_data TO {identifier(login.user)} (row security needs BYPASSRLS); or"
+                f" leave it out: --exclude-database {shlex.quote(name)}",
+                code="dump.rights",
+            )
+        unseen.append(f"database {name} ({login.user} {why})")
+    text = f"{login.user} is not a superuser, so the backup lacks {'; '.join(unseen)}"
+    context.reporter.emit(Warned("dump.unseen", text))
+    return replace(choice.only(readable), unseen=tuple(unseen))
+
+
+def _without_rows(
+    context: EngineContext, login: Login, major: int, choice: Choice, patterns: Sequence[str]
+) -> Choice:
+    asked = json_queries(
+        context, login, [(name, (_TABLES, _KEYS)) for name in choice.names], seconds=_SECONDS
+    )
+    found = {
+        name: without_rows(name, tables, keys, patterns)
+        for name, (tables, keys) in zip(choice.names, asked.run(context), strict=True)
+    }
+    for pattern in patterns:
+        if not any(pattern in one.matched for one in found.values()):
+            context.reporter.emit(Warned("dump.no_match", f"--exclude-table-data {pattern} matches no table"))
+    for name, key in ((name, key) for name, one in found.items() for key in one.keys):
+        table = f"{name}.{shown(key.table)}"
+        text = f"foreign key {printable(key.name)} of {table} refers to excluded rows of {shown(key.into)}"
+        if key.partitioned and major < _NOT_VALID_FROM:
+            raise Refused(
+                f"{text}; on a partitioned table it could not be restored",
+                hint=f"keep those rows, or add --exclude-table-data {shlex.quote(table)}",
+                code="dump.foreign_key",
+            )
+        context.reporter.emit(Warned("dump.foreign_key", f"{text}; a restore creates it NOT VALID"))
+    return replace(choice, without_rows={name: one for name, one in found.items() if one.tables})

@@ -1,0 +1,34 @@
+"""Takes some databases, or one table, out of a stored dump. What it writes replays with plain psql."""
+
+from __future__ import annotations
+
+from hasteward import DumpSink, ExportOptions, RestoreOptions, RestoreSource
+from hasteward_sql.postgresql.names import FORMAT
+from hasteward_sql.postgresql.restore.gates import check_source
+from hasteward_sql.postgresql.restore.table import read_table
+
+_OF_DATABASE = ("create", "session", "database", "sequences", "rights")
+
+
+def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
+    """Write the databases as ``pg_dump --create`` would, without roles; or the table's columns and rows.
+    Returns False if neither is asked for, or if the snapshot has another format.
+    """
+    if not options or source.manifest.format != FORMAT:
+        return False
+    databases = check_source(source.manifest, RestoreOptions(databases=options.databases))
+    if options.table:
+        table, _ = read_table(source, databases[0], options.table)
+        for _, stored in source.read([f"database:{databases[0]}"]):
+            for piece in table.script(stored, table.schema, table.name):
+                sink.write(piece)
+        return True
+    keys = [
+        section.key
+        for section in source.manifest.sections
+        if section.kind == "header" or (section.kind in _OF_DATABASE and section.name in databases)
+    ]
+    for _, stored in source.read(keys):
+        for chunk in stored:
+            sink.write(chunk)
+    return True

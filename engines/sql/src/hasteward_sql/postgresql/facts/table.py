@@ -1,0 +1,221 @@
+"""One table of a dumped database: its columns and its rows. Pure.
+
+Defaults, constraints, indexes and triggers are left out. Their names are taken in the live database, and they
+would tie the table to its sequences and other tables.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from hasteward import InvalidInput
+from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, printable
+from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, Chunks, Part, parts, unquoted
+
+#: schema and name, in the encoding of the database
+Key = tuple[bytes, ...]
+
+_CREATE = re.compile(
+    rb"CREATE (?:UNLOGGED )?(TABLE|FOREIGN TABLE|TYPE) (%s)(?: OF (%s))?" % ((QUALIFIED,) * 2)
+)
+_ATTACH = re.compile(rb"ALTER TABLE ONLY (%s) ATTACH PARTITION (%s) " % (QUALIFIED, QUALIFIED))
+_COPY = re.compile(rb"COPY (%s) " % QUALIFIED)
+_OWNER = re.compile(rb"ALTER TABLE (%s) OWNER TO (%s);\n" % (QUALIFIED, NAME))
+_HEADING = re.compile(rb"-- Data for Name: (.*); Type: TABLE DATA; Schema: (.*); Owner: ")
+_VIA_ROOT = b"-- load via partition root "
+#: the settings with which the dump was written
+_SETTING = re.compile(rb"SET (?:client_encoding|standard_conforming_strings|xmloption) = ")
+_TOKEN = re.compile(rb""""[^"]*"|'[^']*'|[()\[\]]|[^"'()\[\]]+""")
+#: Names in upper case are quoted, so these are keywords.
+_AFTER_TYPE = re.compile(rb" (?:DEFAULT|GENERATED|NOT NULL|CONSTRAINT|COLLATE|OPTIONS)\b|\s*\Z")
+_KEPT = (re.compile(rb" COLLATE \S+(?=\s*\Z)"), re.compile(rb" GENERATED ALWAYS AS \(x*\)(?: STORED)?"))
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A table of a dump. `columns` are definitions, and `types` their types. Its rows are those of `members`:
+    itself, or its partitions. `size` is their length in the dump.
+    """
+
+    schema: str
+    name: str
+    columns: tuple[bytes, ...]
+    types: tuple[str, ...]
+    members: frozenset[Key]
+    rows: int
+    size: int
+    settings: bytes
+    codec: str
+
+    def __str__(self) -> str:
+        return printable(f"{self.schema}.{self.name}")
+
+    def script(self, dump: Chunks, schema: str, name: str) -> Iterator[bytes]:
+        """SQL that creates it under another name and fills it from `dump`, which is read to its end."""
+        target = f"{identifier(schema)}.{identifier(name)}".encode(self.codec, "surrogateescape")
+        yield self.settings + b"CREATE TABLE %s (\n    %s\n);\n" % (target, b",\n    ".join(self.columns))
+        for part, text, key in _with_tables(dump):
+            if key in self.members:
+                copy = _COPY.match(text) if part is Part.STATEMENT else None
+                yield b"COPY %s %s" % (target, text[copy.end() :]) if copy else text
+
+    def owner(self, rights: Chunks) -> str:
+        """Its owner according to the section ``rights``; "" if that names none."""
+        owner = ""
+        for _, text in parts(rights):
+            found = _OWNER.fullmatch(text)
+            if found and tuple(map(decoded, unquoted(found[1]))) == (self.schema, self.name):
+                owner = decoded(unquoted(found[2])[0])
+        return owner
+
+
+@dataclass(slots=True)
+class _Definition:
+    """A table or a composite type. `parents` give it columns, and so does the type of a typed table."""
+
+    kind: bytes
+    statement: bytes
+    parents: list[Key]
+    partitioned: bool
+    partitions: list[Key] = field(default_factory=list)
+    #: None if the dump has no COPY for it
+    rows: int | None = None
+    size: int = 0
+
+
+def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Table:
+    """The table `wanted`, as TABLE or SCHEMA.TABLE. Raises InvalidInput unless the dump has all of it."""
+    known, settings = _read(dump)
+    codec = codec_of(encoding)
+    names = {key: [part.decode(codec, "surrogateescape") for part in key] for key in known}
+    key = _choose({key: names[key] for key, one in known.items() if one.kind == b"TABLE"}, wanted, database)
+    members = list(_members(known, key))
+    if child := next((other for other, one in known.items() if key in one.parents), None):
+        raise _not_whole(wanted, f"has rows in tables that inherit from it, such as {'.'.join(names[child])}")
+    if lacking := [one for one in members if known[one].rows is None]:
+        what = f"the rows of {'.'.join(names[lacking[0]])} are not in the backup"
+        raise InvalidInput(printable(what), hint="hasteward get backups", code="restore.no_such_table")
+    columns = _columns(known, key, wanted).values()
+    return Table(
+        schema=names[key][0],
+        name=names[key][1],
+        columns=tuple(definition for definition, _ in columns),
+        types=tuple(kind.decode(codec, "surrogateescape") for _, kind in columns),
+        members=frozenset(members),
+        rows=sum(known[one].rows or 0 for one in members),
+        size=sum(known[one].size for one in members),
+        settings=settings,
+        codec=codec,
+    )
+
+
+def _with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
+    """Statements and rows; a COPY and its rows come with the table that they were read from."""
+    key: Key = ()
+    heading: Key = ()
+    via_root = False
+    for part, text in parts(dump):
+        if part is Part.COMMENT:
+            if found := _HEADING.match(text):
+                heading, via_root = (found[2], found[1]), False
+            via_root |= text.startswith(_VIA_ROOT)
+            continue
+        if part is Part.STATEMENT:
+            copy = _COPY.match(text)
+            key = () if copy is None else heading if via_root else unquoted(copy[1])
+        yield part, text, key
+
+
+def _read(dump: Chunks) -> tuple[dict[Key, _Definition], bytes]:
+    known: dict[Key, _Definition] = {}
+    settings = b""
+    for part, text, key in _with_tables(dump):
+        if key in known and part is Part.ROWS:
+            known[key].rows = (known[key].rows or 0) + text.count(b"\n")
+            known[key].size += len(text)
+        elif key in known:
+            known[key].rows = -1  # the end marker is a line too
+        elif key:
+            continue  # a table of an extension
+        elif found := _CREATE.match(text):
+            rest, masked = text[found.end() :], _masked(text[found.end() :])
+            inherits = re.search(rb"\nINHERITS \((.*?)\)", masked)
+            listed = rest[slice(*inherits.span(1))] if inherits else found[3] or b""
+            parents = [unquoted(name) for name in re.findall(QUALIFIED, listed)]
+            known[unquoted(found[2])] = _Definition(found[1], rest, parents, b"\nPARTITION BY " in masked)
+        elif (found := _ATTACH.match(text)) and (parent := known.get(unquoted(found[1]))):
+            parent.partitions.append(unquoted(found[2]))
+        elif _SETTING.match(text):
+            settings += text
+    return known, settings
+
+
+def _choose(tables: dict[Key, list[str]], wanted: str, database: str) -> Key:
+    spelled = {key: ".".join(map(identifier, name)) for key, name in tables.items()}
+    found = [key for key, name in tables.items() if wanted in {".".join(name), spelled[key]}]
+    found = found or [key for key, name in tables.items() if wanted == name[1]]
+    if len(found) == 1:
+        return found[0]
+    if found:
+        raise InvalidInput(
+            f"database {database} has {len(found)} tables named {wanted} in the backup",
+            hint=printable(" or ".join(f"--table {shlex.quote(spelled[key])}" for key in found)),
+            code="restore.no_such_table",
+        )
+    raise InvalidInput(
+        f"database {database} has no table {wanted} in the backup",
+        hint="give SCHEMA.TABLE, in upper and lower case as it is stored; a view is not a table",
+        code="restore.no_such_table",
+    )
+
+
+def _members(known: dict[Key, _Definition], key: Key) -> Iterator[Key]:
+    """The rows of a foreign partition are in another server, and in no dump."""
+    if known[key].partitioned:
+        for partition in known[key].partitions:
+            yield from _members(known, partition)
+    elif known[key].kind == b"TABLE":
+        yield key
+
+
+def _columns(known: dict[Key, _Definition], key: Key, wanted: str) -> dict[Key, tuple[bytes, bytes]]:
+    """The definition and the type of each column, the inherited ones first."""
+    if key not in known:
+        raise _not_whole(wanted, "gets columns from an extension")
+    columns: dict[Key, tuple[bytes, bytes]] = {}
+    for parent in known[key].parents:
+        columns |= _columns(known, parent, wanted)
+    text = known[key].statement
+    masked = _masked(text)
+    listed = re.match(rb"(?: AS)? \((.*)\n\)", masked, re.DOTALL)
+    for item in re.compile(rb"\s*([^,\s]+)([^,]*)").finditer(masked, *(listed.span(1) if listed else (0, 0))):
+        start, end = item.span(2)
+        after = _AFTER_TYPE.search(masked, start, end)
+        # a typed table lists a column without its type, to give it a default
+        if item[1] not in {b"CONSTRAINT", b"NOT"} and after and after.start() > start:
+            name, kind = text[slice(*item.span(1))], text[start + 1 : after.start()]
+            kept = (text[slice(*found.span())] for one in _KEPT if (found := one.search(masked, start, end)))
+            columns[unquoted(name)] = (b"".join([name, b" ", kind, *kept]), kind)
+    return columns
+
+
+def _masked(text: bytes) -> bytes:
+    """`text` with an x for each byte in quotes, or in brackets within brackets."""
+    pieces, depth = [], 0
+    for token in _TOKEN.findall(text):
+        depth -= token in {b")", b"]"}
+        pieces.append(b"x" * len(token) if depth > 1 or token.startswith((b'"', b"'")) else token)
+        depth += token in {b"(", b"["}
+    return b"".join(pieces)
+
+
+def _not_whole(wanted: str, why: str) -> InvalidInput:
+    return InvalidInput(
+        printable(f"table {wanted} {why}, so it cannot be taken out by itself"),
+        hint="restore its database under another name: --as NAME without --table",
+        code="restore.table_not_whole",
+    )
