@@ -14,11 +14,11 @@ from hasteward import (
     DumpSink,
     EngineContext,
     Manifest,
-    Quarters,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
     RunFailed,
+    ScratchLocation,
     ServerKind,
     Unproven,
     capture,
@@ -86,7 +86,7 @@ def start(
     cluster: ClusterRef,
     manifest: Manifest,
     _options: DrillOptions,
-    quarters: Quarters,
+    quarters: ScratchLocation,
 ) -> MongoScratch:
     """Start an empty server. Raises DependencyError if its programs are missing or of another release."""
     place, folder = quarters.place, quarters.folder

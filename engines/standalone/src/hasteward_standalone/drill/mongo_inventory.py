@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from hasteward import Thing
+from hasteward import DumpObject
 from hasteward_standalone.collect.mongo.archive import BUCKETS, OPLOG, Documents, Name, Prelude, Reader
 from hasteward_standalone.collect.mongo.journal import is_live
 from hasteward_standalone.collect.mongo.oplog import Operation, entries_of, key_of, operations
@@ -50,7 +50,7 @@ class ArchiveInventory:
     def __init__(self, changes: Changes) -> None:
         self._changes = changes
         self._reader = Reader()
-        self._definitions: dict[Name, dict[str, Thing]] = {}
+        self._definitions: dict[Name, dict[str, DumpObject]] = {}
         self._numbers: dict[Name, int] = {}
         self._rows = tempfile.TemporaryFile()  # noqa: SIM115  closed with this object
         weakref.finalize(self, self._rows.close)
@@ -73,7 +73,7 @@ class ArchiveInventory:
                 rows = zip(keys, piece.each, strict=True)
                 self._rows.writelines(_ROW.pack(number, hash(key), hash(one)) for key, one in rows)
 
-    def things(self) -> Mapping[str, Thing]:
+    def things(self) -> Mapping[str, DumpObject]:
         """Definitions, indexes and documents, without those that the oplog changes."""
         changes, names = self._changes, list(self._numbers)
         found = {
@@ -87,7 +87,7 @@ class ArchiveInventory:
             for number, key, digest in _ROW.iter_unpack(data):
                 name = names[number]
                 if name not in changes.collections and (name, key) not in changes.documents:
-                    thing = found.setdefault(f"documents of {name}", Thing(rows=0))
+                    thing = found.setdefault(f"documents of {name}", DumpObject(rows=0))
                     thing.digest, thing.rows = thing.digest + digest, (thing.rows or 0) + 1
         return found
 
@@ -100,9 +100,9 @@ class ArchiveInventory:
                 self._definitions[one.name] = things
 
 
-def _thing(definition: Mapping[str, object]) -> Thing:
+def _thing(definition: Mapping[str, object]) -> DumpObject:
     """The order of a definition's own fields does not matter; that of an index's keys does."""
-    return Thing(sum(hash(json.dumps(one)) for one in definition.items() if one[0] not in _INCIDENTAL))
+    return DumpObject(sum(hash(json.dumps(one)) for one in definition.items() if one[0] not in _INCIDENTAL))
 
 
 def _owner(name: Name) -> Name:
