@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import json
+import pkgutil
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -27,6 +28,7 @@ from hasteward import (
 )
 from hasteward.cli.command import Answer
 from hasteward.hookspecs import PLUGIN_GROUP
+from hasteward.plugins import load
 from hasteward.ports.request import PasswordText
 
 WEIGHTS = Path(__file__).parents[2] / "downstream" / "hasteward-weights" / "src"
@@ -199,3 +201,14 @@ def test_without_the_plugin_prune_everything_else_works(
     assert "No such command 'prune'" in cli("prune", *store).err
     assert "prune" not in cli("--help").out
     assert "keep_last" not in cli("config", "show").out
+
+
+def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_imported() -> None:
+    for module in pkgutil.walk_packages(builtin.__path__, "hasteward.builtin."):
+        importlib.import_module(module.name)
+    entries = [Entry(name, PLUGIN_GROUP, sys.modules[name]) for name in builtin.DEFAULT_PLUGINS]
+
+    hooks = {one.name.rpartition(".")[2]: one.hooks for one in load(entries).loaded}
+
+    assert (hooks["policies"], hooks["notices"]) == (("commands", "repository"), ("observers", "options"))
+    assert all(hooks.values())

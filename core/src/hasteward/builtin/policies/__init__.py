@@ -30,8 +30,9 @@ def commands() -> tuple[CommandSpec, ...]:
     )
 
 
-@hookimpl
-def repository(location: str) -> Lookup | None:
+# under another name, because importing the module `repository` would replace the function
+@hookimpl(specname="repository")
+def declared_repository(location: str) -> Lookup | None:
     """``kubernetes:NAME`` is a BackupRepository."""
     from hasteward.builtin.policies.kinds import name_in
 
