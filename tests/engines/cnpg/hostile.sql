@@ -49,7 +49,7 @@ COMMENT ON TABLE s.t IS E'\n\\! touch hostile-comment\n';
 CREATE FUNCTION s.body() RETURNS text LANGUAGE sql AS $$SELECT '
 \! touch hostile-body
 \unrestrict x'$$;
--- objects that shadow those used by our own queries
+-- shadows of the objects that our own queries use; the test cuts the file at this line
 CREATE FUNCTION public.pg_is_in_recovery() RETURNS boolean LANGUAGE sql AS $$SELECT s.act('pg_is_in_recovery')$$;
 CREATE FUNCTION public.current_setting(text) RETURNS text LANGUAGE sql AS $$SELECT s.act('current_setting')::text$$;
 CREATE FUNCTION public.current_database() RETURNS name LANGUAGE sql AS $$SELECT s.act('current_database')::text::name$$;
