@@ -233,7 +233,7 @@ def test_the_namespace_of_the_context_is_the_default(tmp_path: Path) -> None:
     file = tmp_path / "config"
     contexts = "[{name: a, context: {namespace: shop}}, {name: b, context: {cluster: c}}]"
     file.write_text(f"{{current-context: a, contexts: {contexts}}}")
-    names = [*(one.name for one in BASIC), "kubeconfig", "context", "via"]
+    names = [*(one.name for one in BASIC), "engine", "kubeconfig", "context", "via"]
 
     def found(**given: str) -> str:
         chosen = settings(names, {"kubeconfig": str(file), **given}, {})

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward.builtin.diff.rules import Change, changes, recorded, sections
+from hasteward.builtin.diff.rules import Change, changes, named, recorded, sections
 from hasteward.domain.manifest import Manifest, Section
 
 
@@ -35,3 +35,10 @@ def test_an_engines_database_records_are_found_under_its_own_key() -> None:
     assert sections(there) == {("", "database:app"): 7}
     assert recorded(there, "sizes") == {("app", "t"): 5}
     assert recorded(there, "counts") == {}
+
+
+def test_a_path_of_a_tree_is_named_after_the_directory_that_holds_it() -> None:
+    manifests = [_manifest(), _manifest(directories={"/srv/a": "/mnt/a", "/srv/wiki": "/mnt/wiki"})]
+
+    assert named("/mnt/wiki/pages/home", manifests) == "/srv/wiki/pages/home"
+    assert (named("/mnt/wiki-old/home", manifests), named("/mnt/", manifests)) == ("", "")
