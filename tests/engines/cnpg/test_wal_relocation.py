@@ -8,6 +8,8 @@ from __future__ import annotations
 import itertools
 import shutil
 import subprocess
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -64,22 +66,27 @@ class Volumes:
         return sorted(path.name for path in self.wal.parent.iterdir() if path != self.wal)
 
 
+@pytest.fixture
+def folder() -> Iterator[Path]:
+    """Not below `tmp_path`: every pytest that starts closes its parents to other users again."""
+    with tempfile.TemporaryDirectory() as name:
+        yield Path(name)
+
+
 @pytest.fixture(params=["in the data directory", "on a volume of its own"])
-def volumes(request: pytest.FixtureRequest, tmp_path: Path) -> Volumes:
-    for parent in tmp_path.parents[:3]:
-        parent.chmod(parent.stat().st_mode | 0o055)
-    status = tmp_path / "data/pg_wal/archive_status"
+def volumes(request: pytest.FixtureRequest, folder: Path) -> Volumes:
+    status = folder / "data/pg_wal/archive_status"
     status.mkdir(parents=True)
     for number in range(3):
         (status.parent / f"00000001000000000000000{number}").write_bytes(bytes([number]) * 70_000)
     (status / "000000010000000000000000.done").touch()
-    found = Volumes(tmp_path, tmp_path / "data")
+    found = Volumes(folder, folder / "data")
     if "own" in request.param:
-        (tmp_path / "wal").mkdir()
-        found.wal = found.wal.rename(tmp_path / "wal/pg_wal")
-        (tmp_path / "data/pg_wal").symlink_to(found.wal)
+        (folder / "wal").mkdir()
+        found.wal = found.wal.rename(folder / "wal/pg_wal")
+        (folder / "data/pg_wal").symlink_to(found.wal)
         if AS_USER:
-            subprocess.run(["chown", "-R", "65534:65534", str(tmp_path)], check=True)
+            subprocess.run(["chown", "-R", "65534:65534", str(folder)], check=True)
     return found
 
 
