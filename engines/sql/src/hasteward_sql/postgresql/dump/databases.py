@@ -295,7 +295,7 @@ def content_argv(
     # Owners and privileges have their own section, so that an unprivileged role can load the content. The
     # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
     plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
-    return [*_pg_dump(context, login), f"--exclude-schema={NEW_PREFIX}*", *plain]
+    return [*_pg_dump(context, login), *plain, f"--exclude-schema={NEW_PREFIX}*"]
 
 
 def _pg_dump(context: EngineContext, login: Login | None) -> list[str]:
