@@ -74,5 +74,6 @@ def test_core_imports_and_answers_with_no_engine_installed(root: Path) -> None:
 
     assert done.stderr == ""
     assert done.stdout == (
-        "no engine is installed, so 'anything' is not known | pip install hasteward-anything\n"
+        "no engine is installed, so 'anything' is not known"
+        " | install hasteward from the root of its repository, which brings every engine\n"
     )

@@ -188,7 +188,7 @@ def test_an_unknown_engine_with_none_installed_says_how_to_get_one() -> None:
         plugins.load([]).engine("pigeon")
 
     assert refused.value.message == "no engine is installed, so 'pigeon' is not known"
-    assert refused.value.hint == "pip install hasteward-pigeon"
+    assert refused.value.hint.startswith("install hasteward from the root of its repository")
     assert refused.value.exit_code is ExitCode.INVALID
 
 

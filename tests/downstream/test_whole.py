@@ -1,4 +1,4 @@
-"""`pip install git+URL` installs one wheel that provides core and every engine as separate distributions."""
+"""The root builds one wheel of one distribution, with core and the engines, which requires none of ours."""
 
 from __future__ import annotations
 
@@ -6,62 +6,81 @@ import json
 import os
 import subprocess
 import sys
+import tomllib
 from importlib import metadata
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
 
 pytestmark = pytest.mark.wide
 
 ROOT = Path(__file__).parents[2]
-OURS = {
-    metadata.metadata(name)["Name"]
-    for name in ("hasteward", *(f"hasteward-{path.parent.name}" for path in ROOT.glob("engines/*/src")))
-}
+PROJECTS = [
+    tomllib.loads(path.read_text())["project"]
+    for pattern in ("core", "engines/*", "console")
+    for path in ROOT.glob(f"{pattern}/pyproject.toml")
+]
+ENGINES = sorted(
+    name for one in PROJECTS for name in one.get("entry-points", {}).get("hasteward.engines", ())
+)
 
 
-@pytest.fixture(scope="module")
-def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("whole")
-    build = "import sys, whole; print(whole.build_wheel(sys.argv[1]))"
-    done = subprocess.run(
-        [sys.executable, "-c", build, folder],
+def build(folder: Path, **settings: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.executable, "-c", f"import whole; whole.build_wheel({str(folder)!r}, {settings!r})"],
         env={**os.environ, "PYTHONPATH": str(ROOT / "tools")},
         capture_output=True,
         text=True,
-        check=True,
+        check=False,
     )
+
+
+def install(folder: Path, **settings: str) -> Path:
+    built = build(folder, **settings)
+    assert built.returncode == 0, built.stderr
+    (wheel,) = folder.glob("*.whl")
     quiet = ["--quiet", "--disable-pip-version-check", "--no-compile", "--no-index", "--no-deps"]
-    wheel = folder / done.stdout.split()[-1]
     subprocess.run(
         [sys.executable, "-m", "pip", "install", *quiet, "--target", folder / "site", wheel], check=True
     )
     return folder / "site"
 
 
-def test_every_distribution_is_there_with_its_version_and_its_files(installed: Path) -> None:
-    found = {one.metadata["Name"]: one for one in metadata.distributions(path=[str(installed)])}
-
-    assert found.keys() == OURS
-    assert {one.version for one in found.values()} == {metadata.version("hasteward")}
-    for one in found.values():
-        missing = [str(file) for file in one.files or () if not Path(str(file.locate())).exists()]
-        # With --target, pip puts scripts in a different directory.
-        assert [name for name in missing if "bin/" not in name] == []
+def required(one: metadata.Distribution) -> set[Requirement]:
+    return {line for line in map(Requirement, one.requires or ()) if not line.marker}
 
 
-def test_every_distribution_says_what_a_person_looks_for_before_trusting_it(installed: Path) -> None:
-    for one in metadata.distributions(path=[str(installed)]):
-        said = one.metadata
-        assert said["License-Expression"] == "MIT"
-        assert one.read_text(f"licenses/{said['License-File']}") == (ROOT / "LICENSE").read_text()
-        assert {"Author", "Project-URL", "Classifier", "Requires-Python"} <= set(said.keys())
-        assert len((one.read_text("METADATA") or "").partition("\n\n")[2]) > 300, (
-            f"{said['Name']} has next to no readme"
-        )
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return install(tmp_path_factory.mktemp("whole"))
 
 
-def test_each_engine_is_listed_once(installed: Path) -> None:
+def test_it_is_one_distribution_that_requires_what_its_parts_require_of_others(installed: Path) -> None:
+    (one,) = metadata.distributions(path=[str(installed)])
+    theirs = {line for project in PROJECTS for line in project["dependencies"] if "hasteward" not in line}
+
+    assert (one.name, one.version) == ("hasteward", metadata.version("hasteward"))
+    assert required(one) == {line for line in map(Requirement, theirs) if not line.marker}
+    assert [line for line in one.requires or () if "hasteward" in line] == []
+    assert sorted(one.entry_points.select(group="hasteward.engines").names) == ENGINES
+    missing = [str(file) for file in one.files or () if not Path(str(file.locate())).exists()]
+    # With --target, pip puts scripts in a different directory.
+    assert [name for name in missing if "bin/" not in name] == []
+
+
+def test_it_says_what_a_person_looks_for_before_trusting_it(installed: Path) -> None:
+    (one,) = metadata.distributions(path=[str(installed)])
+
+    assert one.metadata["License-Expression"] == "MIT"
+    assert one.read_text(f"licenses/{one.metadata['License-File']}") == (ROOT / "LICENSE").read_text()
+    assert {"Author", "Project-URL", "Classifier", "Requires-Python"} <= set(one.metadata.keys())
+    assert (one.read_text("METADATA") or "").endswith((ROOT / "core" / "README.md").read_text())
+
+
+def test_an_engine_that_is_also_installed_by_itself_is_listed_once(installed: Path) -> None:
+    assert metadata.distribution("hasteward-cnpg").entry_points
+
     done = subprocess.run(
         [sys.executable, "-c", "from hasteward.cli.main import main; main(['engines', '--output', 'json'])"],
         env={**os.environ, "PYTHONPATH": str(installed)},
@@ -72,5 +91,23 @@ def test_each_engine_is_listed_once(installed: Path) -> None:
     )
     data = json.loads(done.stdout)["data"]
 
-    assert [one["name"] for one in data["engines"]] == ["cnpg", "galera", "standalone", "vault"]
-    assert data["broken"] == []
+    assert ([one["name"] for one in data["engines"]], data["broken"]) == (ENGINES, [])
+
+
+def test_some_engines_come_alone_with_the_library_that_they_require(tmp_path: Path) -> None:
+    site = install(tmp_path, only="cnpg, vault")
+    (one,) = metadata.distributions(path=[str(site)])
+
+    modules = sorted(path.parent.name for path in site.glob("*/__init__.py"))
+    assert modules == ["hasteward", "hasteward_cnpg", "hasteward_sql", "hasteward_vault"]
+    assert one.entry_points.select(group="hasteward.engines").names == {"cnpg", "vault"}
+    assert "pymongo" not in {line.name for line in required(one)}
+
+
+@pytest.mark.parametrize("only", ["cnpg,postgres", ""])
+def test_an_unknown_engine_builds_nothing(only: str, tmp_path: Path) -> None:
+    done = build(tmp_path, only=only)
+
+    assert done.returncode == 1
+    assert done.stderr.startswith(f"only={only}: choose from cnpg, galera, ")
+    assert list(tmp_path.iterdir()) == []

@@ -38,6 +38,8 @@ Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
 
 #: seconds that core waits for a hook of an observer
 OBSERVER_SECONDS = 10.0
+#: names no distribution, which pip would look for in a public index
+INSTALL_AN_ENGINE = "install hasteward from the root of its repository, which brings every engine"
 #: the hooks that an engine may lack
 OptionalHook = Capability | Literal["layout", "export", "identify", "put_back", "plan_stop", "capture"]
 
@@ -262,7 +264,7 @@ class Plugins:
         if not self.engines:
             raise InvalidInput(
                 f"no engine is installed, so {name!r} is not known",
-                hint=f"pip install hasteward-{name}",
+                hint=INSTALL_AN_ENGINE,
                 code="engine.unknown",
             )
         raise InvalidInput(
@@ -276,11 +278,14 @@ NO_PLUGINS = Plugins({}, (), ())
 
 
 def installed_entry_points() -> Iterable[EntryPoint]:
-    """The installed entry points of both groups."""
+    """The installed entry points of both groups. One that two distributions declare alike counts once: an
+    engine may have been installed by itself, and then again as a part of hasteward.
+    """
     import importlib_metadata
 
     found = importlib_metadata.entry_points()
-    return [*found.select(group=ENGINE_GROUP), *found.select(group=PLUGIN_GROUP)]
+    ours = (*found.select(group=ENGINE_GROUP), *found.select(group=PLUGIN_GROUP))
+    return list({(one.group, one.name, one.value): one for one in ours}.values())
 
 
 @dataclass(frozen=True, slots=True)

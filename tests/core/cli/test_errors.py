@@ -188,11 +188,11 @@ def test_without_an_engine_flag_the_installed_ones_are_named(cli: Any) -> None:
 def test_without_any_engine_the_hint_is_to_install_one(cli: Any) -> None:
     cli.entries = []
 
-    assert "pip install hasteward-" in cli("triage", "-e", "some", "-n", "db", "-c", "box").err
+    assert "install hasteward from" in cli("triage", "-e", "some", "-n", "db", "-c", "box").err
     done = cli("engines")
     assert done.code == 0
     assert "No engine is installed" in done.out
-    assert "pip install hasteward-" in done.out
+    assert "install hasteward from" in done.out
 
 
 @pytest.mark.parametrize(

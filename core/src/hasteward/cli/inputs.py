@@ -25,6 +25,7 @@ from hasteward.domain.prefix import host_name, place_name
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import others_may_read
 from hasteward.domain.selection import Selection
+from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 from hasteward.ports.request import (
@@ -161,7 +162,7 @@ class Inputs:
         chosen, plugins = self.settings, self.execution.plugins
         name = chosen.text("engine")
         if not name:
-            installed = ", ".join(sorted(plugins.engines)) or "none; pip install hasteward-<engine>"
+            installed = ", ".join(sorted(plugins.engines)) or f"none; {INSTALL_AN_ENGINE}"
             raise InvalidInput(
                 f"--engine is required; installed: {installed}",
                 hint="give --engine (-e) or HASTEWARD_ENGINE",

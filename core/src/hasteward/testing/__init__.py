@@ -2,7 +2,7 @@
 need no server and no root, and run in seconds.
 
 Each fake passes the same contract tests as the adapter that it replaces. The conformance tests
-(`hasteward.testing.conformance`) need pytest: ``pip install hasteward[testing]``.
+(`hasteward.testing.conformance`) need pytest, which the extra ``testing`` brings.
 
 `ToyWorld` is a complete cluster of an imaginary database, with an engine that supports everything. Use it to
 test an observer, or a program that calls `hasteward.app`.

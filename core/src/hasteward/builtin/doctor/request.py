@@ -15,6 +15,7 @@ from hasteward.app.rights import connect
 from hasteward.builtin.doctor.readiness import check_cluster, check_engines
 from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -192,7 +193,7 @@ def _engines(run: Execution) -> Iterator[CheckData]:
     if plugins.engines:
         yield CheckData("engines", "ok", ", ".join(sorted(plugins.engines)), "")
     else:
-        yield CheckData("engines", "problem", "none is installed", "pip install hasteward-<engine>")
+        yield CheckData("engines", "problem", "none is installed", INSTALL_AN_ENGINE)
     for broken in plugins.broken:
         text = f"{broken.name} cannot be loaded: {broken.reason}"
         yield CheckData("plugin", "problem", text, "hasteward engines")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.render.console import Paint
 from hasteward.cli.render.units import table
+from hasteward.plugins import INSTALL_AN_ENGINE
 
 if TYPE_CHECKING:
     from hasteward.builtin.engines.request import EngineData, EnginesData
@@ -16,7 +17,7 @@ def engines(data: EnginesData, paint: Paint) -> Iterable[str]:
     """The installed engines and their capabilities."""
     if not data.engines and not data.broken:
         yield "No engine is installed."
-        yield "  hint: install one: pip install hasteward-<engine>   (one per kind of database)"
+        yield f"  hint: {INSTALL_AN_ENGINE}"
         return
     if data.engines:
         names = [capability.name for capability in data.engines[0].capabilities]

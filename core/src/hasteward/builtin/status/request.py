@@ -21,6 +21,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.reading import Forbidden, Unread
 from hasteward.domain.report import Health
+from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.request import Access
 
 if TYPE_CHECKING:
@@ -123,9 +124,7 @@ class StatusRequest:
             engine.require(Capability.DISCOVER)
             return [engine], []
         if not plugins.engines:
-            raise InvalidInput(
-                "no engine is installed", hint="pip install hasteward-<engine>", code="engine.unknown"
-            )
+            raise InvalidInput("no engine is installed", hint=INSTALL_AN_ENGINE, code="engine.unknown")
         able, unable = [], []
         for name, engine in sorted(plugins.engines.items()):
             try:
