@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from hasteward import __version__
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed, Unproven
 from hasteward.domain.snapshot import SnapshotFilter, SnapshotTags, SnapshotType
@@ -59,6 +60,7 @@ def test_a_backup_is_saved_with_the_tags_and_path_of_the_readme(world: Any, clus
         "format=toy-1",
         "proof=commit-1",
         "identity=toy-id=t1",
+        f"version={__version__}",
     ]
     manifest = manifest_of(world.repository, entry)
     assert [section.key for section in manifest.sections] == ["head", "body:box"]

@@ -211,7 +211,7 @@ class Execution:
     def context(self, request: ClusterRequest, depth: Depth = Depth.PLAIN) -> EngineContext:
         """The context for hooks that work on one cluster."""
         context = self.reading(request.access, request.options)
-        run = replace(self.run, zone=zone_tag(self.run.started, request.time_zone))
+        run = replace(self.run, zone=zone_tag(self.run.started, request.time_zone), host=os.uname().nodename)
         return replace(context, run=run, tuning=request.tuning, depth=depth, via=request.via)
 
     def reading(self, access: Access, options: Mapping[str, Value]) -> EngineContext:

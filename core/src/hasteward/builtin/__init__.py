@@ -20,6 +20,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.prune",
     "hasteward.builtin.check",
     "hasteward.builtin.copy",
+    "hasteward.builtin.fleet",
     "hasteward.builtin.keys",
     "hasteward.builtin.s3",
     "hasteward.builtin.jobs",

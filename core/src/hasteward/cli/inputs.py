@@ -51,7 +51,7 @@ _OPENING = (
     password.FILE,
     password.COMMAND,
     password.SECRET,
-    "credentials_file",
+    *password.CREDENTIALS,
     "restic_option",
     "kubeconfig",
     "context",
@@ -280,12 +280,19 @@ class Inputs:
         given = {one.setting.name for one in chosen.all() if one.origin.is_particular and one.value}
         if given.intersection(password.WAYS):
             found = replace(found, password=self._password())
-        return replace(found, credentials=self._credentials()) if "credentials_file" in given else found
+        if given.intersection(password.CREDENTIALS):
+            found = replace(found, credentials=self._credentials())
+        return found
 
-    def _credentials(self) -> dict[str, str] | None:
-        found = self.settings.of_repository.resolved("credentials_file")
-        if not found.value:
+    def _credentials(self) -> Mapping[str, str] | None:
+        chosen = self.settings.of_repository
+        found = password.strongest(chosen, password.CREDENTIALS)
+        if found is None:
             return None
+        if found.setting.name == password.CREDENTIALS_COMMAND:
+            from hasteward.cli.credentials import CommandCredentials
+
+            return CommandCredentials(chosen.items(found.setting.name), found.place, self.environment())
         name = str(found.value)
         if Path(name).is_file() and others_may_read(Path(name).stat().st_mode):
             text = f"group or others may read the credentials in {name}; chmod 600 {name}"

@@ -19,6 +19,7 @@ _OF_REPOSITORY = {
     "restic_password_command",
     "restic_password_secret",
     "credentials_file",
+    "credentials_command",
 }
 #: settings that lead to a cluster or repository, in addition to the engine's own options
 _PLACE = {"engine", "cluster", "namespace", "backups_path", "kubeconfig", "context", "via", "config"}

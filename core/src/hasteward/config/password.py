@@ -1,6 +1,8 @@
-"""Choose one of the settings for the repository's password. The password itself is read elsewhere."""
+"""Choose one of the settings for a repository's password or credentials. They are read elsewhere."""
 
 from __future__ import annotations
+
+from collections.abc import Iterable
 
 from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.domain.errors import InvalidInput
@@ -11,6 +13,7 @@ COMMAND = "restic_password_command"
 SECRET = "restic_password_secret"  # noqa: S105 (the name of a setting)
 #: all settings for the password; those that say where it is come before the password itself
 WAYS = (FILE, COMMAND, SECRET, TEXT)
+CREDENTIALS_FILE, CREDENTIALS_COMMAND = CREDENTIALS = ("credentials_file", "credentials_command")
 
 _STRENGTH = {Origin.FLAG: 4, Origin.TABLE: 3, Origin.ENVIRONMENT: 2, Origin.FILE: 1, Origin.DEFAULT: 0}
 
@@ -21,15 +24,23 @@ def chosen(settings: Settings) -> Resolved:
     With equal priority, a setting that says where the password is takes precedence over the password itself,
     as in restic. Two flags, or two places, exclude each other. Raises InvalidInput, also if none is set.
     """
-    given = [settings.resolved(name) for name in WAYS if name in settings and settings.resolved(name).value]
-    if not given:
+    found = strongest(settings, WAYS)
+    if found is None:
         raise InvalidInput(
             "the password of the repository is not given",
             hint=f"give {settings.resolved(FILE).setting.ways}, or set RESTIC_PASSWORD",
             code="repository.no_password",
         )
-    strongest = max(_STRENGTH[one.origin] for one in given)
-    given = [one for one in given if _STRENGTH[one.origin] == strongest]
+    return found
+
+
+def strongest(settings: Settings, ways: Iterable[str]) -> Resolved | None:
+    """The same for any settings that stand for each other; None if none is set."""
+    given = [settings.resolved(name) for name in ways if name in settings and settings.resolved(name).value]
+    if not given:
+        return None
+    strength = max(_STRENGTH[one.origin] for one in given)
+    given = [one for one in given if _STRENGTH[one.origin] == strength]
     if given[0].origin is not Origin.FLAG:
         given = [one for one in given if one.setting.name != TEXT] or given
     if len(given) > 1:

@@ -1,4 +1,4 @@
-"""Read a file with the variables of a repository's backend: ``NAME=VALUE``, one per line."""
+"""Read the variables of a repository's backend: ``NAME=VALUE``, one per line."""
 
 from __future__ import annotations
 
@@ -14,13 +14,19 @@ _LINE = re.compile(r"(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)=(.*)")
 
 
 def read(name: str, place: str) -> dict[str, str]:
-    """The variables in the file. Quotes work as in a shell, nothing else is interpreted. `place` is where the
-    file name was given. Errors never quote the file, because it contains secrets.
-    """
+    """The variables in a file. `place` is where its name was given."""
     try:
-        text = text_of(read_small(Path(name)))
+        return parse(read_small(Path(name)), name)
     except OSError as error:
         raise _wrong(f"{name} cannot be read: {error.strerror}", f"see {place}") from error
+
+
+def parse(content: bytes, name: str) -> dict[str, str]:
+    """Quotes work as in a shell, nothing else is interpreted. Errors say `name`, and never quote the content,
+    because it has secrets.
+    """
+    try:
+        text = text_of(content)
     except NotText as error:
         raise _wrong(f"{name} is not text: {error}", "save it again and choose UTF-8") from None
     found = {}

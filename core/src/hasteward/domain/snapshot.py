@@ -28,7 +28,7 @@ HOST = "hasteward"
 
 
 #: types of snapshots that are about the repository
-RECORDS = frozenset({SnapshotType.CHECK, SnapshotType.DAMAGE})
+RECORDS = frozenset({SnapshotType.CHECK, SnapshotType.DAMAGE, SnapshotType.RETIRED})
 #: types of snapshots that hold no data
 BESIDE = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, *RECORDS})
 

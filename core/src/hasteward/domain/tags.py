@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from datetime import datetime
 from enum import StrEnum
 from urllib.parse import quote, unquote
@@ -31,6 +31,9 @@ class SnapshotType(StrEnum):
     #: damage that a check has found, or found to be gone (see `domain.records`); belongs to no cluster.
     #: Earlier versions would take a ``check`` for one without findings, and prune it.
     DAMAGE = "check-damage"
+    #: no more backups are expected of the cluster in `subject`. It has no tag `engine`, because earlier
+    #: versions would take it for a backup.
+    RETIRED = "retired"
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +44,9 @@ class SnapshotTags:
     `verdict` and `seconds`: the snapshot it is about, the result, and how long the restore took. For
     `selection` see `domain.series`, for `zone` `domain.zone`, and for `packs` and `settles` `domain.records`.
     A tree has `path`, because restic records the directories as its paths.
+
+    `host` and `version` are the machine and the hasteward that made a backup; `schedule` is when the next
+    ones are due, in `zone`, and `schedule_name` the job that makes them. See `text_tag` for their encoding.
     """
 
     engine: str
@@ -62,6 +68,10 @@ class SnapshotTags:
     packs: str = ""
     settles: str = ""
     path: str = ""
+    host: str = ""
+    version: str = ""
+    schedule: str = ""
+    schedule_name: str = ""
 
     def pairs(self) -> list[str]:
         """``key=value`` strings in a fixed order, without empty values."""
@@ -81,7 +91,8 @@ class Snapshot:
     """A snapshot as the repository lists it.
 
     `path` has no leading slash; `size` is in bytes, None if restic did not record it. `time` is the time of
-    the backup, `made` the time when restic began to write the snapshot, None if not recorded.
+    the backup; `made` and `ended` are when restic began and finished the snapshot, None if not recorded.
+    `copied` means that it was made in another repository.
     """
 
     id: str
@@ -91,6 +102,8 @@ class Snapshot:
     tree: str
     size: int | None = None
     made: datetime | None = None
+    ended: datetime | None = field(default=None, compare=False)
+    copied: bool = field(default=False, compare=False)
 
     @property
     def short_id(self) -> str:
@@ -126,6 +139,16 @@ class Snapshot:
     def empty(self) -> bool:
         """Whether its server is known to have held no user data."""
         return self.tags.data == NO_DATA
+
+
+def text_tag(text: str) -> str:
+    """Encode any text as the value of a tag, which must not contain a comma."""
+    return quote(text.strip(), safe="/:* ", errors="replace")
+
+
+def tag_text(value: str) -> str:
+    """Decode the result of `text_tag`."""
+    return unquote(value)
 
 
 def selection_tag(selection: Iterable[str], excluded: Iterable[str] = ()) -> str:

@@ -35,7 +35,7 @@ from hasteward.domain.snapshot import (
     entries,
     manifest_path,
 )
-from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_tag
+from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_tag, text_tag
 from hasteward.pipelines.catalog import encode
 from hasteward.pipelines.leased import leased_on_approval
 from hasteward.pipelines.owner import identifiers, identify
@@ -53,7 +53,8 @@ _RESTARTS = 2
 class BackupOptions:
     """`type` is ``backup`` or ``diverged``; for the latter, `instance` is the ordinal of the member.
 
-    `source` is the member to dump for a backup of the whole cluster; None lets the engine choose.
+    `source` is the member to dump for a backup of the whole cluster; None lets the engine choose. `schedule`
+    and `schedule_name` are recorded; see `SnapshotTags`.
     """
 
     type: SnapshotType = SnapshotType.BACKUP
@@ -61,6 +62,8 @@ class BackupOptions:
     reason: str = ""
     source: int | None = None
     selection: Selection = WHOLE
+    schedule: str = ""
+    schedule_name: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,6 +270,10 @@ def save_dump(
         identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
         selection=selection_tag(layout.selection + selection.included, layout.excluded + selection.excluded),
         data=NO_DATA if empty else "",
+        host=text_tag(context.run.host),
+        version=__version__,
+        schedule=text_tag(options.schedule),
+        schedule_name=text_tag(options.schedule_name),
     )
     spec = engine.require(Capability.DUMP)
     member = options.source if options.instance is None else options.instance

@@ -57,11 +57,14 @@ class Approve(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One invocation of hasteward. `zone` is the time zone that its backups record; empty for UTC."""
+    """One invocation of hasteward. Its backups record `zone`, which is empty for UTC, and `host`, the name of
+    the machine that it runs on.
+    """
 
     id: str
     started: datetime
     zone: str = ""
+    host: str = ""
 
     @property
     def job(self) -> str:

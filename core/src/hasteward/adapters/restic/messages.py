@@ -73,6 +73,7 @@ class ConfigDocument(BaseModel):
 class _Summary(BaseModel):
     total_bytes_processed: int | None = None
     backup_start: AwareDatetime | None = None
+    backup_end: AwareDatetime | None = None
 
 
 class SnapshotDocument(BaseModel):
@@ -84,9 +85,11 @@ class SnapshotDocument(BaseModel):
     paths: list[str]
     tags: list[str] | None = None
     summary: _Summary | None = None
+    #: the id that a copy has in its source
+    original: str = ""
 
-    #: the second one is for records of checks, which do not belong to a cluster
-    OUR_TAGS: ClassVar[tuple[str, ...]] = ("engine=", "type=check")
+    #: the others are for records, which are about the repository
+    OUR_TAGS: ClassVar[tuple[str, ...]] = ("engine=", "type=check", "type=retired")
 
     @property
     def ours(self) -> bool:
@@ -95,7 +98,7 @@ class SnapshotDocument(BaseModel):
 
     def to_snapshot(self) -> Snapshot:
         """Convert it. Restic has added a ``/`` to the file name, which is removed here."""
-        made = self.summary.backup_start if self.summary else None
+        made, ended = (self.summary.backup_start, self.summary.backup_end) if self.summary else (None, None)
         tags = SnapshotTags.parse(self.tags or ())
         return Snapshot(
             id=self.id,
@@ -105,6 +108,8 @@ class SnapshotDocument(BaseModel):
             tree=self.tree,
             size=self.summary.total_bytes_processed if self.summary else None,
             made=made.astimezone(UTC) if made else None,
+            ended=ended.astimezone(UTC) if ended else None,
+            copied=bool(self.original),
         )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import WORK_CODES, Command, Work
@@ -23,6 +24,36 @@ METHOD = Setting(
     default="dump",
     choices=("dump", "native"),
 )
+SCHEDULE = Setting(
+    "schedule",
+    Kind.TEXT,
+    "When this backup is repeated, as five fields of cron. It is only recorded, so that `get status --fleet`"
+    " can tell when one is late. Jobs and policies give their own.",
+    metavar="CRON",
+    in_file=False,
+)
+SCHEDULE_NAME = Setting(
+    "schedule_name",
+    Kind.TEXT,
+    "Name of that schedule, by default its text. If it goes on with another selection, the earlier selection"
+    " is not expected any more.",
+    metavar="NAME",
+    in_file=False,
+)
+
+
+def _schedule(settings: Settings) -> str:
+    if not (text := settings.text("schedule")):
+        return ""
+    from hasteward.builtin.policies.schedule import Schedule
+
+    if re.search(r"(^|[\s,])H", text, re.IGNORECASE):
+        raise InvalidInput(
+            f"--schedule {text!r} does not say when the backup runs",
+            hint="write the number that H stands for",
+            code="schedule.invalid",
+        )
+    return Schedule.parse(text).text
 
 
 def require_dump(settings: Settings) -> None:
@@ -51,7 +82,9 @@ def _work(inputs: Inputs) -> Work:
             code="setting.conflict",
         )
     if dumps:
-        return Work(BackupRequest(cluster, inputs.repository(), instance, inputs.selection()), backup)
+        schedule = _schedule(inputs.settings), inputs.settings.text("schedule_name")
+        request = BackupRequest(cluster, inputs.repository(), instance, inputs.selection(), *schedule)
+        return Work(request, backup)
     if instance is not None:
         raise InvalidInput(
             "--method native and -i exclude each other: the cluster's configuration chooses the member",
@@ -66,7 +99,7 @@ COMMAND = Command(
     "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
     " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
     " --method native the database's operator makes and stores the backup, and no repository is needed.",
-    settings=(METHOD, *SELECTION, *CLUSTER, *REPOSITORY),
+    settings=(METHOD, SCHEDULE, SCHEDULE_NAME, *SELECTION, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups",

@@ -91,7 +91,7 @@ class BackupData(Result):
 @dataclass(frozen=True, slots=True)
 class BackupRequest:
     """Back up `selection` of the cluster; or all of member number `instance`, as a snapshot of type
-    ``diverged``.
+    ``diverged``. `schedule` is recorded: five fields of cron, by which the job `schedule_name` repeats it.
     """
 
     command: ClassVar[str] = "backup"
@@ -99,6 +99,8 @@ class BackupRequest:
     repository: RepositoryRequest
     instance: int | None = None
     selection: Selection = WHOLE
+    schedule: str = ""
+    schedule_name: str = ""
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
@@ -108,7 +110,9 @@ class BackupRequest:
         rights.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
         kind = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
         selection = self.selection if self.instance is None else WHOLE
-        options = BackupOptions(type=kind, instance=self.instance, selection=selection)
+        options = BackupOptions(
+            kind, self.instance, selection=selection, schedule=self.schedule, schedule_name=self.schedule_name
+        )
         result = save_member(engine, run.context(self.cluster), cluster, repository, options)
         return BackupData(
             cluster=ClusterData.of(cluster),

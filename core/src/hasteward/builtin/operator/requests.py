@@ -49,6 +49,9 @@ class Requests:
             values["database"] = policy.selection.databases
             values["exclude_database"] = policy.selection.exclude_databases
             values["exclude_table_data"] = policy.selection.exclude_table_data
+        if policy and policy.backup and task.kind is Kind.BACKUP:
+            # one name for all policies: a cluster has only one at a time
+            values |= {"schedule": policy.backup.text, "schedule_name": "policy"}
         match task.kind:
             case Kind.NATIVE:
                 command, values = "backup", {"method": "native"}

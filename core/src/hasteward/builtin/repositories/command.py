@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from hasteward.ports.request import RepositoryRequest
 
 
-def _configured(inputs: Inputs) -> Iterator[tuple[str, RepositoryRequest | HastewardError]]:
+def configured(inputs: Inputs) -> Iterator[tuple[str, RepositoryRequest | HastewardError]]:
     """The repository of the settings, and those with a table in the configuration file."""
     from hasteward.cli.repositories import named_repository
     from hasteward.config.resolve import Origin
@@ -39,7 +39,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.repositories.request import RepositoriesRequest
     from hasteward.builtin.repositories.text import repositories
 
-    request = RepositoriesRequest(tuple(_configured(inputs)), inputs.access)
+    request = RepositoriesRequest(tuple(configured(inputs)), inputs.access)
     return Work(request, partial(repositories, wide=inputs.wide), every=30)
 
 

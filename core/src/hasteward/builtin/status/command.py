@@ -7,29 +7,49 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
-from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, ENGINE, NAMESPACE, WATCH
-from hasteward.domain.errors import ExitCode
+from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAMESPACE, REPOSITORY, WATCH
+from hasteward.config.setting import Kind, Setting
+from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
+FLEET = Setting(
+    "fleet",
+    Kind.BOOLEAN,
+    "Instead, read all configured repositories, and show whether the backups of each cluster come on time.",
+    default=False,
+    in_file=False,
+)
+MAX_AGE = Setting(
+    "max_age",
+    Kind.TEXT,
+    "With --fleet: where no schedule is recorded, a cluster is late if its last backup is older, as in 26h.",
+    env=("HASTEWARD_MAX_AGE",),
+    metavar="TIME",
+)
+
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.status.request import StatusRequest
+    from hasteward.builtin.status.request import FleetRequest, StatusRequest
     from hasteward.builtin.status.text import status
 
+    text, timeless = partial(status, wide=inputs.wide), partial(replace, time=inputs.execution.begun)
+    if inputs.settings.flag("fleet"):
+        from hasteward.builtin.fleet.settings import fleet_of
+
+        return Work(FleetRequest(fleet_of(inputs)), text, every=60, timeless=timeless)
+    if inputs.settings.text("output") == "prometheus":
+        raise InvalidInput(
+            "get status has metrics only with --fleet", hint="add it", code="output.no_metrics"
+        )
     request = StatusRequest(
         inputs.access,
         engine=inputs.settings.text("engine"),
         namespace=inputs.listed_namespace(),
         options=inputs.engine_options(),
     )
-    begun = inputs.execution.begun
-    return Work(
-        request,
-        partial(status, wide=inputs.wide),
-        timeless=lambda data: replace(data, time=begun),
-    )
+    return Work(request, text, timeless=timeless)
 
 
 COMMAND = Command(
@@ -39,14 +59,26 @@ COMMAND = Command(
     " variables and the configuration file. For clusters with a BackupPolicy, it also shows the last backup"
     " and the last drill, from annotations that the operator writes, and the next run of the policy. It"
     " names each backup, copy, verify, prune and check that is overdue, also while the operator is down.",
-    settings=(ENGINE, NAMESPACE, ALL_NAMESPACES, WATCH, *ACCESS),
+    settings=(ENGINE, NAMESPACE, ALL_NAMESPACES, WATCH, FLEET, MAX_AGE, *REPOSITORY),
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the engine is not installed",
-        ExitCode.DEPENDENCY: "the API cannot be reached, or no cluster could be read",
-        ExitCode.PARTIAL: "some clusters could not be read, the others are healthy",
-        ExitCode.UNHEALTHY: "a cluster is not healthy or its health is unknown, or a policy is not kept",
+        ExitCode.DEPENDENCY: "the API cannot be reached, or no cluster or repository could be read",
+        ExitCode.PARTIAL: "some clusters or repositories could not be read, the others are well",
+        ExitCode.UNHEALTHY: "a cluster is not healthy or its health is unknown, or a policy is not kept;"
+        " with --fleet, a backup is late, is damaged, or never came",
     },
-    notes={"engine": "Only clusters of this engine.", "namespace": "Only clusters of this namespace."},
+    notes={
+        "engine": "Only clusters of this engine.",
+        "namespace": "Only clusters of this namespace.",
+        "backups_path": "With --fleet: only this repository.",
+        "stall_timeout": "With --fleet: seconds to wait for a repository; 20 unless this flag is given.",
+    },
+    needs_repository=False,
+    metrics="hasteward.builtin.status.text:metrics",
     data="hasteward.builtin.status.request:StatusData",
-    examples=("hasteward get status -A", "hasteward get status -n db --watch"),
+    examples=(
+        "hasteward get status -A",
+        "hasteward get status -n db --watch",
+        "hasteward get status --fleet",
+    ),
 )

@@ -12,6 +12,7 @@ from hasteward.app.document import Result
 from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
+from hasteward.builtin.fleet.results import FleetData
 from hasteward.builtin.policies.cluster_policy import ClusterPolicyData, policies_for, policy_data
 from hasteward.builtin.status.broken import BrokenData, broken_promises
 from hasteward.builtin.triage.request import data_of
@@ -26,6 +27,7 @@ from hasteward.ports.request import Access
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.builtin.fleet.request import Fleet
     from hasteward.domain.cluster import ClusterRef
     from hasteward.domain.option import Value
     from hasteward.plugins import Engine
@@ -65,6 +67,8 @@ class StatusData(Result):
 
     `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
     be judged; it is empty if they could.
+
+    With ``--fleet`` nothing is triaged, and `fleet` is the answer; otherwise it is null.
     """
 
     clusters: tuple[ClusterStatusData, ...]
@@ -72,16 +76,32 @@ class StatusData(Result):
     time: datetime
     broken: tuple[BrokenData, ...] = ()
     unjudged: str = ""
+    fleet: FleetData | None = None
 
     @property
     def status(self) -> ExitCode:
         """UNHEALTHY takes precedence over clusters that could not be triaged."""
+        if self.fleet is not None:
+            return self.fleet.status
         states = {one.state for one in self.clusters}
         if self.broken or states & {State.UNHEALTHY, State.SPLIT_BRAIN, State.UNKNOWN}:
             return ExitCode.UNHEALTHY
         if State.UNREAD in states or any(one.asked for one in self.unlisted):
             return ExitCode.PARTIAL if self.clusters else ExitCode.DEPENDENCY
         return ExitCode.OK
+
+
+@dataclass(frozen=True, slots=True)
+class FleetRequest:
+    """Judge the clusters of some repositories by their backups."""
+
+    command: ClassVar[str] = "get status"
+    fleet: Fleet
+
+    def perform(self, run: Execution) -> StatusData:
+        """Read the repositories. Neither Kubernetes nor a database is asked."""
+        found = self.fleet.read(run)
+        return StatusData((), (), run.clock.now(), fleet=found)
 
 
 @dataclass(frozen=True, slots=True)

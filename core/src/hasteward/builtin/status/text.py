@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from hasteward.builtin.fleet import text as fleet_text
 from hasteward.builtin.triage.verdict import State
 from hasteward.cli.render.units import age, moment, table
 
@@ -25,6 +26,9 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
 
     The columns of policies are shown if a cluster has one.
     """
+    if data.fleet is not None:
+        yield from fleet_text.fleet(data.fleet, data.time, paint, wide=wide)
+        return
     marks: dict[str, Callable[[str], str]] = {
         State.HEALTHY: paint.good,
         State.UNHEALTHY: paint.bad,
@@ -59,6 +63,11 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         mark = paint.warn if other.asked else paint.dim
         yield f"{mark('not listed')} {other.engine}: {other.reason}"
     yield from (f"  hint: {text}" for text in dict.fromkeys(one.next for one in data.unlisted) if text)
+
+
+def metrics(data: StatusData) -> Iterable[str]:
+    """Only the fleet has metrics."""
+    return fleet_text.metrics(data.fleet) if data.fleet else ()
 
 
 def _policies(data: StatusData, paint: Paint) -> Iterable[str]:

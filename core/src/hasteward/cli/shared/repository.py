@@ -55,6 +55,13 @@ REPOSITORY = (
         is_path=True,
     ),
     Setting(
+        "credentials_command",
+        Kind.COMMAND,
+        "Program that prints those variables, instead of a file.",
+        env=("HASTEWARD_CREDENTIALS_COMMAND",),
+        metavar="COMMAND",
+    ),
+    Setting(
         "require_mount",
         Kind.BOOLEAN,
         "Refuse a local repository that is not on a mounted volume.",

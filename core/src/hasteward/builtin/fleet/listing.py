@@ -1,0 +1,85 @@
+"""List the snapshots of a repository with as few runs of restic as possible.
+
+Each run derives the key from the password, which is made to take half a second of a core. So the last listing
+is kept in the user's cache. It holds the names, times and sizes of snapshots, and no secret.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from pydantic import TypeAdapter
+
+from hasteward import __version__
+from hasteward.adapters.restic.known import place_of
+from hasteward.adapters.restic.location import local_path
+from hasteward.app import output_file
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.snapshot import Snapshot
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.ports.request import RepositoryRequest
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """The id and the snapshots of a repository, and the `_fingerprint` that it had before they were read."""
+
+    id: str
+    snapshots: list[Snapshot]
+    fingerprint: str
+
+
+_LISTING = TypeAdapter(Listing)
+
+
+def listing(run: Execution, request: RepositoryRequest) -> Listing:
+    """The listing as it is now. The cache never stands in for a repository that cannot be reached."""
+    file, fingerprint = _cache_file(request.location), _fingerprint(request.location)
+    last = _load(file)
+    if last and fingerprint and last.fingerprint == fingerprint:
+        return last
+    # not `run.repository`, which always starts a second restic for the id
+    with closing(run.world.repository(request, run.secret(request.password, request.access))) as repository:
+        snapshots = repository.snapshots()
+        # the id of a snapshot is the hash of its encrypted file, so no other repository has it
+        same = last and not {one.id for one in last.snapshots}.isdisjoint(one.id for one in snapshots)
+        found = Listing(last.id if last and same else repository.open().id, snapshots, fingerprint)
+    if file and found != last:
+        with suppress(OSError, HastewardError):
+            file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with output_file.opened(str(file), run.run.id, force=True) as output:
+                output.write(memoryview(_LISTING.dump_json(found, exclude_defaults=True)))
+    return found
+
+
+def _fingerprint(location: str) -> str:
+    """Changes with every file that a listing depends on; "" unless it is a directory that can be read."""
+    if (folder := local_path(location)) is None:
+        return ""
+    try:
+        files = [folder / "config", *(folder / "keys").iterdir(), *(folder / "snapshots").iterdir()]
+        marks = sorted((one.name, (found := one.stat()).st_size, found.st_ctime_ns) for one in files)
+    except OSError:
+        return ""
+    return hashlib.sha256(repr((__version__, marks)).encode()).hexdigest()
+
+
+def _cache_file(location: str) -> Path | None:
+    home = os.environ.get("HOME")
+    cache = os.environ.get("XDG_CACHE_HOME") or (home and f"{home}/.cache")
+    name = hashlib.sha256(os.fsencode(place_of(location))).hexdigest()
+    return Path(cache, "hasteward", "listings", f"{name}.json") if cache else None
+
+
+def _load(file: Path | None) -> Listing | None:
+    try:
+        return _LISTING.validate_json(file.read_bytes()) if file else None
+    except (OSError, ValueError):
+        return None

@@ -1,0 +1,103 @@
+"""The answer of ``get status --fleet``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+
+from hasteward.app.document import Result
+from hasteward.app.results import ClusterData
+from hasteward.builtin.fleet.rules import State
+from hasteward.domain.errors import ExitCode
+
+#: the days that `days` and `trend` cover
+DAYS = 30
+ALARMING = (State.DAMAGED, State.MISSING, State.LATE)
+
+
+class RepositoryState(StrEnum):
+    """The state of a repository."""
+
+    READY = "ready"
+    EMPTY = "empty"
+    DAMAGED = "damaged"
+    UNREAD = "unread"
+
+
+@dataclass(frozen=True, slots=True)
+class FleetDayData(Result):
+    """A day in UTC. `state` is damaged or differs if one of its backups is; else verified, proven or none.
+    `size` is that of its last proven backup.
+    """
+
+    state: str
+    size: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class FleetClusterData(Result):
+    """A cluster in a repository. `state` is damaged, missing, late, unknown, on-time or retired; it is that
+    of the cluster's worst series, as are `reason`, `schedule` and `due`, the time of the next backup.
+
+    `repository` is the name of its table or else its location, and empty if the cluster is in none. `table`
+    is the cluster's name in the configuration file, if it has one.
+
+    `lastProven` and `lastVerified` are the times of backups that are not known to be damaged or to differ.
+    `host`, `version` and `size` are those of the last proven one, and `trend` is how much its series has
+    grown within `days` (0.1 is 10 %). `days` are the last 30, ending today. What is not recorded is empty or
+    null.
+    """
+
+    cluster: ClusterData
+    repository: str
+    table: str
+    state: str
+    reason: str
+    schedule: str = ""
+    due: datetime | None = None
+    last_proven: datetime | None = None
+    last_verified: datetime | None = None
+    host: str = ""
+    version: str = ""
+    size: int | None = None
+    trend: float | None = None
+    backups: int = 0
+    days: tuple[FleetDayData, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class FleetRepositoryData(Result):
+    """A repository. `state` is ready; or empty, damaged or unread, with a `reason`. `name` is the name of its
+    table, or else its location. `backups` is the number of proven backups, and `size` the size of their
+    dumps. `checked` is the time of the last check that read data and found no damage.
+    """
+
+    name: str
+    location: str
+    id: str
+    state: str
+    reason: str
+    backups: int | None = None
+    size: int | None = None
+    checked: datetime | None = None
+    damage_found: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class FleetData(Result):
+    """The clusters, the worst first, and the repositories in the order of the configuration file."""
+
+    clusters: tuple[FleetClusterData, ...]
+    repositories: tuple[FleetRepositoryData, ...]
+
+    @property
+    def status(self) -> ExitCode:
+        """UNHEALTHY takes precedence over repositories that could not be read."""
+        states = {one.state for one in self.repositories}
+        unsound = states & {RepositoryState.EMPTY, RepositoryState.DAMAGED}
+        if unsound or any(one.state in ALARMING for one in self.clusters):
+            return ExitCode.UNHEALTHY
+        if RepositoryState.UNREAD in states:
+            return ExitCode.PARTIAL if RepositoryState.READY in states else ExitCode.DEPENDENCY
+        return ExitCode.OK

@@ -1,0 +1,101 @@
+"""Find the fleet in the settings and the configuration file."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from hasteward.app.results import ClusterData
+from hasteward.builtin.fleet.request import Fleet
+from hasteward.builtin.repositories.command import configured
+from hasteward.cli.clusters import cluster_inputs
+from hasteward.config.resolve import Origin
+from hasteward.config.tables import tables
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.retention_policy import SPAN
+from hasteward.domain.saved import without_passwords
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.config.file import ConfigFile
+    from hasteward.config.resolve import Settings
+    from hasteward.ports.request import RepositoryRequest
+
+#: restic retries a server that is away until the stall timeout, and somebody is waiting for this answer
+_STALL_SECONDS = 20.0
+
+
+def fleet_of(inputs: Inputs) -> Fleet:
+    """All configured repositories, or the one that a flag names. Only flags select clusters: an engine or a
+    namespace that is set for other commands must not hide a part of the fleet.
+    """
+    chosen = inputs.settings
+    max_age = chosen.text("max_age")
+    if not re.fullmatch(SPAN, max_age):
+        text = f"{chosen.resolved('max_age').place}: {max_age!r} is not a duration"
+        raise InvalidInput(text, hint="use days and hours, as in 1d2h", code="setting.invalid")
+    only_one = _is_named(chosen)
+    repositories = _by_name(inputs, [("", inputs.repository())] if only_one else list(configured(inputs)))
+    if not repositories:
+        raise InvalidInput(
+            "no repository is configured",
+            hint="give --backups-path, or write [repositories.NAME] into the configuration file",
+            code="setting.missing",
+        )
+    clusters = dict(_clusters(inputs))
+    expected = () if only_one else (one for name, one in clusters.items() if _is_backed_up(name, chosen.file))
+    return Fleet(
+        repositories,
+        tables={cluster: name for name, cluster in reversed(clusters.items())},
+        expected=tuple(dict.fromkeys(expected)),
+        engine="".join(inputs.typed("engine")).lower(),
+        namespace="".join(inputs.typed("namespace")) and inputs.listed_namespace(),
+        max_age=max_age,
+    )
+
+
+def _is_named(chosen: Settings) -> bool:
+    """Whether ``--backups-path`` was given. If it named a table, its origin is that table by now."""
+    place = chosen.resolved("backups_path")
+    defaults = {chosen.file.values.get("backups_path"), *map(os.environ.get, place.setting.env)}
+    return place.origin is Origin.FLAG or (place.origin is Origin.TABLE and place.table not in defaults)
+
+
+def _by_name(
+    inputs: Inputs, found: list[tuple[str, RepositoryRequest | HastewardError]]
+) -> dict[str, RepositoryRequest | HastewardError]:
+    """Each location once: tables may name the same one with other credentials, for example to prune it."""
+    seconds = inputs.settings.seconds("stall_timeout") if inputs.typed("stall_timeout") else _STALL_SECONDS
+    named: dict[str, RepositoryRequest | HastewardError] = {}
+    seen = set()
+    for table, request in sorted(found, key=lambda one: not one[0]):
+        if isinstance(request, HastewardError):
+            named[table or without_passwords(inputs.settings.text("backups_path"))] = request
+        elif request.location not in seen:
+            seen.add(request.location)
+            name = request.table or request.name or without_passwords(request.location)
+            named[name] = replace(request, stall_seconds=seconds)
+    return named
+
+
+def _clusters(inputs: Inputs) -> Iterator[tuple[str, ClusterData]]:
+    for name, table in tables(inputs.settings.file, "clusters").items():
+        own = cluster_inputs(table, inputs.execution)
+        engine, namespace = own.settings.text("engine"), own.namespace
+        if not (engine and namespace):
+            raise table.lacks("namespace" if engine else "engine")
+        yield name, ClusterData(engine, namespace, own.settings.text("cluster"))
+
+
+def _is_backed_up(cluster: str, file: ConfigFile) -> bool:
+    """Whether a table should have backups: all do, unless the file has backup jobs that say otherwise."""
+    jobs = [one for one in tables(file, "jobs").values() if one.text("command", one.name) == "backup"]
+    for job in jobs:
+        names = job.values.get("clusters", cluster)
+        covered = cluster in names if isinstance(names, list) else cluster == names
+        if covered and job.values.get("method", file.values.get("method")) != "native":
+            return True
+    return not jobs

@@ -1,0 +1,126 @@
+"""The text and the metrics of ``get status --fleet``."""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.fleet.results import ALARMING, RepositoryState
+from hasteward.builtin.fleet.rules import State
+from hasteward.cli.render.prometheus import gauge
+from hasteward.cli.render.units import age, moment, table
+from hasteward.domain.units import counted, size
+
+if TYPE_CHECKING:
+    from hasteward.builtin.fleet.results import FleetClusterData, FleetData
+    from hasteward.cli.render.console import Paint
+
+_HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED", "SIZE", "TREND", "CHECKED")
+_WIDE = ("ENGINE", "HOST", "SCHEDULE", "DUE")
+
+
+def fleet(data: FleetData, now: datetime, paint: Paint, *, wide: bool) -> Iterator[str]:
+    """One line per cluster, one per repository that needs attention, and a sum. Retired clusters are only
+    counted, unless `wide`.
+    """
+    checked = {one.name: one.checked for one in data.repositories}
+    marks: dict[str, Callable[[str], str]] = {State.ON_TIME: paint.good, State.RETIRED: paint.dim}
+    marks |= dict.fromkeys(ALARMING, paint.bad)
+
+    def past(time: datetime | None) -> str:
+        return "-" if time is None else moment(time) if wide else age((now - time).total_seconds())
+
+    rows = [
+        (
+            one.cluster.namespace,
+            one.cluster.name,
+            one.repository or "-",
+            marks.get(one.state, paint.warn)(one.state),
+            past(one.last_proven),
+            past(one.last_verified),
+            "-" if one.size is None else size(one.size),
+            "-" if one.trend is None else f"{round(one.trend * 100):+}%",
+            past(checked.get(one.repository)),
+            one.version or "-",
+            *((one.cluster.engine, one.host or "-", one.schedule or "-", past(one.due)) if wide else ()),
+            one.reason,
+        )
+        for one in data.clusters
+        if wide or one.state != State.RETIRED
+    ]
+    if rows:
+        yield from table((*_HEADER, "VERSION", *(_WIDE if wide else ()), "REASON"), rows, ("SIZE", "TREND"))
+    yield from _repositories(data, paint)
+    yield _sum(data)
+    if late := next((one for one in data.clusters if one.state == State.LATE), None):
+        cluster = late.cluster
+        words = ("-e", cluster.engine, "-n", cluster.namespace, "-c", cluster.name)
+        command = shlex.join(("hasteward", "retire", "--late", *words, "--backups-path", late.repository))
+        yield "  hint: look at the runs on its host; only if its backups have ended on purpose, retire it"
+        yield f"  next: {command}"
+
+
+def _repositories(data: FleetData, paint: Paint) -> Iterator[str]:
+    for one in data.repositories:
+        if one.state != RepositoryState.READY:
+            mark = paint.warn if one.state == RepositoryState.UNREAD else paint.bad
+            yield f"{mark(one.state)} repository {one.name}: {' '.join(one.reason.split())}"
+        if one.state == RepositoryState.DAMAGED:
+            yield f"  next: hasteward check --backups-path {shlex.quote(one.name)}"
+
+
+def _sum(data: FleetData) -> str:
+    read = sum(one.state != RepositoryState.UNREAD for one in data.repositories)
+    states = ", ".join(f"{n} {state}" for state, n in Counter(one.state for one in data.clusters).items())
+    clusters = counted(len({one.cluster for one in data.clusters}), "cluster")
+    return f"{clusters}, {read} of {len(data.repositories)} repositories read" + (states and f": {states}")
+
+
+def metrics(data: FleetData) -> Iterator[str]:
+    """What is not known has no sample."""
+    clusters = [(_labels(one), one) for one in data.clusters]
+    repositories = [({"repository": one.name}, one) for one in data.repositories]
+    yield from gauge(
+        "fleet_cluster_state",
+        "1, with the state of the cluster's backups: damaged, missing, late, unknown, on-time or retired.",
+        [(labels | {"state": one.state}, 1) for labels, one in clusters],
+    )
+    yield from gauge(
+        "fleet_cluster_info",
+        "1, with what the last proven backup records.",
+        [(labels | {"host": one.host, "version": one.version}, 1) for labels, one in clusters],
+    )
+    yield from gauge(
+        "fleet_last_proven_timestamp",
+        "Time of the last proven backup.",
+        [(labels, one.last_proven.timestamp()) for labels, one in clusters if one.last_proven],
+    )
+    yield from gauge(
+        "fleet_last_verified_timestamp",
+        "Time of the last verified backup.",
+        [(labels, one.last_verified.timestamp()) for labels, one in clusters if one.last_verified],
+    )
+    yield from gauge(
+        "fleet_backup_size_bytes",
+        "Size of the last proven backup.",
+        [(labels, one.size) for labels, one in clusters if one.size is not None],
+    )
+    yield from gauge(
+        "fleet_repository_state",
+        "1, with the state of the repository: ready, empty, damaged or unread.",
+        [(labels | {"state": one.state}, 1) for labels, one in repositories],
+    )
+    yield from gauge(
+        "fleet_last_check_timestamp",
+        "Time of the last check that read data and found no damage.",
+        [(labels, one.checked.timestamp()) for labels, one in repositories if one.checked],
+    )
+
+
+def _labels(one: FleetClusterData) -> dict[str, str]:
+    cluster = one.cluster
+    named = {"engine": cluster.engine, "cluster": cluster.name, "namespace": cluster.namespace}
+    return named | {"repository": one.repository}

@@ -1,0 +1,49 @@
+"""The variables of a repository's backend, from the program that `credentials_command` names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from hasteward.adapters.programs import run_program
+from hasteward.adapters.restic.password import COMMAND_SECONDS
+from hasteward.config import variables
+from hasteward.domain.errors import InvalidInput, RunFailed
+
+
+class CommandCredentials(Mapping[str, str]):
+    """The program runs on first use, as a password command does: a file may have many repositories that a run
+    does not open, and credentials may expire. `place` is where it was given.
+    """
+
+    def __init__(self, argv: Sequence[str], place: str, environment: Mapping[str, str]) -> None:
+        self._argv, self._place, self._environment = argv, place, environment
+        self._found: dict[str, str] = {}
+
+    def __getitem__(self, name: str) -> str:
+        return self._variables()[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._variables())
+
+    def __len__(self) -> int:
+        return len(self._variables())
+
+    def _variables(self) -> dict[str, str]:
+        self._found = self._found or self._ask()
+        return self._found
+
+    def _ask(self) -> dict[str, str]:
+        name = f"the credentials command {self._argv[0]!r}"
+        try:
+            finished = run_program(self._argv, self._environment, seconds=COMMAND_SECONDS)
+        except OSError as error:
+            text = f"{name} cannot be started: {error.strerror}"
+            raise InvalidInput(text, hint=f"see {self._place}", code="setting.variables") from error
+        # a pipe ends with 0 although its first program has failed, so silence is a failure too
+        if finished.status == 0 and (found := variables.parse(finished.output, f"the output of {name}")):
+            return found
+        raise RunFailed(
+            f"{name} {'printed no variable' if finished.status == 0 else finished.ending}",
+            hint=f"run it yourself to see what it says; it is given by {self._place}",
+            code="repository.credentials_command",
+        )
