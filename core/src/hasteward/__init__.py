@@ -182,7 +182,7 @@ if TYPE_CHECKING:
     from hasteward.streams.proof import StreamProof as StreamProof
     from hasteward.streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 sys.meta_path.append(Finder())
 
