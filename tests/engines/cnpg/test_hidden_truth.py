@@ -207,12 +207,10 @@ def assert_no_escalation(less: Evidence, full: Evidence, request: RepairRequest)
     if request.force or not request.escrow or request.discard_branch is not None:
         return  # with these flags, fuller evidence can stop a run by revealing a loss
     wanted = {one.target.member: one for one in planned(full, request).treatments}
+    overwritten = {one.member for one in report(CLUSTER, full).assessments if one.remediation.overwrites}
     for treatment in planned(less, request).treatments:
         name, remediation = treatment.target.member, treatment.target.remediation
-        if (
-            remediation is Remediation.RESTART
-            and report(CLUSTER, full).assessment(name).remediation.overwrites
-        ):
+        if remediation is Remediation.RESTART and name in overwritten:
             continue  # less than it needs, although that may be refused for lack of a donor
         assert name in wanted, f"{name} is treated because less is known"
         assert STRENGTH.index(remediation) <= STRENGTH.index(wanted[name].target.remediation)

@@ -13,7 +13,7 @@ from hasteward_lab import rights
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(300)]
 
 #: Permissions that triage tries under every role but can do without.
-TRIED = {("get", "secrets")}
+TRIED = {("get", "secrets"), ("get", "configmaps")}
 
 
 @pytest.fixture

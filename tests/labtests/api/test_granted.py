@@ -88,7 +88,7 @@ def story(lab: Lab, tool: Tool) -> Story:
 
 
 #: Permissions that triage tries under every role but can do without.
-TRIED = {"get pods/exec", "create pods/exec", "get pods/log"}
+TRIED = {"get pods/exec", "create pods/exec", "get pods/log", "get configmaps"}
 #: Only needed for a full primary and for a promotion, which the engine's tests run under this role.
 RARE = {
     "create persistentvolumeclaims",

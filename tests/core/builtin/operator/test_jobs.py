@@ -262,6 +262,18 @@ def test_the_history_keeps_the_newest_of_each_schedule(api: FakeKubernetes, runn
     assert set(runner.tasks()) == {days[3], days[4], days[5], days[6], other}
 
 
+def test_the_last_job_stays_after_the_clock_was_set_back(api: FakeKubernetes) -> None:
+    runner = runner_of(api, JobSettings("steward", "hasteward:1", history=HistoryLimits(1, 1)))
+    tasks = [Task(Kind.BACKUP, NOON + timedelta(hours=hours), BOX, "near") for hours in (24, 0, 1)]
+    for task in tasks:
+        runner.start(task, FOUND, POLICY)
+        end(api, task, exitCode=0)
+        runner.tasks()
+        runner.mark_published(task)
+
+    assert set(runner.tasks()) == {tasks[0], tasks[2]}
+
+
 def test_the_newest_job_is_never_removed(api: FakeKubernetes) -> None:
     runner = runner_of(api, JobSettings("steward", "hasteward:1", history=HistoryLimits(0, 0)))
     for day in range(3):

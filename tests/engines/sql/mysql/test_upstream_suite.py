@@ -16,8 +16,8 @@ import sweeps
 from inventory import differences, objects
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 from suite import script
-from test_copies import restored
 from test_ordinary_schemas import by_the_raw_tool, new_servers, stop
+from test_schema_copies import restored
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 PACKAGE = "mariadb-test-data"

@@ -108,7 +108,7 @@ class InsideRunner:
             self._records.mark_published(task, summary)
             self._unsaved.pop(task, None)
             del self._ended[task]
-        self._records.clean(task.series)
+        self._records.clean(task)
 
     def wait(self, seconds: float) -> None:
         """Wait until all running tasks have ended, at most this long."""

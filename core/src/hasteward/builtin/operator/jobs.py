@@ -66,7 +66,7 @@ class JobRunner:
         if summary := self._ended.get(task):
             self._records.mark_published(task, summary)
             del self._ended[task]
-        self._records.clean(task.series)
+        self._records.clean(task)
 
     def _repositories(self, task: Task) -> Iterator[tuple[str, Restic]]:
         """The task's BackupRepositories. An invalid one is ignored here; the run itself will report it."""

@@ -138,13 +138,14 @@ class TaskRecords:
         with contextlib.suppress(ApiNotFound):
             self._api.patch(self._resource, self._namespace, task.name, change)
 
-    def clean(self, series: Series) -> None:
-        """Remove the records of a series that exceed the limits."""
-        ended = self._series[series]
+    def clean(self, last: Task) -> None:
+        """Remove the records that exceed the limits from the series of the task that has just ended."""
+        ended = self._series[last.series]
         newest = sorted(ended, key=lambda task: task.due, reverse=True)
         succeeded = [task for task in newest if ended[task]]
         failed = [task for task in newest if not ended[task]]
-        kept = {*newest[:1], *succeeded[: self._limits.succeeded], *failed[: self._limits.failed]}
+        # after a clock was set back, the last task is not the newest
+        kept = {last, *newest[:1], *succeeded[: self._limits.succeeded], *failed[: self._limits.failed]}
         for task in newest:
             if task not in kept:
                 with contextlib.suppress(ApiNotFound):
