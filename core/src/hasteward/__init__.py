@@ -18,6 +18,8 @@ from hasteward.deprecated import RENAMED, Finder
 if TYPE_CHECKING:
     from hasteward.app.document import Result as Result
     from hasteward.app.execution import Execution as Execution
+    from hasteward.builtin.runs.records import RunRecord as RunRecord
+    from hasteward.builtin.runs.records import Runs as Runs
     from hasteward.cli.command import Argument as Argument
     from hasteward.cli.command import Command as Command
     from hasteward.cli.command import Work as Work
@@ -91,6 +93,7 @@ if TYPE_CHECKING:
     from hasteward.domain.report import TriageReport as TriageReport
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
+    from hasteward.domain.run import RunPart as RunPart
     from hasteward.domain.saved import NotText as NotText
     from hasteward.domain.saved import text_of as text_of
     from hasteward.domain.selection import Selection as Selection
@@ -201,7 +204,8 @@ _HOMES = {
     "cli.render.console": "Paint",
     "cli.render.prometheus": "gauge",
     "ports.request": "Access ClusterRequest RepositoryRequest",
-    "domain.run": "RunInfo RunOutcome",
+    "domain.run": "RunInfo RunOutcome RunPart",
+    "builtin.runs.records": "RunRecord Runs",
     # how an engine describes itself
     "domain.capability": "Capability DumpLayout EngineInfo Feature Right Supported Unsupported",
     "domain.option": "Kind OptionSpec Value",

@@ -162,6 +162,12 @@ class ObserverSpec(PluginSpec):
         """Called when a named phase of the run begins. The run does not wait for it."""
 
     @hookspec
+    def event(self, run: RunInfo, line: str) -> None:
+        """Called for every event, with its line of ``--output jsonl``, without secrets; for progress at most
+        once a second. The run does not wait for it.
+        """
+
+    @hookspec
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
         """Called when a run has ended: with success, an error, a veto or an interruption.
 

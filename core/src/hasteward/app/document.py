@@ -7,9 +7,12 @@ import io
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.domain.run import RunPart
 
 
 def camel(name: str) -> str:
@@ -38,6 +41,11 @@ class Result:
         answer, where hooks, notices and the operator look for the reason.
         """
         return ()
+
+    @property
+    def run_parts(self) -> tuple[RunPart, ...] | None:
+        """The parts that succeed or fail by themselves, for messages; None if the run is one piece."""
+        return None
 
     def summarize(self) -> Mapping[str, Any]:
         """The few facts that a Kubernetes Job reports in its termination message, for the operator's status,

@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import zone_tag
 from hasteward.app import output_file
+from hasteward.app.document import dumps
+from hasteward.app.lines import Line, ProgressLine, WarningLine
 from hasteward.app.recorder import Recorder
 from hasteward.app.report import envelope, errors_of, known, report
 from hasteward.app.results import Envelope
@@ -31,7 +33,7 @@ from hasteward.domain.errors import (
 from hasteward.domain.events import Planned, Warned
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
-from hasteward.domain.run import RunInfo, RunOutcome
+from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.domain.saved import others_may_read
 from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.pipelines.observing import Observers
@@ -84,7 +86,7 @@ class Execution:
     """Passed to `perform` of every request. Each run has its own, so several can run at the same time.
 
     `observers` are used in addition to the installed plugins. `about` names engine, namespace and cluster, as
-    far as they are known before the run.
+    far as they are known before the run. `run_id` is by default a new one.
     """
 
     def __init__(
@@ -96,15 +98,20 @@ class Execution:
         recorder: Callable[[Execution], Recorder] | None = None,
         observers: Callable[[], Iterable[Observer]] = tuple,
         about: Callable[[], tuple[str, str, str]] = lambda: ("", "", ""),
+        run_id: str = "",
     ) -> None:
         self.command = command
         self.world = world
         self.confirmation = confirmation
         self.clock = world.clock()
         self.begun, self._begun = self.clock.now(), self.clock.monotonic()
-        self.run = Run(secrets.token_hex(8), self.begun.replace(microsecond=0))
+        self.run = Run(run_id or secrets.token_hex(8), self.begun.replace(microsecond=0))
         self._observers: Observers | None = None
         self._also, self._about = observers, about
+        self._info = RunInfo(self.run.id, command, self.begun)
+        self._progress_told = float("-inf")
+        #: for observers; "" if the user of this process has asked for the run
+        self.asked_by = ""
         #: the file for the run report; "" if there is none
         self.report_file = ""
         #: where the repository's password came from; "" if there are several repositories
@@ -275,16 +282,28 @@ class Execution:
 
     def begin(self) -> None:
         """Call `before_run` of the observers, then `run_started`. Raises the `Refused` of the first veto."""
-        engine, namespace, cluster = self._about()
-        info = RunInfo(self.run.id, self.command, self.begun, engine, namespace, cluster, self.dry_run)
+        about = self._about()
+        self._info = RunInfo(self.run.id, self.command, self.begun, *about, self.dry_run, self.asked_by)
         entries = [one for one in self.world.entry_points() if one.group == PLUGIN_GROUP]
         found = load(entries)
         for broken in found.broken:
             text = f"the plugin {broken.name} cannot be loaded and is not notified: {broken.reason}"
             self.warn("plugin.broken", text)
-        self._observers = Observers([*found.observers, *self._also()], info, self.warn)
+        self._observers = Observers([*found.observers, *self._also()], self._info, self.warn)
         self.recorder.on_phase = self._observers.phase
         self._observers.before_run()
+        self.recorder.on_line = self._tell
+
+    def _tell(self, line: Line) -> None:
+        """Pass an event on to the observers."""
+        if isinstance(line, ProgressLine):
+            if (now := self.clock.monotonic()) - self._progress_told < 1:
+                return
+            self._progress_told = now
+        # an observer that fails on every event would never stop hearing about it
+        own = isinstance(line, WarningLine) and line.code.startswith("observer.")
+        if self._observers is not None and not own:
+            self._observers.event(self.recorder.clean(dumps(line)))
 
     def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
         """Execute `act`. Any exception becomes the error of the result."""
@@ -319,6 +338,7 @@ class Execution:
                     error=error.code if error else "",
                     message=error.message if error else "",
                     report=finished.report(),
+                    parts=self._parts(finished),
                 )
                 self._observers.finished(outcome)
         except KeyboardInterrupt:
@@ -326,6 +346,25 @@ class Execution:
             self.warn("observer.silent", said)
         if self.report_file:
             self._write(finished.report())
+
+    def _parts(self, finished: Finished) -> tuple[RunPart, ...]:
+        info, within = self._info, getattr(finished.data, "run_parts", None)
+        title = f"{info.verb}: {info.cluster}" if info.cluster else info.verb
+        whole = RunPart(dumps((info.verb, info.engine, info.namespace, info.cluster)), title)
+        if within is None and finished.status != ExitCode.OK:
+            errors = errors_of(finished.error, finished.data)
+            text = [title] if errors else [title, f"  it ended with exit code {finished.status:d}"]
+            for error in errors:
+                text += [
+                    f"  error: {error.message}",
+                    *(f"    {one}" for one in self.recorder.advice(error.hint)),
+                ]
+            whole = replace(whole, error=errors[0].code if errors else "run.failed", text=tuple(text))
+        clean = self.recorder.clean
+        return tuple(
+            replace(one, title=clean(one.title), text=tuple(map(clean, one.text)))
+            for one in (whole, *(within or ()))
+        )
 
     def release(self) -> None:
         """Close the repositories that were used so far."""

@@ -13,8 +13,8 @@ from hasteward.app.results import PlanData, WarningData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Warned
 
 
-def _nobody(_event: PhaseStarted) -> None:
-    """The default: phases are not reported."""
+def _nobody(_what: object) -> None:
+    """The default: nothing is reported."""
 
 
 class Recorder:
@@ -35,6 +35,8 @@ class Recorder:
         self.record = Record()
         #: called for every phase; must not block
         self.on_phase: Callable[[PhaseStarted], None] = _nobody
+        #: called for every event; must not block
+        self.on_line: Callable[[Line], None] = _nobody
 
     def emit(self, event: Event) -> None:
         """Record an event."""
@@ -51,6 +53,7 @@ class Recorder:
                 self.on_phase(event)
             line = line_of(event, self._now(), self._command, self._run)
             self.record.add(line)
+            self.on_line(line)
             self.show(event, line)
 
     def keep_last(self, lines: int = 1000) -> None:
@@ -74,6 +77,10 @@ class Recorder:
     def clean(self, text: str) -> str:
         """The text without secrets, for a file."""
         return self._hidden(text)
+
+    def advice(self, hint: str) -> list[str]:
+        """The hint of an error, as lines for people."""
+        return [f"hint: {line}" for line in hint.splitlines()]
 
     def detail(self, text: str) -> None:
         """Show a detail to users who want to know more. It is not part of the report."""

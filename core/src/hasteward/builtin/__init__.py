@@ -13,6 +13,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.backups",
     "hasteward.builtin.policies",
     "hasteward.builtin.repositories",
+    "hasteward.builtin.runs",
     "hasteward.builtin.stats",
     "hasteward.builtin.diff",
     "hasteward.builtin.mount",

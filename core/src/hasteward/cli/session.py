@@ -28,6 +28,8 @@ if TYPE_CHECKING:
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.repository import Repository
 
+#: set by `Runs.start` to the id that it has recorded for this run
+RECORD_VARIABLE = "HASTEWARD_RECORD"
 #: settings whose values are printed in ordinary sentences
 _NAMES = frozenset({"engine", "cluster", "namespace", "backups_path", "via", "context"})
 
@@ -63,6 +65,7 @@ class Session(Inputs):
             recorder=self._journal,
             observers=self._observers,
             about=self._about,
+            run_id=os.environ.pop(RECORD_VARIABLE, ""),
         )
         super().__init__(settings, execution, arguments)
         self.use(settings)

@@ -10,7 +10,10 @@ from hasteward.domain.errors import ExitCode
 
 @dataclass(frozen=True, slots=True)
 class RunInfo:
-    """A run that is about to begin. Fields that do not apply to its command are ""."""
+    """A run that is about to begin. Fields that do not apply to its command are "".
+
+    `asked_by` is set if it was not the user of the process, for example to ``schedule``.
+    """
 
     id: str
     verb: str
@@ -19,13 +22,28 @@ class RunInfo:
     namespace: str = ""
     cluster: str = ""
     dry_run: bool = False
+    asked_by: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RunPart:
+    """How a part of a run has ended, such as the backup of one cluster. `key` is the same whenever this work
+    is done. If it failed, `error` is the code, and `text` the lines that tell people the cause and the next
+    command.
+    """
+
+    key: str
+    title: str
+    error: str = ""
+    text: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
     """How a run has ended. `error` is the stable code and `message` the text of the error, "" without one.
 
-    `report` is the run report as JSON: the result and every event.
+    `report` is the run report as JSON: the result and every event. `parts` are the run itself, and each of
+    its jobs. Neither contains secrets.
     """
 
     status: ExitCode
@@ -33,3 +51,4 @@ class RunOutcome:
     error: str = ""
     message: str = ""
     report: str = field(default="", repr=False)
+    parts: tuple[RunPart, ...] = field(default=(), repr=False, compare=False)

@@ -116,6 +116,11 @@ class Observers:
         for guard in self._threads:
             guard.post("phase", event=event)
 
+    def event(self, line: str) -> None:
+        """Report an event, without waiting."""
+        for guard in self._threads:
+            guard.post("event", line=line)
+
     def finished(self, outcome: RunOutcome) -> None:
         """Report the end of the run, and wait for all observers together."""
         for guard in self._threads:

@@ -202,13 +202,13 @@ class Console:
         if self.structured:
             self._entry("error", message=message, **({"next": hint} if hint else {}))
             return
-        lines = [f"{self.paint_notes.bad('error:')} {one_line(message)}"]
-        if hint:
-            lines += [
-                f"  {mark}: {self.complete(text) if mark == 'next' else text}"
-                for mark, text in hint_lines(hint)
-            ]
-        self.note(lines)
+        first = f"{self.paint_notes.bad('error:')} {one_line(message)}"
+        self.note([first, *(f"  {line}" for line in self.advice(hint))])
+
+    def advice(self, hint: str) -> list[str]:
+        """The lines of a hint, with commands that can be pasted."""
+        lines = hint_lines(hint) if hint else []
+        return [f"{mark}: {self.complete(text) if mark == 'next' else text}" for mark, text in lines]
 
     def ask(self, question: str) -> str:
         """Ask on standard error, and return the line that was typed."""

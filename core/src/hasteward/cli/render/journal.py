@@ -63,6 +63,10 @@ class Journal(Recorder):
         """The text without secrets, for a file."""
         return self._console.clean(text)
 
+    def advice(self, hint: str) -> list[str]:
+        """The lines of a hint, with commands that can be pasted."""
+        return self._console.advice(hint)
+
     def close(self) -> None:
         """Remove the progress line before the answer or an error is printed."""
         with self._lock, contextlib.suppress(OSError, ValueError):

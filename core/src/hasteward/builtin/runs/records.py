@@ -1,0 +1,200 @@
+"""The records of runs: one file each, in the state folder.
+
+The first line says what was started, and by whom. The others are those of ``--output jsonl``, so the last one
+is the result. The process of a run holds a lock on its file; without a result and a lock, it was killed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import getpass
+import json
+import os
+import re
+import secrets
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from itertools import islice
+from pathlib import Path
+from typing import Any, BinaryIO, Literal
+
+from hasteward.app.document import Result, dumps
+from hasteward.app.results import ErrorData
+from hasteward.app.state import state_folder, unwritable
+from hasteward.cli.catalog import installed
+from hasteward.cli.session import RECORD_VARIABLE
+from hasteward.domain.errors import DependencyError, InvalidInput
+
+#: the number of records that are kept
+KEPT = 1000
+_BLOCK = 64 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class RunRecord(Result):
+    """A run on this machine. `exitCode` and `seconds` are null unless it is ``done`` or has ``failed``."""
+
+    id: str
+    command: str
+    engine: str
+    namespace: str
+    cluster: str
+    asked_by: str
+    begun: datetime
+    state: Literal["running", "done", "failed", "killed"] = "running"
+    exit_code: int | None = None
+    seconds: float | None = None
+    errors: tuple[ErrorData, ...] = ()
+
+
+def user() -> str:
+    """Who has started this process, also through sudo."""
+    try:
+        return os.environ.get("SUDO_USER") or getpass.getuser()
+    except (KeyError, OSError):
+        return f"uid {os.getuid()}"
+
+
+class Runs:
+    """The runs of this user on this machine."""
+
+    def __init__(self) -> None:
+        self._folder = state_folder("runs")
+
+    def start(
+        self,
+        argv: Sequence[str],
+        *,
+        asked_by: str = "",
+        about: tuple[str, str, str] = ("", "", ""),
+        environment: Mapping[str, str] | None = None,
+    ) -> RunRecord:
+        """Start ``hasteward`` with these arguments, in a process that outlives this one. `about` names
+        engine, namespace and cluster. Raises DependencyError if the record cannot be written.
+        """
+        command = installed().named_by(list(argv))
+        record = RunRecord(secrets.token_hex(8), command, *about, asked_by or user(), datetime.now(UTC))
+        own = {RECORD_VARIABLE: record.id, "HASTEWARD_OUTPUT": "jsonl"}
+        with self.create(record) as file:
+            # the lock belongs to the open file, so it passes to the child with its standard output
+            child = subprocess.Popen(
+                [sys.executable, "-P", "-m", "hasteward.cli.main", *argv],
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=subprocess.DEVNULL,
+                env={**(os.environ if environment is None else environment), **own},
+                start_new_session=True,
+            )
+        threading.Thread(target=child.wait, name=f"run {record.id}", daemon=True).start()
+        return record
+
+    def create(self, record: RunRecord) -> BinaryIO:
+        """Begin a record, and remove the oldest. The run counts as running until the file is closed."""
+        if self._folder is None:
+            raise DependencyError("there is no folder for the records of runs", hint="set HOME")
+        path = self._folder / f"{record.begun.astimezone(UTC):%Y%m%dT%H%M%S.%f}-{record.id}.jsonl"
+        try:
+            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            for old in self._files()[KEPT - 1 :]:
+                if old.name < path.name:
+                    old.unlink(missing_ok=True)
+            with contextlib.ExitStack() as stack:
+                flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND
+                file = stack.enter_context(os.fdopen(os.open(path, flags, 0o600), "ab", buffering=0))
+                fcntl.flock(file, fcntl.LOCK_EX)
+                file.write(f"{dumps(record, lead={'type': 'run'})}\n".encode())
+                stack.pop_all()
+        except OSError as error:
+            raise unwritable(self._folder, error) from error
+        return file
+
+    def __contains__(self, run: str) -> bool:
+        return bool(self._files(run))
+
+    def list(self, last: int = 20) -> tuple[RunRecord, ...]:
+        """The newest runs, the newest first."""
+        return tuple(islice(filter(None, map(_record, self._files())), last))
+
+    def get(self, run: str) -> RunRecord:
+        """The run whose id begins with `run`. Raises InvalidInput."""
+        if record := _record(self._file(run)):
+            return record
+        raise _unknown(f"the record of run {run} cannot be read")
+
+    def read(self, run: str, offset: int = 0) -> tuple[tuple[dict[str, Any], ...], int]:
+        """The lines of a run from `offset` on, and the offset of the next. Does not wait for more."""
+        with contextlib.suppress(FileNotFoundError), self._file(run).open("rb") as file:
+            file.seek(offset or len(file.readline()))
+            start, text = file.tell(), file.read()
+            whole = text[: text.rfind(b"\n") + 1]
+            return tuple(_documents(whole)), start + len(whole)
+        return (), offset
+
+    def _file(self, run: str) -> Path:
+        found = self._files(run) if re.fullmatch("[0-9a-f]+", run) else ()
+        if len(found) != 1:
+            raise _unknown(
+                f"the ids of several runs begin with {run}" if found else f"there is no run {run!r}"
+            )
+        return found[0]
+
+    def _files(self, run: str = "") -> Sequence[Path]:
+        with contextlib.suppress(OSError):
+            return sorted(self._folder.glob(f"*-{run}*.jsonl"), reverse=True) if self._folder else ()
+        return ()
+
+
+def _unknown(text: str) -> InvalidInput:
+    return InvalidInput(text, hint="hasteward get runs", code="run.unknown")
+
+
+def _documents(text: bytes) -> Iterator[dict[str, Any]]:
+    for line in text.splitlines():
+        with contextlib.suppress(ValueError):  # a full disk may have cut it
+            if isinstance(found := json.loads(line), dict):
+                yield found
+
+
+def _record(path: Path) -> RunRecord | None:
+    """None if the file has just been created or removed, or is damaged."""
+    with contextlib.suppress(OSError, ValueError, KeyError, TypeError), path.open("rb") as file:
+        head = json.loads(file.readline())
+        # the lock first: otherwise a run that ends between the two would seem killed
+        running = _is_locked(file)
+        last = next(_documents(_last_line(file)), {})
+        texts = (str(head[name]) for name in ("id", "command", "engine", "namespace", "cluster", "askedBy"))
+        run, command, engine, namespace, cluster, asked_by = texts
+        begun = datetime.fromisoformat(head["begun"])
+        record = RunRecord(run, command, engine, namespace, cluster, asked_by, begun)
+        if last.get("type") != "result":
+            return record if running else replace(record, state="killed")
+        return replace(
+            record,
+            state="done" if last["success"] else "failed",
+            exit_code=last["exitCode"],
+            seconds=last["durationMs"] / 1000,
+            errors=tuple(ErrorData(*(one[name] for name in ErrorData.__slots__)) for one in last["errors"]),
+        )
+    return None
+
+
+def _is_locked(file: BinaryIO) -> bool:
+    try:
+        fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    return False
+
+
+def _last_line(file: BinaryIO) -> bytes:
+    position, tail = file.seek(0, os.SEEK_END), b""
+    while position and b"\n" not in tail[:-1]:
+        length = min(position, _BLOCK)
+        position = file.seek(position - length)
+        tail = file.read(length) + tail
+    return tail[:-1].rpartition(b"\n")[2]

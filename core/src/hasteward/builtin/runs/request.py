@@ -1,0 +1,39 @@
+"""Read the records of runs."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from hasteward.app.document import Result
+from hasteward.builtin.runs.records import RunRecord, Runs
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class RunsData(Result):
+    """The runs, newest first. If one was named, `lines` are its events and result, as ``--output jsonl``
+    prints them.
+    """
+
+    runs: tuple[RunRecord, ...]
+    lines: tuple[dict[str, Any], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class RunsRequest:
+    """The run with this `id`, or without one, the `last` runs."""
+
+    command: ClassVar[str] = "get runs"
+    id: str = ""
+    last: int = 20
+
+    def perform(self, run: Execution) -> RunsData:
+        """Raises InvalidInput if there is no such run."""
+        del run
+        runs = Runs()
+        if not self.id:
+            return RunsData(runs.list(self.last), ())
+        return RunsData((runs.get(self.id),), runs.read(self.id)[0])
