@@ -38,14 +38,16 @@ class Sealed:
         self._encrypt = base64.b64decode(str(key["encrypt"]))
         self._k, self._r = base64.b64decode(mac["k"]), base64.b64decode(mac["r"])
 
-    def write(self, folder: Path, document: object) -> None:
+    def write(self, folder: Path, document: object) -> Path:
         """Under the name that its content gives it."""
         nonce = os.urandom(16)
         cipher = Cipher(algorithms.AES(self._encrypt), modes.CTR(nonce)).encryptor()
         hidden = cipher.update(json.dumps(document).encode()) + cipher.finalize()
         once = Cipher(algorithms.AES(self._k), modes.ECB()).encryptor()  # noqa: S305 (of one block)
         content = nonce + hidden + Poly1305.generate_tag(self._r + once.update(nonce), hidden)
-        (folder / hashlib.sha256(content).hexdigest()).write_bytes(content)
+        file = folder / hashlib.sha256(content).hexdigest()
+        file.write_bytes(content)
+        return file
 
 
 def fill(location: Path, count: int, restic: Callable[..., str]) -> None:

@@ -60,6 +60,13 @@ def test_the_last_check_is_known(office: Any) -> None:
     assert (repository["backups"], repository["checked"][:16]) == (1, "2026-12-26T23:20")
 
 
+def test_the_fleet_does_not_call_it_on_time(office: Any) -> None:
+    (cluster,) = office("get", "status", "--fleet")["fleet"]["clusters"]
+
+    assert [cluster[name] for name in ("table", "state", "host", "version")] == ["wiki", "unknown", "", ""]
+    assert cluster["lastVerified"] == cluster["lastProven"] is not None
+
+
 @pytest.mark.wide
 def test_the_jobs_run_again(office: Any) -> None:
     jobs = office("run")["jobs"]

@@ -113,7 +113,7 @@ def test_a_late_cluster_comes_first_and_the_suggested_command_retires_it(desk: W
     lines = desk.fleet().out.splitlines()
     suggested = shlex.split(lines[-1].removeprefix("  next: hasteward"))
     assert lines[1].endswith("a backup was due at 2026-01-03 03:00 UTC")
-    assert lines[3] == "1 cluster, 2 of 2 repositories read: 1 late, 1 on-time"
+    assert lines[3] == "1 cluster, 2 of 2 repositories read: 1 late"
     assert (desk(*suggested, "--dry-run").code, desk.states()[0]) == (0, 20)
     assert desk(*suggested).out.startswith("db/box is retired")
     assert desk(*suggested).out == "Nothing of db/box is left to retire.\n"

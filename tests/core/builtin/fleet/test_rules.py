@@ -52,7 +52,9 @@ SECOND = timedelta(seconds=1)
     ("backups", "due", "deadline"),
     [
         pytest.param([backup(1)], at(2), at(2, 3), id="an hour after it was due"),
-        pytest.param([changed(backup(1), ended=at(1, 4))], at(2), at(2, 6), id="longer if it takes long"),
+        pytest.param(
+            [changed(backup(1), made=at(1), ended=at(1, 4))], at(2), at(2, 6), id="longer if it takes long"
+        ),
         pytest.param([backup(2, 6), backup(1, 5)], at(3), at(3, 6), id="longer if it always waits"),
         pytest.param([backup(1, 16), backup(1, 15)], at(2), at(2, 3), id="not for one day's runs by hand"),
         pytest.param([*(backup(day, 4) for day in range(6, 1, -1)), backup(1)], at(7), at(7, 5), id="of 5"),

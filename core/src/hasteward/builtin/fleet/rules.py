@@ -169,7 +169,7 @@ def _usual(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:
     """
     waits = {(due := timetable.latest(one.time)): one.time - due for one in scheduled[:_COMPARED]}
     last = scheduled[0]
-    took = (last.ended or last.time) - last.time
+    took = last.ended - last.made if last.ended and last.made else timedelta()
     return (min(waits.values()) if len(waits) > 1 else timedelta()) + took * _SLOWER
 
 

@@ -15,6 +15,7 @@ from hasteward.cli.render.units import age, moment, table
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
+    from hasteward.app.results import ClusterData
     from hasteward.builtin.fleet.results import FleetClusterData, FleetData
     from hasteward.cli.render.console import Paint
 
@@ -74,8 +75,11 @@ def _repositories(data: FleetData, paint: Paint) -> Iterator[str]:
 
 def _sum(data: FleetData) -> str:
     read = sum(one.state != RepositoryState.UNREAD for one in data.repositories)
-    states = ", ".join(f"{n} {state}" for state, n in Counter(one.state for one in data.clusters).items())
-    clusters = counted(len({one.cluster for one in data.clusters}), "cluster")
+    worst: dict[ClusterData, str] = {}
+    for one in data.clusters:
+        worst.setdefault(one.cluster, one.state)
+    states = ", ".join(f"{number} {state}" for state, number in Counter(worst.values()).items())
+    clusters = counted(len(worst), "cluster")
     return f"{clusters}, {read} of {len(data.repositories)} repositories read" + (states and f": {states}")
 
 

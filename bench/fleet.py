@@ -1,0 +1,102 @@
+"""What `get status --fleet` takes over many repositories, each with a key of restic's usual cost.
+
+usage: fleet.py [--write]
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import resource
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from shutil import copytree
+
+from many import Sealed
+from measure import hasteward, keep, machine
+
+from hasteward import __version__
+from hasteward.domain.snapshot import PROOF, SnapshotTags, manifest_path
+
+REPOSITORIES, CLUSTERS, BACKUPS = 20, 100, 5_000
+GOAL = 5
+
+
+def fill(folder: Path, environment: dict[str, str]) -> None:
+    """One real repository is copied and given other ids; the snapshots are written in its format."""
+
+    def restic(*arguments: str) -> str:
+        argv = ["restic", "--no-cache", "-r", str(folder / "model"), *arguments]
+        return subprocess.run(
+            argv, env=os.environ | environment, check=True, capture_output=True, text=True
+        ).stdout
+
+    restic("init")
+    restic("backup", "--stdin-filename", "x", "--stdin-from-command", "--", "date")
+    (model,) = json.loads(restic("snapshots", "--json"))
+    key, config = Sealed(json.loads(restic("cat", "masterkey"))), json.loads(restic("cat", "config"))
+    del model["id"], model["short_id"]
+    for host in range(REPOSITORIES):
+        location = Path(copytree(folder / "model", folder / f"host-{host}"))
+        key.write(location, config | {"id": os.urandom(32).hex()}).replace(location / "config")
+    now = datetime.now(UTC).replace(microsecond=0)
+    for number in range(BACKUPS):
+        host, cluster = f"host-{number % REPOSITORIES}", f"pg-{number % CLUSTERS}"
+        time, path = (now - timedelta(days=number // CLUSTERS)).isoformat(), f"{host}/{cluster}/pgdumpall.sql"
+        model["summary"] |= {"backup_start": time, "backup_end": time}
+        recorded = {"host": host, "version": __version__, "schedule": f"{now.minute} {now.hour} * * *"}
+        for kind, place in (("manifest", manifest_path(path)), ("backup", path)):
+            tags = SnapshotTags("cnpg", cluster, host, kind, run=f"{number:x}", proof=PROOF, **recorded)
+            snapshot = model | {"time": time, "paths": [f"/{place}"], "tags": tags.pairs()}
+            key.write(folder / host / "snapshots", snapshot)
+    tables = (f'[repositories.{one.name}]\nbackups_path = "{one}"\n' for one in folder.glob("host-*"))
+    (folder / "config.toml").write_text("".join(tables))
+
+
+def row(title: str, environment: dict[str, str]) -> str:
+    """One run, with the processor time of hasteward and all its restics."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    taken = hasteward("get", "status", "--fleet", **environment)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    clusters = taken.data["fleet"]["clusters"]
+    assert [one["state"] for one in clusters] == ["on-time"] * CLUSTERS
+    assert sum(one["backups"] for one in clusters) == BACKUPS
+    cpu = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+    return f"| {title} | {taken.wall:.1f} s | {cpu:.1f} s | {taken.cpu:.1f} s | {taken.mib:.0f} MiB |"
+
+
+def measured() -> Iterator[str]:
+    """The lines of the page."""
+    with tempfile.TemporaryDirectory(prefix="hasteward-fleet-") as name:
+        folder = Path(name)
+        own = dict.fromkeys(("HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"), name) | {"RESTIC_PASSWORD": "bench"}
+        fill(folder, own)
+        own["HASTEWARD_CONFIG"] = str(folder / "config.toml")
+        yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
+        yield f"{REPOSITORIES} repositories in directories, {CLUSTERS} clusters, {BACKUPS:,} backups."
+        yield ""
+        yield "| `get status --fleet` | time | processor time | of that hasteward's | its memory |"
+        yield "| --- | --- | --- | --- | --- |"
+        yield row("the first time", own)
+        yield row(f"the second time (goal: {GOAL} s)", own)
+        for config in folder.glob("host-*/config"):
+            config.chmod(0o400)  # counts as a change
+        yield row("after all have changed; as for repositories on servers", own)
+
+
+def main() -> None:
+    """Print the table."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--write", action="store_true", help="update the table in the manual")
+    write, lines = parser.parse_args().write, list(measured())
+    print("\n".join(lines))
+    if write:
+        keep(__file__, lines)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,50 @@
+"""The cached listing of a real repository never stands in for what has changed."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Callable
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from real_restic import PASSWORD, TAGS
+
+from hasteward.adapters.restic.repository import ResticRepository
+from hasteward.cli.main import main
+
+
+@pytest.mark.wide
+@pytest.mark.usefixtures("clean_environment")
+def test_an_unchanged_directory_is_not_opened_and_every_change_is_seen(
+    repository: ResticRepository,
+    location: Path,
+    cheap_repository: Callable[[Path, str], Path],
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    def read(password: str = PASSWORD) -> Any:
+        words = ["get", "status", "--fleet", "--backups-path", str(location), "--output", "json"]
+        main([*words, "--restic-password-command", f"echo {password}"])
+        return json.loads(capsys.readouterr().out)["data"]["fleet"]
+
+    assert read()["repositories"][0]["state"] == "empty"
+    with repository.save("shop/pg/dump", TAGS, datetime.now(UTC), stall_seconds=60) as stream:
+        stream.write(b"rows")
+        stream.commit()
+    assert read("wrong")["repositories"][0]["state"] == "unread"
+    first = read()
+    assert [one["reason"] for one in first["clusters"]] == ["none of its snapshots is proven"]
+    assert read("not asked for") == first
+
+    (cached,) = (tmp_path / "home" / ".cache" / "hasteward" / "listings").iterdir()
+    assert cached.stat().st_mode & 0o777 == 0o600
+    cached.write_text("{")
+    assert read() == first
+
+    shutil.rmtree(location)
+    assert read()["repositories"][0]["state"] == "unread"
+    cheap_repository(location, PASSWORD)
+    assert "when last used" in read()["repositories"][0]["reason"]
