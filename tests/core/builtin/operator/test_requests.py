@@ -13,6 +13,7 @@ from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.tasks import Kind, Task
 from hasteward.builtin.policies.kinds import REPOSITORIES
 from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.builtin.policies.schedule import Schedule
 from hasteward.cli import parser
 from hasteward.cli.session import Session
 from hasteward.config.resolve import resolve
@@ -153,3 +154,12 @@ def test_the_selection_of_a_policy_reaches_the_request(kind: Kind, plugins: Plug
     command = Requests(plugins).command(task, FoundCluster(BOX), replace(POLICY, selection=selection))
 
     assert session_of(command, plugins)[1].selection == selection
+
+
+def test_a_backup_records_the_schedule_of_its_policy(plugins: Plugins) -> None:
+    policy = replace(POLICY, backup=Schedule.parse("H(7-7) 2 * * *"))
+
+    command = Requests(plugins).command(Task(Kind.BACKUP, NOON, BOX, "near"), None, policy)
+
+    _, request = session_of(command, plugins)
+    assert (request.schedule, request.schedule_name) == ("7 2 * * *", "policy")

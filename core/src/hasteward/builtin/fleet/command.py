@@ -60,5 +60,8 @@ COMMAND = Command(
     exit_codes={**STORE_CODES, ExitCode.REPOSITORY_LOCKED: "a prune is running"},
     notes={**SELECTING, "cluster": "The cluster to retire."},
     data="hasteward.builtin.fleet.retire:RetireData",
-    examples=("hasteward retire -c shop -n db1 --backups-path /backups",),
+    examples=(
+        "hasteward retire -c shop -n db1 --backups-path /backups",
+        "hasteward retire -c wiki --late --dry-run",
+    ),
 )

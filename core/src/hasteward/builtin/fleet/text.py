@@ -59,9 +59,8 @@ def fleet(data: FleetData, now: datetime, paint: Paint, *, wide: bool) -> Iterat
     if late := next((one for one in data.clusters if one.state == State.LATE), None):
         cluster = late.cluster
         words = ("-e", cluster.engine, "-n", cluster.namespace, "-c", cluster.name)
-        command = shlex.join(("hasteward", "retire", "--late", *words, "--backups-path", late.repository))
         yield "  hint: look at the runs on its host; only if its backups have ended on purpose, retire it"
-        yield f"  next: {command}"
+        yield _next(late.repository, "retire", "--late", *words)
 
 
 def _repositories(data: FleetData, paint: Paint) -> Iterator[str]:
@@ -70,7 +69,13 @@ def _repositories(data: FleetData, paint: Paint) -> Iterator[str]:
             mark = paint.warn if one.state == RepositoryState.UNREAD else paint.bad
             yield f"{mark(one.state)} repository {one.name}: {' '.join(one.reason.split())}"
         if one.state == RepositoryState.DAMAGED:
-            yield f"  next: hasteward check --backups-path {shlex.quote(one.name)}"
+            yield _next(one.name, "check")
+
+
+def _next(repository: str, *words: str) -> str:
+    """A location whose password is hidden cannot be pasted. Without a table, it is that of the settings."""
+    place = () if ":***@" in repository else ("--backups-path", repository)
+    return f"  next: {shlex.join(('hasteward', *words, *place))}"
 
 
 def _sum(data: FleetData) -> str:

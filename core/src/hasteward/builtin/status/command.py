@@ -64,8 +64,8 @@ COMMAND = Command(
         ExitCode.INVALID: "a value is invalid, or the engine is not installed",
         ExitCode.DEPENDENCY: "the API cannot be reached, or no cluster or repository could be read",
         ExitCode.PARTIAL: "some clusters or repositories could not be read, the others are well",
-        ExitCode.UNHEALTHY: "a cluster is not healthy or its health is unknown, or a policy is not kept;"
-        " with --fleet, a backup is late, is damaged, or never came",
+        ExitCode.UNHEALTHY: "a cluster is not healthy or its health is unknown, or a policy is not kept,"
+        " or (--fleet) a backup is late, is damaged or never came",
     },
     notes={
         "engine": "Only clusters of this engine.",
@@ -76,9 +76,5 @@ COMMAND = Command(
     needs_repository=False,
     metrics="hasteward.builtin.status.text:metrics",
     data="hasteward.builtin.status.request:StatusData",
-    examples=(
-        "hasteward get status -A",
-        "hasteward get status -n db --watch",
-        "hasteward get status --fleet",
-    ),
+    examples=("hasteward get status -A --watch", "hasteward get status --fleet"),
 )
