@@ -3,4 +3,6 @@ kind: Kustomization
 resources:
   - backuppolicy.yaml
   - backuprepository.yaml
+  - databasebackup.yaml
+  - databaserestore.yaml
   - standalonedatabase.yaml

@@ -1,8 +1,9 @@
-# The three roles, once per cluster: `kubectl apply -k deploy/rbac`.
-# They have no effect until they are bound; namespace/ binds them in one namespace.
+# The roles, once per cluster: `kubectl apply -k deploy/rbac`.
+# The first three have no effect until they are bound; namespace/ binds them in one namespace.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - view.yaml
   - backup.yaml
   - repair.yaml
+  - tenants.yaml

@@ -42,6 +42,13 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, create, update]
+  # The run of a DatabaseRestore writes its id there before it changes anything, so that no second run does.
+  - apiGroups: [clinic.hasteward.prplanit.com]
+    resources: [databaserestores]
+    verbs: [get]
+  - apiGroups: [clinic.hasteward.prplanit.com]
+    resources: [databaserestores/status]
+    verbs: [patch]
   # The clusters of the other engines, for `get status`.
   - apiGroups: [k8s.mariadb.com]
     resources: [mariadbs]

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from hasteward.app.rights import SCRATCH, missing_rights, rights
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES, RESTORES
 from hasteward.domain.capability import Capability, Right
 from hasteward.ports.kubernetes import Resource
 from hasteward.testing.kubernetes import FakeKubernetes, Result
@@ -86,8 +86,12 @@ def test_the_role_for_repairs_is_what_a_repair_and_all_else_needs() -> None:
     ]
 
     policies = {Right("list", one.group, one.plural) for one in (POLICIES, REPOSITORIES)}
+    once = {
+        Right("get", RESTORES.group, RESTORES.plural),
+        Right("patch", RESTORES.group, RESTORES.plural, "status"),
+    }
 
-    assert granted(shipped) == {*needed, *listed, *policies}
+    assert granted(shipped) == {*needed, *listed, *policies, *once}
 
 
 def test_the_role_for_drills_is_what_a_scratch_server_takes() -> None:

@@ -383,6 +383,7 @@ class EngineSpec(PluginSpec):
         revert the switch first. MUST call ``context.approve(plan)`` before it changes anything, and MUST keep
         the data that it takes out of service. Raises Refused if kept data is missing, or if the live data is
         not what that restore loaded. Returns an empty `PutBack` if `run` is "" and there is nothing to undo.
-        MUST be safe to repeat after a kill.
+        MUST be safe to repeat after a kill. The plan's title names the run that is undone, and nothing that
+        differs from one call to the next: ``--confirm`` is bound to it.
         """
         raise NotImplementedError

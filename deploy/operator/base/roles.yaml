@@ -19,6 +19,13 @@ rules:
   - apiGroups: [clinic.hasteward.prplanit.com]
     resources: [standalonedatabases]
     verbs: [get, list, watch, patch]
+  # Finished ones are removed when there are too many.
+  - apiGroups: [clinic.hasteward.prplanit.com]
+    resources: [databasebackups, databaserestores]
+    verbs: [list, watch, delete]
+  - apiGroups: [clinic.hasteward.prplanit.com]
+    resources: [databasebackups/status, databaserestores/status]
+    verbs: [patch]
   - apiGroups: [""]
     resources: [pods]
     verbs: [list]

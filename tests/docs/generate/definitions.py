@@ -14,7 +14,13 @@ from typing import Any
 import yaml
 from pydantic import BaseModel
 
-from hasteward.builtin.policies.kinds import GROUP, POLICIES, REPOSITORIES, VERSION
+from hasteward.builtin.operator.objects.models import (
+    DatabaseBackupSpec,
+    DatabaseBackupStatus,
+    DatabaseRestoreSpec,
+    DatabaseRestoreStatus,
+)
+from hasteward.builtin.policies.kinds import BACKUPS, GROUP, POLICIES, REPOSITORIES, RESTORES, VERSION
 from hasteward.builtin.policies.models import (
     BackupPolicySpec,
     BackupPolicyStatus,
@@ -29,6 +35,16 @@ Schema = dict[str, Any]
 
 READY = '.status.conditions[?(@.type=="Ready")].status'
 AGE = ("Age", "date", ".metadata.creationTimestamp", 0)
+PROGRESS = (
+    ("Cluster", "string", ".spec.cluster", 0),
+    ("Phase", "string", ".status.phase", 0),
+    ("Snapshot", "string", ".status.snapshot", 0),
+)
+DETAILS = (
+    ("Repository", "string", ".status.repository", 1),
+    ("Message", "string", ".status.message", 1),
+    AGE,
+)
 
 
 @dataclass(frozen=True)
@@ -133,6 +149,26 @@ DEFINITIONS = (
         ),
         BackupRepositorySpec,
         BackupRepositoryStatus,
+    ),
+    Definition(
+        "One backup of a cluster, made now.",
+        "DatabaseBackup",
+        BACKUPS.plural,
+        ("dbb",),
+        "Namespaced",
+        (*PROGRESS, ("Size", "integer", ".status.size", 0), *DETAILS),
+        DatabaseBackupSpec,
+        DatabaseBackupStatus,
+    ),
+    Definition(
+        "One restore into a cluster, or the undo of one. It runs at most once.",
+        "DatabaseRestore",
+        RESTORES.plural,
+        ("dbr",),
+        "Namespaced",
+        (*PROGRESS, ("Token", "string", ".status.token", 0), ("Run", "string", ".status.run", 1), *DETAILS),
+        DatabaseRestoreSpec,
+        DatabaseRestoreStatus,
     ),
     Definition(
         "A database without an operator of its own. Set the annotations for a BackupPolicy on this object.",

@@ -36,6 +36,7 @@ GROUPS = {
     "lease": "the run does not hold the cluster's Lease",
     "lock": "another run on this machine is at work",
     "native": "the database's operator cannot make a backup",
+    "object": "the DatabaseRestore does not allow this run",
     "plan": "no repair can work in this state of the cluster",
     "pod": "the name does not match exactly one running pod",
     "repository": "it is not the expected repository",

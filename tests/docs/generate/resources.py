@@ -42,12 +42,14 @@ READ = {
     "exclude-table-data": "Leave out the rows of the tables that match these patterns.",
     "heal-timeout": "Overrides `healTimeout`.",
     "delete-timeout": "Overrides `deleteTimeout`.",
+    "restore-to": "The other namespaces that may restore the cluster's backups, separated by commas.",
 }
 WRITTEN = {
     "managed": "`true` if the operator manages the cluster, `false` after it was excluded.",
     "managed-since": "Since when it does.",
     "last-backup": "The last backup that succeeded.",
     "last-backup-duration": "How long it took.",
+    "recent-backups": "JSON: the last five backups, each with `snapshot`, `time`, `size` and `repository`.",
     "last-native-backup": "The last backup that the database's own operator made for the policy.",
     "last-verify": "The last time that a backup was restored into a scratch server and did not differ.",
     "last-triage": "The last triage.",

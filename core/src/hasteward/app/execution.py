@@ -235,15 +235,20 @@ class Execution:
 
     def approve(self, plan: Plan) -> bool:
         """Show the plan, and return whether to carry it out. Raises Refused if it replaces something and was
-        not confirmed.
-
-        The error only names what is replaced, which is the part of each text before a parenthesis.
+        not confirmed, or if another plan was confirmed.
         """
         self.recorder.emit(Planned(replace(plan, notes=(*plan.notes, *self.notes))))
         chosen = self.confirmation
         if chosen.dry_run:
             return False
-        if not plan.gives_up or chosen.agreed:
+        if chosen.token and chosen.token != plan.token:
+            raise Refused(
+                f"the plan does not have the token {chosen.token} and was not carried out: its target, its"
+                " snapshot or what it replaces is not what was confirmed",
+                hint="run it with --dry-run to see the plan and its token",
+                code="gate.token",
+            )
+        if not plan.gives_up or chosen.agreed or chosen.token:
             return True
         answer = chosen.ask()
         if answer:
@@ -254,9 +259,8 @@ class Execution:
                 hint='answer "yes", or add --yes',
                 code="gate.yes",
             )
-        subjects = ", ".join(text.partition(" (")[0] for text in plan.gives_up)
         raise Refused(
-            f"confirmation required: this {self.command} replaces {subjects}",
+            f"confirmation required: this {self.command} replaces {', '.join(plan.replaced)}",
             hint="add --yes",
             code="gate.yes",
         )

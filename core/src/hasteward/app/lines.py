@@ -79,7 +79,7 @@ Line = PhaseLine | ProgressLine | StepLine | WarningLine | PlanLine
 def plan_data(plan: Plan) -> PlanData:
     """Convert a plan."""
     steps = tuple(StepData(step.text, step.reversal.value) for step in plan.steps)
-    return PlanData(plan.title, steps, plan.gives_up, plan.notes)
+    return PlanData(plan.title, steps, plan.gives_up, plan.notes, plan.token)
 
 
 def line_of(event: Event, ts: datetime, command: str, run: str) -> Line:

@@ -74,12 +74,26 @@ class StepData(Result):
 
 @dataclass(frozen=True, slots=True)
 class PlanData(Result):
-    """What the run was about to do. If `gives_up` is not empty, the plan needs ``--yes``."""
+    """What the run was about to do. If `gives_up` is not empty, the plan needs ``--yes``.
+
+    `token` is the value for ``--confirm``, which confirms this plan and no other.
+    """
 
     title: str
     steps: tuple[StepData, ...]
     gives_up: tuple[str, ...]
     notes: tuple[str, ...]
+    token: str = ""
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        return {
+            "token": self.token,
+            "title": self.title,
+            "steps": [step.text for step in self.steps],
+            "replaces": self.gives_up,
+            "notes": self.notes,
+        }
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,6 +45,10 @@ class Summary:
 def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
     """Summarize an answer. `clean` removes secrets from a text."""
     error = made.errors[0] if made.errors else None
+    facts = made.data.summarize() if isinstance(made.data, Result) else {}
+    if "token" in facts:
+        # whoever confirms a plan must see them
+        facts["warnings"] = [one.message for one in made.warnings]
     return Summary(
         made.command,
         made.run_id,
@@ -53,7 +57,7 @@ def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
         made.timestamp + timedelta(milliseconds=made.duration_ms),
         error.code if error else "",
         clean(error.message) if error else "",
-        _each_text(made.data.summarize() if isinstance(made.data, Result) else {}, clean),
+        _each_text(facts, clean),
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.catalog import Catalog
@@ -12,6 +12,7 @@ from hasteward.cli.flags import joined_flags
 from hasteward.cli.inputs import Inputs
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
+from hasteward.ports.request import Confirmation
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -24,13 +25,21 @@ class Description:
     """A request for any command. It can be carried out here, or by its command line in another process.
 
     `values` are by the names of the settings; others have their defaults, whatever the environment says. An
-    engine's option for other commands is left out. `time_zone` and `options` are those of `Inputs`.
+    engine's option for other commands is left out. `time_zone`, `options` and `arguments` are those of
+    `Inputs`.
     """
 
     command: str
     values: Mapping[str, Value]
     time_zone: str = ""
     options: Mapping[str, Mapping[str, Value]] | None = None
+    arguments: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+
+    @property
+    def confirmation(self) -> Confirmation:
+        """What `values` confirm."""
+        dry_run, agreed, token = map(self.values.get, ("dry_run", "yes", "confirm"))
+        return Confirmation(bool(dry_run), bool(agreed), token=str(token or ""))
 
     @property
     def about(self) -> tuple[str, ...]:
@@ -42,12 +51,15 @@ class Description:
         settings = self._settings(Catalog(lambda: plugins))
         given = (settings.resolved(name) for name in self.values if name in settings)
         shown = (one for one in given if one.origin is Origin.FLAG and not one.setting.secret)
-        return ("hasteward", *self.command.split(), *(word for one in shown for word in joined_flags(one)))
+        words = (*self.command.split(), *(word for one in self.arguments.values() for word in one))
+        return ("hasteward", *words, *(word for one in shown for word in joined_flags(one)))
 
     def work(self, run: Execution) -> Work:
         """Let the command make its request."""
         catalog = Catalog(lambda: run.plugins)
-        inputs = Inputs(self._settings(catalog), run, time_zone=self.time_zone, options=self.options)
+        inputs = Inputs(
+            self._settings(catalog), run, self.arguments, time_zone=self.time_zone, options=self.options
+        )
         return catalog[self.command].work(inputs)
 
     def perform(self, run: Execution) -> Any:

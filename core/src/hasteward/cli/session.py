@@ -55,6 +55,7 @@ class Session(Inputs):
             dry_run="dry_run" in settings and settings.flag("dry_run"),
             agreed="yes" in settings and settings.flag("yes"),
             ask=self._ask,
+            token=settings.text("confirm") if "confirm" in settings else "",
         )
         execution = Execution(
             command,

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import hashlib
+import json
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 
@@ -26,10 +28,23 @@ class Step:
 class Plan:
     """The steps of a run. `gives_up` describes what will no longer be live afterwards.
 
-    If it is not empty, the run needs ``--yes``.
+    If it is not empty, the run needs ``--yes``. Each text names its subject first; what changes by itself,
+    such as a size, follows in parentheses. `about` identifies the work if the title does not.
     """
 
     title: str
     steps: tuple[Step, ...]
     gives_up: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    about: tuple[str, ...] = field(default=(), compare=False)
+
+    @property
+    def replaced(self) -> tuple[str, ...]:
+        """The subjects of `gives_up`."""
+        return tuple(text.partition(" (")[0] for text in self.gives_up)
+
+    @property
+    def token(self) -> str:
+        """A digest of the work and of what it replaces, by which a later run can confirm this plan."""
+        text = json.dumps([self.about or [self.title], sorted(self.replaced)])
+        return hashlib.sha256(text.encode()).hexdigest()[:16]

@@ -189,4 +189,5 @@ def words(
         steps=(*steps, *after),
         gives_up=(*(t.target.gives_up for t in repair.treatments if t.target.gives_up), *repair.gives_up),
         notes=(*reasons, *repair.waits, *repair.notes),
+        about=(title, *(f"{t.target.member}: {t.target.remediation}" for t in repair.treatments)),
     )

@@ -6,6 +6,7 @@ Without Kubernetes, a lock on this machine takes its place.
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
 from dataclasses import replace
 
 from hasteward.domain.cluster import ClusterRef
@@ -48,8 +49,19 @@ class _LeaseOnApproval:
 
 
 def leased_on_approval(
-    context: EngineContext, cluster: ClusterRef, stack: contextlib.ExitStack
+    context: EngineContext,
+    cluster: ClusterRef,
+    stack: contextlib.ExitStack,
+    *,
+    also: Callable[[], None] = lambda: None,
 ) -> EngineContext:
-    """`context` with an `approve` that also takes the cluster's Lease; `stack` releases it."""
+    """`context` with an `approve` that also takes the cluster's Lease; `stack` releases it. `also` is called
+    after each check of the Lease, which is right before each destructive act.
+    """
     gate = _LeaseOnApproval(context, cluster, stack)
-    return replace(context, approve=gate.approve, check_lease=gate.check)
+
+    def check() -> None:
+        gate.check()
+        also()
+
+    return replace(context, approve=gate.approve, check_lease=check)

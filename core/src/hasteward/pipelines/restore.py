@@ -10,7 +10,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import StepDone
-from hasteward.domain.identity import Identity
+from hasteward.domain.identity import Identity, describe
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan
 from hasteward.domain.selection import WHOLE, Selection
@@ -82,7 +82,7 @@ def restore(
     with contextlib.ExitStack() as stack:
         source = _open_source(engine, context, repository, entry, request, stack=stack)
         context = _approve_after_proof(context, cluster, source, entry, request, identity=identity)
-        context = leased_on_approval(context, cluster, stack)
+        context = leased_on_approval(context, cluster, stack, also=context.check_lease)
         outcome = spec.restore(context=context, cluster=cluster, source=source, options=request.options)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(entry.snapshot.id, outcome, seconds, dry_run=outcome.planned_only)
@@ -163,7 +163,10 @@ def _approve_after_proof(
         notes = [*plan.notes, *elsewhere.notes(entry.snapshot, cluster, request.options)]
         if entry.forecast is not None and not request.options.table:
             notes.append(f"expected duration: {duration(entry.forecast)}, as measured by hasteward verify")
-        return context.approve(replace(plan, notes=tuple(notes)))
+        # the identifiers tell the cluster from a successor of the same name
+        identifiers = describe(identity.identifiers) if identity else ""
+        about = (str(cluster), identifiers, entry.snapshot.id, repr(request.options))
+        return context.approve(replace(plan, notes=tuple(notes), about=about))
 
     return replace(context, approve=approve)
 

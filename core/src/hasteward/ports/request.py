@@ -118,8 +118,11 @@ class Confirmation:
 
     `agreed` confirms every plan. Otherwise, `ask` is called for a plan that replaces something; it returns
     None if there is no user to ask. In a `dry_run`, the plan is only shown.
+
+    `token` confirms the plan that has this token, and refuses every other one, also with `agreed`.
     """
 
     dry_run: bool = False
     agreed: bool = False
     ask: Callable[[], bool | None] = lambda: None
+    token: str = ""

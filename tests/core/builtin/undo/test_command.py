@@ -64,7 +64,7 @@ def test_it_must_be_confirmed_and_a_dry_run_shows_the_plan(cli: Any, restored: s
     refused = cli("undo", *CLUSTER, "--output", "json")
     assert (refused.code, refused.envelope["errors"][0]["code"]) == (21, "gate.yes")
     dry = cli("undo", *CLUSTER, "--dry-run")
-    assert (dry.code, "Plan: undo the restore of toy/db/box" in dry.out) == (0, True)
+    assert (dry.code, "Plan: undo the restore of run " in dry.out) == (0, True)
 
 
 def test_the_command_that_confirms_it_is_about_the_same_run(cli: Any, restored: str) -> None:

@@ -33,7 +33,6 @@ from hasteward.domain.events import Event
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
-from hasteward.ports.request import Confirmation
 
 
 class _Secrets(Recorder):
@@ -146,8 +145,7 @@ class InsideRunner:
     def _run(self, task: Task, work: Description) -> None:
         begun = self._clock.now()
         secrets = _Secrets(str(task.kind), "", now=self._clock.now)
-        confirmation = Confirmation(agreed=bool(work.values.get("yes")))
-        finished = run(work, world=self._world, confirmation=confirmation, reporter=secrets)
+        finished = run(work, world=self._world, confirmation=work.confirmation, reporter=secrets)
         summary = summary_of(finished.answer(), secrets.clean)
         summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
         self._save(task, summary)

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from hasteward.app.document import stamp
+from hasteward.builtin.policies.kinds import status_of
 from hasteward.builtin.policies.promise import STATUS, Breach
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes, Resource
 
@@ -52,9 +53,8 @@ def write(api: Kubernetes, resource: Resource, body: Json, status: Json) -> None
     """Write these fields of the status if they have changed. Raises the Api* errors."""
     if status.items() <= (body.get("status") or {}).items():
         return
-    subresource = Resource(resource.group, resource.version, f"{resource.plural}/status")
     try:
-        api.patch(subresource, "", str(body["metadata"]["name"]), {"status": status})
+        api.patch(status_of(resource), "", str(body["metadata"]["name"]), {"status": status})
     except ApiNotFound:
         # the object was deleted, or an old definition without a status is installed
         return

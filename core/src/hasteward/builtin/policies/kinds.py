@@ -8,8 +8,15 @@ GROUP = "clinic.hasteward.prplanit.com"
 VERSION = "v1alpha1"
 POLICIES = Resource(GROUP, VERSION, "backuppolicies")
 REPOSITORIES = Resource(GROUP, VERSION, "backuprepositories")
+BACKUPS = Resource(GROUP, VERSION, "databasebackups")
+RESTORES = Resource(GROUP, VERSION, "databaserestores")
 
 _PREFIX = "kubernetes:"
+
+
+def status_of(resource: Resource) -> Resource:
+    """The subresource through which the status is written."""
+    return Resource(resource.group, resource.version, f"{resource.plural}/status")
 
 
 def location_of(name: str) -> str:

@@ -42,6 +42,7 @@ SETTINGS = (
     *(f"retention-keep-{count}" for count in _COUNTS),
     "heal-timeout",
     "delete-timeout",
+    "restore-to",
 )
 #: used if a schedule is invalid
 _FALLBACKS = {"backup": "H H * * *", "triage": "H/15 * * * *"}

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.triage.command import DEEP, depth_of
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.shared import CLUSTER, REPOSITORY, YES
+from hasteward.cli.shared import CLUSTER, CONFIRM, REPOSITORY, YES
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -68,7 +68,7 @@ COMMAND = Command(
     "Reads every member first, as `triage --deep` does, then repairs the unhealthy ones, one after the other."
     " Data that only one member has is saved and proven before it is overwritten. If a run dies, the next one"
     " finishes or undoes its repair; `hasteward undo` only undoes it.",
-    settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, YES, *CLUSTER, *REPOSITORY),
+    settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, YES, CONFIRM, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",

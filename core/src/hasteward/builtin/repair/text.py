@@ -22,7 +22,7 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
     if data.settled:
         yield f"The unfinished repair of run {data.settled} was finished or undone first."
     if data.dry_run:
-        yield from dry_run(data.plan, paint)
+        yield from dry_run(data.plan, paint, token=True)
         return
     repaired = {one.member for one in data.after.members if one.health in _REPAIRED} if data.after else set()
     for one in data.treated:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.backup.command import METHOD, require_dump
 from hasteward.cli.command import WORK_CODES, Command, Work
-from hasteward.cli.shared import CLUSTER, DATABASE, INSTANCE, PART, REPOSITORY, SNAPSHOT, TABLE, YES
+from hasteward.cli.shared import CLUSTER, CONFIRM, DATABASE, INSTANCE, PART, REPOSITORY, SNAPSHOT, TABLE, YES
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
@@ -42,6 +42,14 @@ AS_SUPERUSER = Setting(
     default=False,
     in_file=False,
 )
+OBJECT = Setting(
+    "object",
+    Kind.TEXT,
+    "The DatabaseRestore that this run carries out, at most once. The operator sets it.",
+    metavar="NAME/UID",
+    form="[a-z0-9.-]+/[0-9a-f-]+",
+    in_file=False,
+)
 #: settings that a command to repeat this restore needs, in addition to those that lead to the cluster
 _REPEATED = (*REPOSITORY, INSTANCE, FROM_CLUSTER, TABLE, AS, KEEP_OLD, AS_SUPERUSER)
 
@@ -71,7 +79,13 @@ def _work(inputs: Inputs) -> Work:
     # the selection in this cluster's table says nothing about the backups of another
     selection = WHOLE if source else inputs.selection()
     request = RestoreRequest(
-        cluster, inputs.repository(), settings.text("snapshot"), options, again, selection
+        cluster,
+        inputs.repository(),
+        settings.text("snapshot"),
+        options,
+        again,
+        selection,
+        settings.text(OBJECT.name),
     )
     return Work(request, partial(restore, looks=inputs.has_triage(cluster)))
 
@@ -90,6 +104,8 @@ COMMAND = Command(
         AS_SUPERUSER,
         METHOD,
         YES,
+        CONFIRM,
+        OBJECT,
         *CLUSTER,
         *REPOSITORY,
     ),

@@ -11,6 +11,7 @@ from hasteward.adapters.restic.known import default_state_file
 from hasteward.app import rights
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
+from hasteward.builtin.restore.owned import owned_by
 from hasteward.domain.capability import Capability
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.pipelines import restore as operation
@@ -48,6 +49,8 @@ class RestoreData(Result):
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
+        if self.dry_run and self.plan:
+            return {"snapshot": self.snapshot, **self.plan.summarize()}
         return {
             "snapshot": self.snapshot,
             "restored": self.restored,
@@ -61,7 +64,7 @@ class RestoreData(Result):
 class RestoreRequest:
     """Restore `snapshot`: an id, or ``latest``. `flags` are the command-line flags that repeat this restore,
     for suggested commands; by default those of the cluster. `selection` is what the cluster's backups are
-    known to hold.
+    known to hold. `owner` is the DatabaseRestore that asks for it, as ``NAME/UID``.
     """
 
     command: ClassVar[str] = "restore"
@@ -71,6 +74,7 @@ class RestoreRequest:
     options: RestoreOptions = field(default_factory=RestoreOptions)
     flags: tuple[str, ...] | None = None
     selection: Selection = WHOLE
+    owner: str = ""
 
     def perform(self, run: Execution) -> RestoreData:
         """Load the new data next to the live data, check it, and make it live in a single step."""
@@ -83,12 +87,13 @@ class RestoreRequest:
         request = operation.RestoreRequest(
             snapshot=self.snapshot,
             options=self.options,
-            agreed=run.confirmation.agreed and not run.dry_run,
+            agreed=(run.confirmation.agreed or bool(run.confirmation.token)) and not run.dry_run,
             command=self.cluster.command("restore", flags=self.flags),
             lineage=_lineage(),
             selection=self.selection,
         )
-        result = operation.restore(engine, run.context(self.cluster), cluster, repository, request)
+        with owned_by(self.owner, run, self.cluster) as context:
+            result = operation.restore(engine, context, cluster, repository, request)
         copied = self.options.rename and self.options.keep_old and not result.dry_run
         undoes = (result.outcome.kept or copied) and engine.supports("put_back")
         return RestoreData(

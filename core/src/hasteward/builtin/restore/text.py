@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
     """What is live now. `looks` is False if the engine does not support triage."""
     if data.dry_run:
-        yield from dry_run(data.plan, paint)
+        yield from dry_run(data.plan, paint, token=True)
         return
     yield f"{paint.good('Restored')} from snapshot {data.snapshot[:8]} in {seconds(data.seconds)}"
     yield from (f"  live now: {text}" for text in data.restored)

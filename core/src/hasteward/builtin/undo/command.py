@@ -5,8 +5,9 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from hasteward.builtin.restore.command import OBJECT
 from hasteward.cli.command import Argument, Command, Work
-from hasteward.cli.shared import CLUSTER, YES
+from hasteward.cli.shared import CLUSTER, CONFIRM, YES
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -18,7 +19,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.undo.text import undo
 
     cluster = inputs.cluster()
-    request = UndoRequest(cluster, inputs.word("run"))
+    request = UndoRequest(cluster, inputs.word("run"), inputs.settings.text(OBJECT.name))
     return Work(request, partial(undo, looks=inputs.has_triage(cluster)))
 
 
@@ -28,7 +29,7 @@ COMMAND = Command(
     " After a step that cannot be undone, it refuses and names the command that finishes the repair. If no"
     " repair is unfinished, it undoes the last restore: the replaced data becomes live again, and the"
     " restored data is kept in its place. RUN is the id of an earlier run.",
-    settings=(YES, *CLUSTER),
+    settings=(YES, CONFIRM, OBJECT, *CLUSTER),
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the unfinished repair is that of another run",
         ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
+from hasteward.builtin.restore.owned import owned_by
 from hasteward.pipelines.repair.undo import capabilities, needed, undo
 from hasteward.ports.request import ClusterRequest
 
@@ -29,14 +30,23 @@ class UndoData(Result):
     plan: PlanData | None
     untriaged: bool = False
 
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        if self.dry_run and self.plan:
+            return self.plan.summarize()
+        return {"restored": self.undone, "kept": self.kept}
+
 
 @dataclass(frozen=True, slots=True)
 class UndoRequest:
-    """Undo an unfinished repair, or the last restore. `run_id` selects an earlier run."""
+    """Undo an unfinished repair, or the last restore. `run_id` selects an earlier run. `owner` is the
+    DatabaseRestore that asks for it, as ``NAME/UID``.
+    """
 
     command: ClassVar[str] = "undo"
     cluster: ClusterRequest
     run_id: str = ""
+    owner: str = ""
 
     def perform(self, run: Execution) -> UndoData:
         """Undo it. Raises Refused after a step that cannot be undone."""
@@ -45,7 +55,8 @@ class UndoRequest:
         if len(capabilities(engine)) > 1 and context.via is None:
             rights.connect(context.kubernetes, cluster.namespace)
         rights.require(run, self.cluster, engine, *needed(engine, context, cluster))
-        result = undo(engine, context, cluster, self.run_id)
+        with owned_by(self.owner, run, self.cluster) as owned:
+            result = undo(engine, owned, cluster, self.run_id)
         if (unseen := result.unseen) is not None:
             # the check for a restore failed, so "nothing to undo" could be false
             unseen.message = f"cannot tell whether there is a restore to undo: {unseen.message}"

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 def undo(data: UndoData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
     """What was undone. `looks` is False if the engine does not support triage."""
     if data.dry_run:
-        yield from dry_run(data.plan, paint)
+        yield from dry_run(data.plan, paint, token=True)
     elif not data.run:
         yield "There is nothing to undo: no repair is unfinished, and no restore has kept what it replaced."
     else:

@@ -23,12 +23,13 @@ def plan(data: PlanData, paint: Paint) -> list[str]:
     return lines
 
 
-def dry_run(data: PlanData | None, paint: Paint) -> Iterable[str]:
-    """The plan of a dry run."""
+def dry_run(data: PlanData | None, paint: Paint, *, token: bool = False) -> Iterable[str]:
+    """The plan of a dry run. `token` is for a command that has ``--confirm``."""
     if data is not None:
         yield from plan(data, paint)
         if data.gives_up:
-            yield "The real run needs --yes."
+            exact = f", or --confirm {data.token} for this plan only" if token else ""
+            yield f"The real run needs --yes{exact}."
     yield "Dry run: nothing was changed."
 
 

@@ -91,6 +91,14 @@ YES = Setting(
     default=False,
     in_file=False,
 )
+CONFIRM = Setting(
+    "confirm",
+    Kind.TEXT,
+    "Confirm the plan that had this token in a dry run. If the plan has changed since, do nothing.",
+    metavar="TOKEN",
+    form="[0-9a-f]{16}",
+    in_file=False,
+)
 DRY_RUN = Setting(
     "dry_run",
     Kind.BOOLEAN,

@@ -69,7 +69,9 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
 
     try:
         with contextlib.ExitStack() as stack:
-            leased = leased_on_approval(replace(context, approve=approve), cluster, stack)
+            leased = leased_on_approval(
+                replace(context, approve=approve), cluster, stack, also=context.check_lease
+            )
             back = engine.hooks.put_back(context=leased, cluster=cluster, run=run)
     except Refused as error:
         if run or asked or Capability.HEAL not in wanted or error.code.startswith("undo."):

@@ -246,7 +246,7 @@ class ToyEngine(EngineSpec):
         if chosen not in kept:
             return PutBack()
         steps = (Step("swap it back", Reversal.REVERSIBLE),)
-        if not context.approve(Plan(f"undo the restore of {cluster}", steps, self.gives_up)):
+        if not context.approve(Plan(f"undo the restore of run {chosen} in {cluster}", steps, self.gives_up)):
             return PutBack(chosen, planned_only=True)
         self._meet_trouble()
         context.check_lease()

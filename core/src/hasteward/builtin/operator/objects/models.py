@@ -1,0 +1,150 @@
+"""The fields of DatabaseBackup and DatabaseRestore, from which ``tools/crds`` generates their definitions.
+
+Tenants write them, and the run has the rights of the operator's Jobs. So the fields are a list of what is
+allowed: none is a path, a URL, a command or a Secret, and none overrides a safety check.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from enum import StrEnum
+from typing import Annotated, Any, Self
+
+from pydantic import ConfigDict, Field, model_validator
+from pydantic.alias_generators import to_camel
+
+from hasteward.builtin.policies.models import Conditions, Name, Part
+from hasteward.builtin.restore.command import AS, FROM_CLUSTER
+from hasteward.cli.shared import SNAPSHOT, TABLE
+from hasteward.config.setting import Setting
+from hasteward.domain.option import Value
+
+_LABEL = "[a-z0-9]([a-z0-9.-]*[a-z0-9])?"
+#: the name of a database or a table: no control characters
+_TEXT = r"[^\x00-\x1f\x7f]"
+_MAX_TEXT = 255
+
+
+def _setting(setting: Setting, form: str, more: str = "") -> Any:
+    """A field that stands for a setting of the command, and is described by it."""
+    description = f"{setting.help} {more}".strip()
+    default, pattern = setting.default or "", f"^({form})?$"
+    return Field(
+        default, alias=to_camel(setting.name), description=description, pattern=pattern, max_length=600
+    )
+
+
+class Phase(StrEnum):
+    """How far an object has come."""
+
+    PENDING = "Pending"
+    PLANNING = "Planning"
+    AWAITING = "AwaitingConfirmation"
+    RUNNING = "Running"
+    SUCCEEDED = "Succeeded"
+    FAILED = "Failed"
+
+
+class Spec(Part):
+    """What both kinds have. An unknown field is an error, because ignoring it could replace too much."""
+
+    model_config = ConfigDict(extra="forbid", populate_by_name=False)
+
+    cluster: Name = Field(description="The name of a cluster in this namespace.")
+    engine: Name | None = Field(None, description="Its engine, if several clusters have this name.")
+
+
+class DatabaseBackupSpec(Spec):
+    """Back up what the cluster's BackupPolicy selects."""
+
+    repository: Name | None = Field(
+        None, description="One of the policy's repositories; by default the first."
+    )
+
+
+class DatabaseRestoreSpec(Spec):
+    """Restore a backup into the cluster, or undo a restore. What is replaced is kept."""
+
+    repository: Name | None = Field(
+        None,
+        description="One of repositories and copyTo in the policy of the source or of the cluster; by default"
+        " the first.",
+    )
+    snapshot: str = _setting(SNAPSHOT, "[0-9a-f]{4,64}|latest|latest-verified")
+    from_cluster: str = _setting(
+        FROM_CLUSTER,
+        f"({_LABEL}/){{1,2}}{_LABEL}",
+        "One of another namespace must name this one in its annotation restore-to.",
+    )
+    databases: tuple[Annotated[str, Field(pattern=f"^{_TEXT}+$", max_length=_MAX_TEXT)], ...] = Field(
+        (), max_length=100, description="Only these databases; by default all of the backup."
+    )
+    table: str = _setting(TABLE, f"{_TEXT}+")
+    rename: str = _setting(AS, f"{_TEXT}+")
+    undo: str = Field(
+        "",
+        pattern="^([0-9a-f]{16}|latest)?$",
+        description="Undo a restore instead: the one with this status.run, or the latest.",
+    )
+    confirm: str = Field(
+        "",
+        max_length=100,
+        description="The value of status.token. A plan that replaces live data waits for it, and so does an"
+        " undo. With any other text here, every plan waits.",
+    )
+
+    @model_validator(mode="after")
+    def _undo_stands_alone(self) -> Self:
+        chosen = (self.repository, self.from_cluster, self.databases, self.table, self.rename)
+        if self.undo and (any(chosen) or self.snapshot not in {"", SNAPSHOT.default}):
+            raise ValueError("undo excludes repository, snapshot, fromCluster, databases, table and as")
+        return self
+
+    def values(self) -> dict[str, Value]:
+        """The values for the settings of the command, by their names."""
+        if self.undo:
+            return {"undo": self.undo}
+        texts = {SNAPSHOT: self.snapshot, FROM_CLUSTER: self.from_cluster, TABLE: self.table, AS: self.rename}
+        return {"database": self.databases} | {one.name: text for one, text in texts.items() if text}
+
+
+class Status(Part):
+    """What both kinds report."""
+
+    phase: Phase | None = None
+    message: str | None = Field(None, description="What it waits for, has done, or why it has failed.")
+    snapshot: str | None = Field(None, description="The id of the snapshot.")
+    repository: str | None = Field(None, description="The BackupRepository.")
+    job: str | None = Field(None, description="The name of the last Job, in the operator's namespace.")
+    start_time: datetime | None = Field(None, description="When the run was started.")
+    completion_time: datetime | None = Field(None, description="When it has succeeded or failed.")
+    conditions: Conditions = ()
+    observed_generation: int | None = Field(None, description="The generation that the status refers to.")
+
+
+class DatabaseBackupStatus(Status):
+    """The status that the operator writes. The conditions are Complete and Failed."""
+
+    size: int | None = Field(None, description="The size of the backup in bytes.")
+
+
+class PlanStatus(Part):
+    """What the run will do, as a dry run has found. An ellipsis marks where it was shortened."""
+
+    title: str | None = None
+    steps: tuple[str, ...] = ()
+    replaces: tuple[str, ...] = Field((), description="The live data that goes out of service.")
+    notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+class DatabaseRestoreStatus(Status):
+    """The status that the operator writes. The conditions are Planned, Complete and Failed."""
+
+    plan: PlanStatus | None = None
+    token: str | None = Field(
+        None, description="A digest of this object's UID, the target, the snapshot and what is replaced."
+    )
+    run: str | None = Field(None, description="The id of the run, written before it changes any live data.")
+    restored: tuple[str, ...] = Field((), description="What is live now.")
+    kept: tuple[str, ...] = Field((), description="Where the replaced data is.")
