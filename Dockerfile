@@ -13,7 +13,7 @@ RUN /src/tools/image-app /image "$(python3 -c 'import sys; print("%d.%d" % sys.v
 
 FROM debian:trixie-slim
 # Without useradd, which would give the group another number than the user.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3 tzdata \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates openssh-client python3 rclone tzdata \
  && rm -rf /var/lib/apt/lists/* /var/cache/* /var/log/* \
  && echo 'hasteward:x:65532:65532::/tmp:/bin/sh' >>/etc/passwd \
  && echo 'hasteward:x:65532:' >>/etc/group

@@ -3,6 +3,8 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   name: backuppolicies.clinic.hasteward.prplanit.com
+  labels:
+    app.kubernetes.io/version: 0.2.0
 spec:
   group: clinic.hasteward.prplanit.com
   scope: Cluster

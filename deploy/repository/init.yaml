@@ -1,4 +1,4 @@
-# Creates the repository. If it exists, this Job fails and changes nothing.
+# Creates the repository, unless it exists. The chart expects the repository's volume and mount to come first.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -24,7 +24,7 @@ spec:
         - name: hasteward
           image: hasteward
           command: [hasteward]
-          args: [init, "--backups-path=kubernetes:local-backups"]
+          args: [init, --if-missing, "--backups-path=kubernetes:local-backups"]
           env:
             - {name: HASTEWARD_SUMMARY, value: /dev/termination-log}
             - {name: HOME, value: /tmp}

@@ -23,7 +23,7 @@ BLOCK = re.compile(r"^```(console|sh)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 INLINE = re.compile(r"`(hasteward -?[a-z][^`]*)`")
 #: Third-party programs, whose arguments cannot be checked here.
 NOT_OURS = {
-    ".", "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "grep", "gzip", "head",
+    ".", "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "grep", "gzip", "head", "helm",
     "journalctl", "jq", "kubectl", "kustomize", "latest", "ln", "logger", "mail", "make", "mariadb", "mkdir",
     "mv", "pass", "pip", "psql", "pytest", "python3", "read", "restic", "rm", "sed", "set", "systemctl",
     "tail", "tar", "tools/image", "umask", "vacuumdb", "zcat",

@@ -86,7 +86,7 @@ def pods(value: Any) -> Iterator[dict[str, Any]]:
 
 
 def shipped() -> Iterator[tuple[str, dict[str, Any]]]:
-    for path in sorted(DEPLOY.rglob("*.yaml")):
+    for path in sorted(set(DEPLOY.rglob("*.yaml")) - set(DEPLOY.glob("chart/*/*.yaml"))):
         for body in yaml.safe_load_all(path.read_text()):
             yield from ((str(path.relative_to(DEPLOY)), pod) for pod in pods(body))
     body = job_body(JobSettings("a", "b"), Kind.BACKUP, ["hasteward"], {"/srv": "claim"}, {})

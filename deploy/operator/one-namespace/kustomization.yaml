@@ -15,3 +15,10 @@ patches:
         value:
           name: HASTEWARD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+# These bindings are cluster-scoped. With the namespace in their names, another installation does not replace them.
+replacements:
+  - source: {kind: Deployment, name: hasteward-operator, fieldPath: metadata.namespace}
+    targets:
+      - select: {kind: ClusterRoleBinding}
+        fieldPaths: [metadata.name]
+        options: {delimiter: -in-, index: 1}

@@ -181,6 +181,25 @@ def test_with_force_a_repository_that_was_removed_can_be_created_again(
     assert [hasteward("init", "--force"), hasteward("get", "backups")] == [0, 0]
 
 
+def test_if_missing_creates_a_repository_once_and_not_in_the_place_of_a_lost_one(
+    cli: Any, store: tuple[str, ...]
+) -> None:
+    there, known = FakeRepository(exists=False), known_repositories()
+
+    def init(*words: str) -> int:
+        found = PinnedRepository(there, store[1], known.check, known.require_new)
+        return main(["init", *words, *store], replace(cli.world, repository=lambda *_: found))
+
+    assert [init("--if-missing"), init("--if-missing"), init("--if-missing", "--dry-run"), init()] == [
+        0,
+        0,
+        0,
+        3,
+    ]
+    there.exists = False
+    assert (init("--if-missing"), there.exists) == (21, False)
+
+
 def test_a_repository_is_opened_once_per_run() -> None:
     calls: list[str] = []
     remembered = PinnedRepository(FakeRepository(on_call=calls.append), "/place", lambda *_: None)

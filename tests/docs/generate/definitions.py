@@ -14,6 +14,7 @@ from typing import Any
 import yaml
 from pydantic import BaseModel
 
+from hasteward import __version__
 from hasteward.builtin.operator.objects.models import (
     DatabaseBackupSpec,
     DatabaseBackupStatus,
@@ -95,7 +96,11 @@ class Definition:
         return {
             "apiVersion": "apiextensions.k8s.io/v1",
             "kind": "CustomResourceDefinition",
-            "metadata": {"name": f"{self.plural}.{GROUP}"},
+            # by this label, the chart knows whether the definition has to be upgraded first
+            "metadata": {
+                "name": f"{self.plural}.{GROUP}",
+                "labels": {"app.kubernetes.io/version": __version__},
+            },
             "spec": {
                 "group": GROUP,
                 "scope": self.scope,

@@ -20,6 +20,13 @@ FROM = Setting(
     metavar="REPOSITORY",
     in_file=False,
 )
+IF_MISSING = Setting(
+    "if_missing",
+    Kind.BOOLEAN,
+    "Succeed if there is a repository already, and the password opens it.",
+    default=False,
+    in_file=False,
+)
 
 
 def _work(inputs: Inputs) -> Work:
@@ -29,14 +36,15 @@ def _work(inputs: Inputs) -> Work:
 
     name = inputs.settings.text("from")
     like = named_repository(inputs, name) if name else None
-    return Work(InitRequest(inputs.repository(), inputs.settings.flag("force"), like), init)
+    flag = inputs.settings.flag
+    return Work(InitRequest(inputs.repository(), flag("force"), like, flag("if_missing")), init)
 
 
 COMMAND = Command(
     _work,
     "No other command creates a repository, so there a missing volume or a misspelt path is an error. If"
     " another repository was at this location before, it refuses, because the volume may not be mounted.",
-    settings=(FROM, DRY_RUN, FORCE, NAME, *REPOSITORY),
+    settings=(FROM, IF_MISSING, DRY_RUN, FORCE, NAME, *REPOSITORY),
     exit_codes={
         **{code: text for code, text in STORE_CODES.items() if code is not ExitCode.NO_REPOSITORY},
         ExitCode.INVALID: "a value is invalid, or the repository exists",

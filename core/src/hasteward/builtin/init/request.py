@@ -42,13 +42,15 @@ class InitData(Result):
 @dataclass(frozen=True, slots=True)
 class InitRequest:
     """Create a repository. `force` forgets the id of the one that was at this location before. With the
-    chunker parameters of `like`, copies between the two repositories share data.
+    chunker parameters of `like`, copies between the two repositories share data. With `if_missing`, one that
+    is there already is accepted, unless another was there before.
     """
 
     command: ClassVar[str] = "init"
     repository: RepositoryRequest
     force: bool = False
     like: RepositoryRequest | None = None
+    if_missing: bool = False
 
     def perform(self, run: Execution) -> InitData:
         """Create it. No other request does."""
@@ -66,6 +68,9 @@ class InitRequest:
             return InitData("", location, dry_run=True, plan=plan_data(plan), accepted=accepted)
         if self.force:
             run.world.forget(location)
+        if self.if_missing and self._would_accept(repository):
+            info = repository.open()
+            return InitData(info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT), accepted=True)
         try:
             info = repository.init(like)
         except InvalidInput as error:
@@ -97,7 +102,7 @@ class InitRequest:
             ) from error
 
     def _would_accept(self, repository: Repository) -> bool:
-        """Whether one is there already. Without `force`, that is an error."""
+        """Whether one is there already. Without `force` or `if_missing`, that is an error."""
         try:
             found = repository.open()
         except RepositoryMissing:
@@ -106,7 +111,7 @@ class InitRequest:
             if refusal.code == "repository.changed" and self.force:
                 return True
             raise
-        if self.force:
+        if self.force or self.if_missing:
             return True
         raise InvalidInput(
             f"there is already a repository at {found.location}",

@@ -1,0 +1,8 @@
+# `crds` and `manifests` are links to the files that kustomize reads. The templates only apply the values to them.
+apiVersion: v2
+name: hasteward
+description: An operator that triages, repairs, backs up and restores database clusters
+type: application
+version: 0.2.0
+kubeVersion: ">=1.30.0-0"
+keywords: [database, backup, restore, restic]

@@ -1,0 +1,78 @@
+image:
+  repository: hasteward
+  # By default, the version of the chart.
+  tag: ""
+  # By default, as Kubernetes chooses it.
+  pullPolicy: ""
+# Names of Secrets, as in a pod: [{name: registry}].
+imagePullSecrets: []
+
+# cluster: the databases of all namespaces.
+# namespace: only those of the release's namespace, with rights only there. Several such releases can be installed side by
+# side, because the names of their cluster-scoped objects end in -in-NAMESPACE.
+scope: cluster
+
+# Leave the user and group of the pods to OpenShift.
+openShift: false
+
+# For the operator and its Jobs.
+nodeSelector: {}
+tolerations: []
+
+# For the pods of the Jobs, and for their account hasteward-run: a cloud's workload identity needs these.
+jobLabels: {}
+jobAnnotations: {}
+jobAccountAnnotations: {}
+
+# For the operator alone.
+replicas: 2
+# More options of `hasteward serve`, such as --job-memory=2Gi.
+args: []
+env: []
+# Merged into the default: 50m of CPU, and 128Mi of memory with a limit of 512Mi. Also for the repository's Job.
+resources: {}
+affinity: {}
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+
+# A BackupRepository, and a Job that creates the repository unless it exists.
+repository:
+  enabled: true
+  # By default, local-backups, or remote-backups with a URL.
+  name: ""
+  # A URL for restic, such as s3:https://HOST/BUCKET. Without one, the repository is on a claim.
+  url: ""
+  # A Secret in the release's namespace with the variables for that URL, such as AWS_ACCESS_KEY_ID.
+  envSecret: ""
+  # A Secret in the release's namespace with the key `password`. Without one, `helm install` creates restic-password.
+  passwordSecret: ""
+  claim:
+    size: 50Gi
+    # By default, the cluster's default class.
+    storageClass: ""
+    # With ReadWriteMany, Jobs on different nodes need not wait for each other.
+    accessMode: ReadWriteOnce
+  # More fields of the BackupRepository: `kubectl explain backuprepository.spec`.
+  spec: {}
+
+# A BackupPolicy that stores its backups in that repository. It applies to the databases whose annotation names it.
+policy:
+  enabled: true
+  # By default, `default`.
+  name: ""
+  # `kubectl explain backuppolicy.spec` has all fields.
+  spec:
+    backupSchedule: H 2 * * *
+    triageSchedule: H/15 * * * *
+    verifySchedule: H 4 * * 0
+    checkSchedule: H 6 * * 6
+
+monitoring:
+  # For the Prometheus Operator: a ServiceMonitor with its Service, and a PrometheusRule.
+  serviceMonitor: false
+  rules: false
+  # Labels by which your Prometheus selects these two, such as {release: kube-prometheus-stack}.
+  labels: {}
+  # A ConfigMap for Grafana's sidecar.
+  dashboard: false
