@@ -31,12 +31,13 @@ from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.tasks import Kind
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
 from hasteward.builtin.policies.rules import PREFIX
 from hasteward.builtin.status.request import StatusData, StatusRequest
 from hasteward.domain.errors import ExitCode, HastewardError
@@ -166,11 +167,13 @@ class FastOperator:
         requests, metrics = Requests(load(self.entries)), Metrics(self.clock, leading=lambda: True)
         events = Events(line, self.clock, "one")
         announcer = Announcer(line, requests, events, metrics, RecordingReporter(), at_once=1)
+        runner = JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1"), self.clock)
         controller = Controller(
             clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),
-            runner=JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1"), self.clock),
+            runner=runner,
             triages=TriageSchedule(line, TriagePool(world, 0, changes.wake.set), announcer),
             repositories=Repositories(line, line, metrics),
+            objects=Objects(line, runner, announcer),
             announcer=announcer,
             clock=self.clock,
             changes=changes,
@@ -198,7 +201,7 @@ class FastOperator:
                 controller.step()
             self._start_jobs()
             news, self._seen = self.api.history[self._seen :], len(self.api.history)
-            watched = {one.title: one for one in (JOBS, BOXES, POLICIES, REPOSITORIES)}
+            watched = {one.title: one for one in (JOBS, BOXES, POLICIES, REPOSITORIES, *OBJECTS)}
             keys = frozenset(
                 ObjectKey(watched[one.key[0]], *one.key[1:]) for one in news if one.key[0] in watched
             )

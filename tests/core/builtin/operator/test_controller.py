@@ -20,6 +20,7 @@ from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.tasks import Kind, Outcome, Task
@@ -136,6 +137,7 @@ class Stage:
             runner=self.runs,
             triages=TriageSchedule(self.api, self.pool, announcer),
             repositories=Repositories(self.api, self.api, metrics),
+            objects=Objects(self.api, self.runs, announcer),
             announcer=announcer,
             clock=self.clock,
             changes=self.changes,

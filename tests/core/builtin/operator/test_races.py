@@ -26,6 +26,7 @@ from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
@@ -106,11 +107,13 @@ class Race:
         requests, metrics, changes = Requests(load(entries)), Metrics(self.clock), Changes()
         events = Events(line, self.clock, "one")
         announcer = Announcer(line, requests, events, metrics, RecordingReporter(), at_once=1)
+        runner = JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1"))
         controller = Controller(
             clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),
-            runner=JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1")),
+            runner=runner,
             triages=TriageSchedule(line, TriagePool(world, 0, changes.wake.set), announcer),
             repositories=Repositories(line, line, metrics),
+            objects=Objects(line, runner, announcer),
             announcer=announcer,
             clock=self.clock,
             changes=changes,

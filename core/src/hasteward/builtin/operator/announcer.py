@@ -16,7 +16,7 @@ from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.outbox import Failure, Outbox
-from hasteward.builtin.operator.outcomes import EventText, annotations_of, event_of
+from hasteward.builtin.operator.outcomes import RECENT, EventText, annotations_of, event_of, recent_backups
 from hasteward.builtin.operator.queue import Queue
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.statuses import policy_status, write
@@ -83,6 +83,8 @@ class Announcer:
         self._policies_changed = False
         #: the last triage result of each cluster; its annotation may be older
         self._results: dict[ClusterRef, str] = {}
+        #: the recent backups of each cluster; its annotation may be older
+        self._recent: dict[ClusterRef, str] = {}
         #: why unhealthy clusters are not repaired
         self._not_repaired: dict[ClusterRef, str] = {}
         metrics.stepped()
@@ -119,7 +121,7 @@ class Announcer:
         for cluster in self._known - managed.keys():
             self._metrics.forget(cluster)
             self._outbox.drop(("status", cluster))
-            for known in (self._changes, self._recorded, self._not_repaired, self._results):
+            for known in (self._changes, self._recorded, self._not_repaired, self._results, self._recent):
                 known.pop(cluster, None)
         self._known = frozenset(managed)
         engines = Counter(cluster.engine for cluster, one in managed.items() if one.policy.policy)
@@ -235,7 +237,7 @@ class Announcer:
             if abs(now - told) >= _REPEAT:
                 reason = _BREACHES.get(breach.promise, f"{breach.promise.capitalize()}Overdue")
                 event, told = EventText(reason, breach.text, warning=True), now
-                self._outbox.put((str(key), subject), partial(self._event, subject, about, event))
+                self._outbox.put((str(key), subject), partial(self.event, subject, about, event))
             after[key] = replace(breach, since=min(old.since, breach.since)), told
         if after:
             self._broken[subject] = after
@@ -258,13 +260,19 @@ class Announcer:
         the cluster is no longer managed.
         """
         self._measure(task, outcome, managed)
+        if task.kind in {Kind.RESTORE, Kind.PLAN}:
+            return  # the Events are on the DatabaseRestore
         found, policy = (managed.found, managed.policy) if managed else (None, None)
         event = event_of(task, outcome, self._requests.command(task, found, policy))
-        self._event(task.subject, found.declared_by if found else None, event)
+        self.event(task.subject, found.declared_by if found else None, event)
 
     def succeeded(self, task: Task, outcome: Outcome, managed: ManagedCluster) -> None:
         """Show on the object of a cluster when a task of this kind last succeeded."""
-        if changes := annotations_of(task, outcome, managed.policy):
+        changes, cluster = annotations_of(task, outcome, managed.policy), managed.found.cluster
+        if task.kind is Kind.BACKUP and outcome.facts.get("snapshot"):
+            before = self._recent.get(cluster) or managed.annotations.get(PREFIX + RECENT, "")
+            changes[RECENT] = self._recent[cluster] = recent_backups(before, task, outcome)
+        if changes:
             self._annotate(managed.found, changes)
 
     def _measure(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
@@ -320,9 +328,10 @@ class Announcer:
         self._reporter.emit(Warned("operator.problem", text))
 
     def _publish(self, managed: ManagedCluster, event: EventText) -> None:
-        self._event(managed.found.cluster, managed.found.declared_by, event)
+        self.event(managed.found.cluster, managed.found.declared_by, event)
 
-    def _event(self, subject: Subject, about: ClusterObject | None, event: EventText) -> None:
+    def event(self, subject: Subject, about: ClusterObject | None, event: EventText) -> None:
+        """Log an Event, and write it if the subject has an object."""
         text = f"{subject}: {event.message}"
         self._reporter.emit(Warned(event.reason, text) if event.warning else StepDone(event.reason, text))
         if about:

@@ -59,6 +59,7 @@ class Clusters:
             if engine.supports(Capability.DISCOVER)
         ]
         self._found: dict[str, list[tuple[Engine, FoundCluster]]] = {}
+        self._by_namespace: dict[str, dict[ClusterRef, FoundCluster]] | None = None
         self._specs: dict[str, PolicySpec] = {}
         #: the last result, which is reused for clusters that have not changed
         self._managed: dict[ClusterRef, ManagedCluster] = {}
@@ -96,6 +97,19 @@ class Clusters:
         self._managed = {cluster: self._managed[cluster] for cluster in managed}
         self.problems = tuple(problems)
         return managed
+
+    def of(self, namespace: str) -> Mapping[ClusterRef, FoundCluster]:
+        """All clusters of a namespace, with or without a policy."""
+        if self._by_namespace is None:
+            self._by_namespace = {}
+            rows = (found for rows in self._found.values() for _, found in rows)
+            for found in sorted(rows, key=lambda one: bool(one.problem)):
+                self._by_namespace.setdefault(found.cluster.namespace, {}).setdefault(found.cluster, found)
+        return self._by_namespace.get(namespace, {})
+
+    def policy(self, cluster: ClusterRef) -> ClusterPolicy | None:
+        """The policy of a cluster, if it has one."""
+        return self._managed[cluster].policy if cluster in self._managed else None
 
     def restore(self, tasks: Iterable[Task]) -> None:
         """Set which tasks were started before, to notice a cluster that has lost all its annotations."""
@@ -168,6 +182,7 @@ class Clusters:
         for engine, cluster in found:
             rows[engine.info.name].append((engine, cluster))
         self._found |= rows
+        self._by_namespace = None
         self._unlisted = {
             engine.info.name: f"the clusters of {engine.info.name} cannot be listed: {reading.reason}"
             for engine, reading in unread

@@ -60,6 +60,12 @@ JOBS = (
 )
 RUNS = _number("runs", "Maximum number of backups, repairs, checks and so on at the same time.", "N", 10)
 TRIAGES = _number("triages", "Maximum number of triages at the same time.", "N", 4)
+OBJECT_HISTORY = _number(
+    "object_history",
+    "Finished DatabaseBackups to keep for each cluster, and as many DatabaseRestores.",
+    "N",
+    10,
+)
 METRICS_PORT = _number("metrics_port", "Port of /metrics.", "PORT", 8080)
 HEALTH_PORT = _number("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
 
@@ -95,6 +101,7 @@ def _work(inputs: Inputs) -> Work:
         runs=chosen.integer("runs") or 1,
         triages=chosen.integer("triages") or 1,
         metrics=chosen.integer("metrics_port") or 0,
+        object_history=chosen.integer("object_history") or 1,
         health=chosen.integer("health_port") or 0,
     )
     return Work(request, _text)
@@ -103,7 +110,8 @@ def _work(inputs: Inputs) -> Work:
 COMMAND = Command(
     _work,
     "Carries out BackupPolicies: it backs up, triages, repairs and checks every database whose annotation"
-    " names a policy. If several replicas run, one of them is active. SIGTERM stops it with status 0.",
+    " names a policy. It also carries out DatabaseBackups and DatabaseRestores. If several replicas run, one"
+    " of them is active. SIGTERM stops it with status 0.",
     settings=(
         NAMESPACE,
         ALL_NAMESPACES,
@@ -111,6 +119,7 @@ COMMAND = Command(
         *JOBS,
         RUNS,
         TRIAGES,
+        OBJECT_HISTORY,
         METRICS_PORT,
         HEALTH_PORT,
         *ACCESS,

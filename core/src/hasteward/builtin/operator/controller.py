@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
@@ -14,15 +15,17 @@ from hasteward.builtin.operator.cache import ObjectKey
 from hasteward.builtin.operator.changes import Changes, Stale
 from hasteward.builtin.operator.clusters import Clusters, ManagedCluster
 from hasteward.builtin.operator.ledger import Ledger
+from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.queue import Queue
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.tasks import Kind, Outcome, Runner, Series, Subject, Task
 from hasteward.builtin.operator.timetable import Timetable, copy_tasks
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
+from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
 
 Tasks = Mapping[Task, Outcome | None]
@@ -52,6 +55,7 @@ class Controller:
         runner: Runner,
         triages: TriageSchedule,
         repositories: Repositories,
+        objects: Objects,
         announcer: Announcer,
         clock: Clock,
         changes: Changes,
@@ -63,6 +67,7 @@ class Controller:
         self._runner = runner
         self._triages = triages
         self._repositories = repositories
+        self._objects = objects
         self._announcer = announcer
         self._clock = clock
         self._changes = changes
@@ -101,6 +106,7 @@ class Controller:
             *self._repositories.due(now),
         ):
             self._ledger.put(task)
+        self._objects.review(self._clusters, self._queue, now)
         self._triages.start(now)
         for task in self._queue.start(now):
             self._start(task, now)
@@ -122,6 +128,8 @@ class Controller:
                 self._changed_tasks.add(key.name)
             elif key.resource == self._task_resource:
                 self._tasks_stale.mark()
+            elif key.resource in OBJECTS:
+                self._objects.mark(key)
             elif key.resource in {POLICIES, REPOSITORIES}:
                 self._policies_stale.mark()
             else:
@@ -131,7 +139,7 @@ class Controller:
 
     def _read_history(self) -> None:
         """Read which tasks earlier leaders have started, so that they are not due again."""
-        tasks = self._runner.tasks()
+        tasks = [task for task in self._runner.tasks() if not task.owner]
         for task in tasks:
             self._timetable.restore(task.series, task.due)
         self._repositories.restore(tasks)
@@ -163,6 +171,7 @@ class Controller:
         results determine when the next tasks may start.
         """
         tasks = self._read_tasks()
+        self._objects.seen(tasks)
         first, self._first = self._first, False
         ended = []
         for task, outcome in tasks.items():
@@ -207,15 +216,27 @@ class Controller:
     def _cluster_of(self, task: Task) -> ManagedCluster | None:
         return self._managed.get(task.cluster) if task.cluster else None
 
+    def _found(self, task: Task) -> FoundCluster | None:
+        """The target of a restore need not have a policy."""
+        if managed := self._cluster_of(task):
+            return managed.found
+        return self._clusters.of(task.cluster.namespace).get(task.cluster) if task.cluster else None
+
     def _finish(self, task: Task, outcome: Outcome, tasks: Tasks) -> None:
         """Handle the end of a task, and queue the tasks that follow it."""
         managed, now = self._cluster_of(task), self._clock.now()
         self._queue.ended(task, outcome)
+        if not self._is_wanted(task):
+            self._queue.drop(task.series)  # otherwise it would be retried
+        if task.owner:
+            self._objects.seen({task: outcome})
+            if task.kind in {Kind.RESTORE, Kind.PLAN} or not outcome.succeeded:
+                return
+            # a backup on request counts like one of the schedule; its failure breaks no promise
+            task = replace(task, owner="", due=outcome.ended.replace(second=0, microsecond=0))
         self._repositories.ended(task, outcome, now)
         # an earlier leader may have been unable to write the annotations
         news = self._ledger.ended(task, outcome, now) or not outcome.published
-        if not self._is_wanted(task):
-            self._queue.drop(task.series)  # otherwise it would be retried
         if task.kind is Kind.REPAIR and task.cluster:
             self._triages.repair_ended(task.cluster, outcome)
         if managed and outcome.succeeded:
@@ -259,9 +280,7 @@ class Controller:
         tried = self._unaccepted.pop(task.series, clock)
         try:
             self._require_objects(task, managed)
-            started = self._runner.start(
-                task, managed.found if managed else None, managed.policy if managed else None
-            )
+            started = self._runner.start(task, self._found(task), managed.policy if managed else None)
         except HastewardError as error:
             if isinstance(error, ApiUnavailable) and clock - tried < _START_SECONDS:
                 # the task may have been started although the response was lost; the next attempt will show
@@ -271,7 +290,10 @@ class Controller:
             else:
                 self._fail(task, error.exit_code, error.code, error.message)
             return
-        self._ledger.started(task, now)
+        if task.owner:
+            self._objects.seen({task: None})
+        else:
+            self._ledger.started(task, now)
         if started:
             self._announcer.started(task)
         # if another leader has started it, it may already have ended
@@ -313,6 +335,7 @@ class Controller:
             # the next leader needs the time to determine which tasks were missed
             self._announcer.adopted(one, self._since[cluster])
         self._managed = managed
+        self._objects.clusters_changed()
         stale.end()
         self._announcer.update_clusters(managed, self._clusters.problems)
         self._announcer.update_policies(self._clusters.policies, managed)

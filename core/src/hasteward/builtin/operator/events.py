@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
-from hasteward.builtin.policies.kinds import REPOSITORIES
+from hasteward.builtin.policies.kinds import OBJECTS, REPOSITORIES
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import ClusterObject
@@ -27,8 +27,8 @@ class Events:
         self._api = api
         self._clock = clock
         self._instance = instance
-        # the operator may not get single BackupRepositories
-        self._kinds: dict[Resource, str] = {REPOSITORIES: "BackupRepository"}
+        # the operator may not get single objects of these kinds
+        self._kinds: dict[Resource, str] = {REPOSITORIES: "BackupRepository", **OBJECTS}
 
     def record(self, about: ClusterObject, reason: str, message: str, *, warning: bool = False) -> None:
         """Write an Event. If it exists, increase its count. Never raises, so that no run fails because of it.

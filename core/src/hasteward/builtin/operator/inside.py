@@ -109,6 +109,10 @@ class InsideRunner:
             del self._ended[task]
         self._records.clean(task)
 
+    def remove(self, task: Task) -> None:
+        """Remove the ConfigMap of a task. Raises the Api* errors."""
+        self._records.remove(task)
+
     def wait(self, seconds: float) -> None:
         """Wait until all running tasks have ended, at most this long."""
         until = self._clock.monotonic() + seconds

@@ -24,6 +24,7 @@ from hasteward.builtin.policies.kinds import REPOSITORIES
 from hasteward.builtin.policies.models import Restic
 from hasteward.builtin.policies.objects import repository
 from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.builtin.restore.owned import TAKEN
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
@@ -67,6 +68,10 @@ class JobRunner:
             self._records.mark_published(task, summary)
             del self._ended[task]
         self._records.clean(task)
+
+    def remove(self, task: Task) -> None:
+        """Remove the Job of a task. Raises the Api* errors."""
+        self._records.remove(task)
 
     def _repositories(self, task: Task) -> Iterator[tuple[str, Restic]]:
         """The task's BackupRepositories. An invalid one is ignored here; the run itself will report it."""
@@ -159,7 +164,15 @@ class JobRunner:
             for status in (pod.get("status") or {}).get("containerStatuses") or []
             if "terminated" in status.get("state", {})
         ]
-        return max(states, key=lambda one: str(one.get("finishedAt") or ""), default={})
+        last = max(states, key=lambda one: str(one.get("finishedAt") or ""), default={})
+        refusal = parse(str(last.get("message")))
+        if refusal and refusal.error == TAKEN:
+            # it only says that an earlier run has begun the restore; that run knows how it ended
+            summaries = ((one, parse(str(one.get("message")))) for one in states)
+            return next(
+                (one for one, its in summaries if its and its.run and its.run in refusal.message), last
+            )
+        return last
 
 
 def _end(job: Json) -> Json | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -17,6 +18,8 @@ from hasteward.domain.units import counted, size
 #: the code of a backup that was saved, but is much smaller than usual
 SHRUNK = "backup.shrunk"
 DAMAGED = "check.damaged"
+#: the annotation with the last backups of a cluster, and their number
+RECENT, _MAX_RECENT = "recent-backups", 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,11 +47,29 @@ def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[
     return found
 
 
+def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
+    """The annotation `RECENT` after a backup: JSON with one line for each, the newest first."""
+    try:
+        rows = [one for one in json.loads(before) if isinstance(one, dict)]
+    except (ValueError, TypeError):
+        rows = []
+    new = {
+        "snapshot": str(outcome.facts.get("snapshot"))[:8],
+        "time": stamp(outcome.begun.replace(microsecond=0)),
+        "size": _number(outcome.facts, "size"),
+        "repository": task.repository,
+    }
+    rows = sorted(
+        (new, *(one for one in rows if one != new)), key=lambda one: str(one.get("time")), reverse=True
+    )
+    return "[" + ",\n ".join(map(json.dumps, rows[:_MAX_RECENT])) + "]"
+
+
 def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
     """The Event for an outcome. It ends with the command that does the same as the task."""
     kind, shown = task.kind.capitalize(), shlex.join(command)
     if outcome.succeeded:
-        return EventText(f"{kind}Succeeded", f"{_result(task, outcome)}   [{shown}]")
+        return EventText(f"{kind}Succeeded", f"{result_of(task, outcome)}   [{shown}]")
     return EventText(f"{kind}Failed", f"{failure_of(task, outcome)[1]}   [{shown}]", warning=True)
 
 
@@ -73,13 +94,17 @@ def _listed(texts: object) -> str:
     return "; ".join(map(str, texts)) if isinstance(texts, list | tuple) else ""
 
 
-def _result(task: Task, outcome: Outcome) -> str:
+def result_of(task: Task, outcome: Outcome) -> str:
+    """What a task has done that has succeeded."""
     facts: Mapping[str, object] = outcome.facts
     count = partial(_number, facts)
     snapshot = f"snapshot {str(facts.get('snapshot'))[:8]}"
     match task.kind:
         case Kind.BACKUP:
             text = f"{snapshot} in {task.repository}, {size(count('size'))}"
+        case Kind.RESTORE | Kind.PLAN:
+            done = f"{snapshot} was restored" if facts.get("snapshot") else "undone"
+            text = f"{done}: {_listed(facts.get('restored')) or 'nothing'}"
         case Kind.NATIVE:
             text = f"backup {facts.get('native')} is completed (reported by the database's operator)"
         case Kind.REPAIR:

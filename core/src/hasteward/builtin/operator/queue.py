@@ -4,7 +4,8 @@
 - Each cluster has one task at a time, except that a copy or verify, which can take hours, only uses the
   repository. A prune or check uses its repository exclusively.
 - If a task must wait for a cluster or repository, no task behind it may use that either. A task that has
-  waited for an hour starts before all others, except repairs. So every task starts at some time.
+  waited for an hour starts before all others, except restores, their plans and repairs. So every task
+  starts at some time.
 - After a failure, the next task of the series is delayed, longer each time. Failed backups are retried after
   the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
   that has shrunk is not repeated: the next would be as small, and soon count as usual.
@@ -30,6 +31,7 @@ from hasteward.domain.errors import ExitCode
 
 #: tasks that have waited for this time start before the others
 MAX_WAIT = timedelta(hours=1)
+_URGENT = (Kind.RESTORE, Kind.REPAIR, Kind.PLAN)
 _EXCLUSIVE = frozenset({Kind.PRUNE, Kind.CHECK})
 #: these do not use the cluster itself
 _BESIDE = frozenset({Kind.COPY, Kind.VERIFY})
@@ -203,11 +205,11 @@ class Queue:
             self.put(replace(task, due=retry))
 
     def _in_order(self, now: datetime) -> Iterator[Series]:
-        others = [line for kind, line in self._lines.items() if kind is not Kind.REPAIR]
+        others = [line for kind, line in self._lines.items() if kind not in _URGENT]
         overdue = [bisect_left(line, ((now - MAX_WAIT,),)) for line in others]
         first = heapq.merge(*(islice(line, many) for line, many in zip(others, overdue, strict=True)))
         rest = (islice(line, many, None) for line, many in zip(others, overdue, strict=True))
-        return (series for _, series in chain(self._lines[Kind.REPAIR], first, *rest))
+        return (series for _, series in chain(*map(self._lines.__getitem__, _URGENT), first, *rest))
 
     def _enter_line(self, series: Series) -> None:
         insort(self._lines[series[0]], (self._positions[series], series))

@@ -39,10 +39,16 @@ class Requests:
         if cluster and task.kind is not Kind.COPY:
             values |= self._options(cluster, policy)
         command, more = self._command(task, policy)
-        return Description(command, values | more, policy.time_zone if policy else "", self.options)
+        undone = task.values.get("undo", "latest")
+        arguments = {} if undone == "latest" else {"run": (str(undone),)}
+        return Description(
+            command, values | more, policy.time_zone if policy else "", self.options, arguments
+        )
 
     def _command(self, task: Task, policy: ClusterPolicy | None) -> tuple[str, dict[str, Value]]:
-        """The only confirmation that the operator gives is to remove backups according to a policy."""
+        """The only confirmation that the operator gives is to remove backups according to a policy. That of
+        a restore comes from its object.
+        """
         command = str(task.kind)
         values: dict[str, Value] = {"backups_path": location_of(task.repository)} if task.repository else {}
         if policy and task.kind in {Kind.BACKUP, Kind.VERIFY}:
@@ -50,6 +56,9 @@ class Requests:
             values["exclude_database"] = policy.selection.exclude_databases
             values["exclude_table_data"] = policy.selection.exclude_table_data
         match task.kind:
+            case Kind.RESTORE | Kind.PLAN:
+                command = "undo" if "undo" in task.values else "restore"
+                values |= task.values
             case Kind.NATIVE:
                 command, values = "backup", {"method": "native"}
             case Kind.REPAIR:

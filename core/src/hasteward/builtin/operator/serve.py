@@ -24,6 +24,7 @@ from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.leader import Leader
 from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
@@ -54,7 +55,7 @@ class ServeRequest:
     It manages the clusters in `namespace`, "" for all. Its own objects are in `jobs.namespace`. With
     `inside`, tasks are threads of this process instead of Jobs. `runs` and `triages` are the maximum numbers
     at the same time. `metrics` and `health` are ports; 0 selects a free one. `pace` is the time between two
-    steps in seconds.
+    steps in seconds. `object_history` limits the finished DatabaseBackups and DatabaseRestores of a cluster.
     """
 
     command: ClassVar[str] = "serve"
@@ -68,6 +69,7 @@ class ServeRequest:
     metrics: int = 8080
     health: int = 8081
     pace: float = 1.0
+    object_history: int = 10
 
     def perform(self, run: Execution) -> ServeData:
         """Run the operator."""
@@ -189,6 +191,13 @@ class _Operator:
                 runner=self._runner,
                 triages=TriageSchedule(self._api, self._triage_pool, self._announcer),
                 repositories=Repositories(self._cached, self._api, self._metrics),
+                objects=Objects(
+                    self._cached,
+                    self._runner,
+                    self._announcer,
+                    namespace=self._request.namespace,
+                    history=self._request.object_history,
+                ),
                 announcer=self._announcer,
                 clock=self._clock,
                 changes=self._changes,

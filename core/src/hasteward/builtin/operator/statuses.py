@@ -67,8 +67,13 @@ def _common(body: Json, problem: str, now: datetime) -> Json:
 
 
 def _condition(body: Json, name: str, reason: str, problem: str, now: datetime) -> Json:
-    """A condition, false for `reason` if there is a problem. `lastTransitionTime` only changes with that."""
-    status = "False" if problem else "True"
+    """A condition, false for `reason` if there is a problem."""
+    return condition(body, name, reason if problem else name, problem[:_MAX_ERROR], now, true=not problem)
+
+
+def condition(body: Json, name: str, reason: str, message: str, now: datetime, *, true: bool) -> Json:
+    """A condition for the status of an object. `lastTransitionTime` only changes with `true`."""
+    status = str(true)
     conditions: list[Json] = (body.get("status") or {}).get("conditions") or []
     since = [
         one["lastTransitionTime"]
@@ -78,7 +83,7 @@ def _condition(body: Json, name: str, reason: str, problem: str, now: datetime) 
     return {
         "type": name,
         "status": status,
-        "reason": reason if problem else name,
-        "message": problem[:_MAX_ERROR],
+        "reason": reason,
+        "message": message,
         "lastTransitionTime": since[0] if since else stamp(now.replace(microsecond=0)),
     }

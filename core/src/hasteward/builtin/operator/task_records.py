@@ -148,10 +148,16 @@ class TaskRecords:
         kept = {last, *newest[:1], *succeeded[: self._limits.succeeded], *failed[: self._limits.failed]}
         for task in newest:
             if task not in kept:
-                with contextlib.suppress(ApiNotFound):
-                    self._api.delete(self._resource, self._namespace, task.name)
-                self._published.pop(task, None)
-                del ended[task]
+                self.remove(task)
+
+    def remove(self, task: Task) -> None:
+        """Remove the record of a task."""
+        with contextlib.suppress(ApiNotFound):
+            self._api.delete(self._resource, self._namespace, task.name)
+        self._published.pop(task, None)
+        self._series[task.series].pop(task, None)
+        if not self._series[task.series]:
+            del self._series[task.series]
 
 
 def saved_result(record: TaskRecord) -> Summary | None:
@@ -186,6 +192,7 @@ def _annotations(task: Task) -> dict[str, str]:
         "cluster": f"{cluster.engine}/{cluster.namespace}/{cluster.name}" if cluster else "",
         "repository": task.repository,
         "target": task.target,
+        "owner": task.owner,
         "due": task.due.isoformat(),
     }
     return {PREFIX + name: text for name, text in fields.items() if text}
@@ -203,6 +210,7 @@ def _task(body: Json) -> Task | None:
             ClusterRef(*cluster.split("/")) if cluster else None,
             annotations.get(f"{PREFIX}repository", ""),
             annotations.get(f"{PREFIX}target", ""),
+            annotations.get(f"{PREFIX}owner", ""),
         )
         return task if task.name == meta["name"] else None
     except (KeyError, ValueError, TypeError):

@@ -13,6 +13,7 @@ from hasteward.builtin.policies.promise import Kind, Promise
 from hasteward.builtin.policies.rules import ClusterPolicy
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
+from hasteward.domain.option import Value
 from hasteward.ports.discovery import FoundCluster
 
 __all__ = ["Kind", "Outcome", "Runner", "Series", "Subject", "Task"]
@@ -21,7 +22,7 @@ __all__ = ["Kind", "Outcome", "Runner", "Series", "Subject", "Task"]
 _REPOSITORY_ERRORS = frozenset({"repository", "restic", "rclone", "resource"})
 
 
-#: the tasks of one schedule: their kind, cluster, repository and target
+#: the tasks of one schedule: their kind, cluster, repository and target; or of one object: its owner last
 Series = tuple[Kind, ClusterRef | None, str, str]
 #: a cluster, or the name of a repository
 Subject = ClusterRef | str
@@ -34,6 +35,9 @@ class Task:
 
     `repository` is the name of a BackupRepository, and `target` that of the one to copy to. `cluster` is None
     if the task is only about a repository.
+
+    `owner` is the DatabaseBackup or DatabaseRestore that asks for the task, as ``NAME/UID``; a plan adds
+    ``/GENERATION``. `values` are its settings for the command, known only until the task has started.
     """
 
     kind: Kind
@@ -41,11 +45,13 @@ class Task:
     cluster: ClusterRef | None = None
     repository: str = ""
     target: str = ""
+    owner: str = ""
+    values: Mapping[str, Value] = field(default_factory=dict, compare=False)
 
     @property
     def series(self) -> Series:
         """The series of the task."""
-        return self.kind, self.cluster, self.repository, self.target
+        return self.kind, self.cluster, self.repository, self.owner or self.target
 
     @property
     def subject(self) -> Subject:
@@ -62,7 +68,7 @@ class Task:
         """The name for the task's Kubernetes object. It is unique, and the same for all replicas."""
         cluster = self.cluster
         about = (cluster.engine, cluster.namespace, cluster.name) if cluster else ("", "", "")
-        digest = hashlib.sha256("\0".join((*about, self.repository, self.target)).encode()).hexdigest()
+        digest = hashlib.sha256("\0".join((*about, *self.series[2:])).encode()).hexdigest()
         text = re.sub("[^a-z0-9]+", "-", (cluster.name if cluster else self.repository).lower())[:24]
         return "-".join(
             filter(None, (self.kind, text.strip("-"), digest[:8], f"{self.due.astimezone(UTC):%Y%m%d%H%M}"))
@@ -109,3 +115,6 @@ class Runner(Protocol):
 
     def mark_published(self, task: Task) -> None:
         """Save that the outcome of a task was published. From now on, it may be removed from the history."""
+
+    def remove(self, task: Task) -> None:
+        """Remove a task that has ended from the history."""

@@ -10,6 +10,8 @@ POLICIES = Resource(GROUP, VERSION, "backuppolicies")
 REPOSITORIES = Resource(GROUP, VERSION, "backuprepositories")
 BACKUPS = Resource(GROUP, VERSION, "databasebackups")
 RESTORES = Resource(GROUP, VERSION, "databaserestores")
+#: the kinds that ask for a single run
+OBJECTS = {BACKUPS: "DatabaseBackup", RESTORES: "DatabaseRestore"}
 
 _PREFIX = "kubernetes:"
 

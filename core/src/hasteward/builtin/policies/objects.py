@@ -31,7 +31,7 @@ def not_installed(kinds: str) -> InvalidInput:
 
 def policy(body: Json) -> BackupPolicySpec:
     """The spec of a BackupPolicy. Raises InvalidInput with all invalid fields."""
-    return _read(BackupPolicySpec, "BackupPolicy", body, "spec")
+    return read(BackupPolicySpec, "BackupPolicy", body, "spec")
 
 
 def policy_spec(body: Json) -> PolicySpec:
@@ -43,15 +43,16 @@ def policy_spec(body: Json) -> PolicySpec:
 
 def repository(body: Json) -> BackupRepositorySpec:
     """The spec of a BackupRepository. Raises InvalidInput with all invalid fields."""
-    return _read(BackupRepositorySpec, "BackupRepository", body, "spec")
+    return read(BackupRepositorySpec, "BackupRepository", body, "spec")
 
 
 def repository_status(body: Json) -> BackupRepositoryStatus:
     """The status of a BackupRepository. Raises InvalidInput."""
-    return _read(BackupRepositoryStatus, "BackupRepository", body, "status")
+    return read(BackupRepositoryStatus, "BackupRepository", body, "status")
 
 
-def _read(model: type[P], kind: str, body: Json, part: str) -> P:
+def read(model: type[P], kind: str, body: Json, part: str) -> P:
+    """The spec or the status of an object. Raises InvalidInput with all invalid fields."""
     try:
         return model.model_validate(body.get(part) or {})
     except ValidationError as error:

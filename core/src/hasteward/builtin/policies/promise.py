@@ -29,7 +29,11 @@ POLICY, STATUS = "policy", "status"
 class Kind(StrEnum):
     """The kinds of tasks, the most urgent first."""
 
+    #: a restore or undo that a DatabaseRestore asks for
+    RESTORE = "restore"
     REPAIR = "repair"
+    #: the dry run of a DatabaseRestore
+    PLAN = "plan"
     BACKUP = "backup"
     #: a backup by the database's own operator
     NATIVE = "native"

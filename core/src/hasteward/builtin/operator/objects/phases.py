@@ -1,0 +1,190 @@
+"""Decide what an object does next, from the object and its tasks alone. So a new leader goes on where
+another has stopped.
+
+    DatabaseBackup    Pending -> Running -> Succeeded or Failed
+    DatabaseRestore   Planning -> AwaitingConfirmation -> Pending -> Running -> Succeeded or Failed
+
+A plan is a task with a dry run, made again for each edit. The real run is one task for the object's whole
+life, and no edit counts once it has started.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+
+from hasteward.app.document import stamp
+from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
+from hasteward.builtin.operator.objects.reach import Known, Obstacle, reach
+from hasteward.builtin.operator.outcomes import SHRUNK, failure_of, result_of
+from hasteward.builtin.operator.statuses import condition
+from hasteward.builtin.operator.tasks import Kind, Outcome, Task
+from hasteward.builtin.policies.kinds import BACKUPS, OBJECTS, RESTORES
+from hasteward.builtin.policies.objects import read
+from hasteward.builtin.restore.owned import TAKEN
+from hasteward.domain.errors import InvalidInput
+from hasteward.ports.kubernetes import Json, Resource
+
+Tasks = Mapping[Task, Outcome | None]
+
+_FINAL = (Phase.SUCCEEDED, Phase.FAILED)
+#: the fields of the status that a plan sets
+_PLANNED = ("plan", "token", "snapshot", "repository", "job")
+_MAX_MESSAGE = 2000
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """`reason` is one word in CamelCase. `fields` go into the status. `task` is to be queued."""
+
+    phase: Phase
+    reason: str
+    message: str
+    fields: Json = field(default_factory=dict)
+    task: Task | None = None
+
+
+def is_finished(body: Json) -> bool:
+    """Whether the object is done for ever. One that has failed before its run can still be corrected."""
+    status = body.get("status") or {}
+    return status.get("phase") in _FINAL and bool(status.get("startTime") or not _is_edited(body))
+
+
+def state_of(resource: Resource, body: Json, tasks: Tasks, known: Known) -> State:
+    """The state of an object that is not finished. `tasks` are those that were started for it."""
+    if runs := {task: outcome for task, outcome in tasks.items() if task.kind is not Kind.PLAN}:
+        return _started(body, runs)
+    meta = body["metadata"]
+    model = DatabaseBackupSpec if resource == BACKUPS else DatabaseRestoreSpec
+    try:
+        spec: DatabaseBackupSpec | DatabaseRestoreSpec = read(model, OBJECTS[resource], body, "spec")
+    except InvalidInput as error:
+        return State(Phase.FAILED, "Invalid", error.message)
+    found = reach(spec, meta["namespace"], known)
+    if isinstance(found, Obstacle):
+        return State(Phase.PENDING, found.reason, found.message)
+    created, owner = datetime.fromisoformat(meta["creationTimestamp"]), f"{meta['name']}/{meta['uid']}"
+    task = Task(Kind.BACKUP, created, found.cluster, found.repository, owner=owner)
+    if isinstance(spec, DatabaseBackupSpec):
+        return _queued(task if task.repository else replace(task, kind=Kind.NATIVE), {})
+    return _restore(
+        body, spec, replace(task, kind=Kind.RESTORE, values=spec.values() | {"object": owner}), tasks
+    )
+
+
+def status_of(resource: Resource, body: Json, state: State, now: datetime) -> Json:
+    """The whole status, except `run`, which the run writes."""
+    second, before = stamp(now.replace(microsecond=0)), body.get("status") or {}
+    message = state.message[:_MAX_MESSAGE]
+    holds = {"Complete": state.phase is Phase.SUCCEEDED, "Failed": state.phase is Phase.FAILED}
+    if resource == RESTORES:
+        holds = {"Planned": "token" in state.fields} | holds
+    status = {"phase": str(state.phase), "message": message, "observedGeneration": _generation(body)}
+    if state.phase is Phase.RUNNING:
+        status["startTime"] = before.get("startTime") or second
+    if state.phase in _FINAL:
+        status["completionTime"] = second
+    conditions = [
+        condition(body, name, state.reason, message, now, true=true) for name, true in holds.items()
+    ]
+    return status | state.fields | {"conditions": conditions}
+
+
+def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> State:
+    planned = _planned(body)
+    token = planned.get("token")
+    # the edit that sets `confirm` needs no new plan: if it has changed more, the run refuses the token
+    if not token or (_is_edited(body) and spec.confirm != token):
+        values = {**run.values, "dry_run": True}
+        plan = replace(run, kind=Kind.PLAN, owner=f"{run.owner}/{_generation(body)}", values=values)
+        outcome = tasks.get(plan)
+        if outcome is None:
+            task = None if plan in tasks else plan
+            return State(Phase.PLANNING, "Planning", "a dry run makes the plan", {"job": plan.name}, task)
+        if not (outcome.succeeded and outcome.facts.get("token")):
+            why = "there is nothing to undo" if outcome.succeeded and spec.undo else _failure(plan, outcome)
+            return State(Phase.FAILED, "PlanFailed", why, {"job": plan.name})
+        planned = _plan_of(plan, outcome)
+    replaces = planned["plan"].get("replaces")
+    if spec.confirm != planned["token"] and (replaces or spec.undo or spec.confirm):
+        return State(Phase.AWAITING, "AwaitingConfirmation", _request(body, spec, planned), planned)
+    values = {**run.values, "confirm": planned["token"]}
+    if spec.snapshot in {"", "latest", "latest-verified"}:
+        values["snapshot"] = planned.get("snapshot")  # a backup that was made since does not change the plan
+    state = _queued(replace(run, values=values), planned)
+    # the status shows the plan before the run starts
+    return state if token == planned["token"] else replace(state, task=None)
+
+
+def _queued(task: Task, fields: Json) -> State:
+    return State(Phase.PENDING, "Queued", f"the {task.kind} waits in the operator's queue", fields, task)
+
+
+def _plan_of(task: Task, outcome: Outcome) -> Json:
+    facts = outcome.facts
+    lists = {name: list(facts.get(name) or ()) for name in ("steps", "replaces", "notes", "warnings")}
+    return _named(task, outcome) | {
+        "plan": {"title": facts.get("title", "")} | lists,
+        "token": facts["token"],
+    }
+
+
+def _request(body: Json, spec: DatabaseRestoreSpec, planned: Json) -> str:
+    meta, plan = body["metadata"], planned["plan"]
+    wrong = "spec.confirm is not the token of this plan. " if spec.confirm else ""
+    replaces = f"It replaces {'; '.join(plan['replaces'])}. " if plan.get("replaces") else ""
+    change = f"""'{{"spec":{{"confirm":"{planned["token"]}"}}}}'"""
+    command = f"kubectl patch databaserestore {meta['name']} -n {meta['namespace']} --type merge -p {change}"
+    return f"{wrong}{replaces[:500]}Read status.plan, then confirm it: {command}"
+
+
+def _started(body: Json, runs: Tasks) -> State:
+    """Two leaders that saw different edits may have started a task each. Only one can take the object."""
+    task, outcome = min(runs.items(), key=lambda row: (row[1] is not None, row[1] and row[1].error == TAKEN))
+    fields = _planned(body) | _named(task, outcome)
+    if outcome is None:
+        return State(Phase.RUNNING, "Running", f"the {task.kind} runs as {task.name}", fields)
+    times = {"startTime": outcome.begun, "completionTime": outcome.ended}
+    fields |= {name: stamp(time.replace(microsecond=0)) for name, time in times.items()}
+    shrunk = not outcome.succeeded and failure_of(task, outcome)[0] == SHRUNK
+    if outcome.succeeded or shrunk:
+        fields |= {name: value for name in ("size", "restored", "kept") if (value := outcome.facts.get(name))}
+        if shrunk:
+            return State(Phase.SUCCEEDED, "Shrunk", failure_of(task, outcome)[1], fields)
+        return State(Phase.SUCCEEDED, "Succeeded", result_of(task, outcome), fields)
+    why = _failure(task, outcome)
+    if run := (body.get("status") or {}).get("run"):
+        why += (
+            f". Run {run} had begun to change the cluster, so the new data may be live. It is not repeated."
+            f" A DatabaseRestore with `undo: {run}` shows what can be undone"
+        )
+    elif task.kind is Kind.RESTORE:
+        why += ". No live data was replaced"
+    return State(Phase.FAILED, "PlanChanged" if outcome.error == "gate.token" else "Failed", why, fields)
+
+
+def _failure(task: Task, outcome: Outcome) -> str:
+    if outcome.succeeded:
+        return f"the result of {task.name} is lost"
+    return failure_of(task, outcome)[1].rstrip(".")
+
+
+def _named(task: Task, outcome: Outcome | None) -> Json:
+    """The summary of a run may have shortened the id; its beginning still names the snapshot."""
+    snapshot = str(outcome.facts.get("snapshot") or "")[:16] if outcome else ""
+    names = {"job": task.name, "repository": task.repository, "snapshot": snapshot}
+    return {name: text for name, text in names.items() if text}
+
+
+def _planned(body: Json) -> Json:
+    status = body.get("status") or {}
+    return {name: status[name] for name in _PLANNED if name in status} if "plan" in status else {}
+
+
+def _generation(body: Json) -> int:
+    return int(body["metadata"].get("generation", 1))
+
+
+def _is_edited(body: Json) -> bool:
+    return bool((body.get("status") or {}).get("observedGeneration") != _generation(body))
