@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
+from hasteward.builtin.policies.kinds import OBJECTS
 from hasteward_lab import rights
 from hasteward_lab.lab import Lab
 from hasteward_lab.rights import Right
@@ -82,6 +83,9 @@ LATER = {
     Right("", "events", "list"),
     # to remove old Jobs
     Right("batch", "jobs", "delete"),
+    # when there are DatabaseBackups and DatabaseRestores
+    *(Right(one.group, one.plural, "delete") for one in OBJECTS),
+    *(Right(one.group, f"{one.plural}/status", "patch") for one in OBJECTS),
 }
 
 
