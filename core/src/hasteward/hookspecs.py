@@ -16,7 +16,7 @@ the run and its result are not affected. Only `before_run` can stop a run.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pluggy
 
@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.request import Access, RepositoryRequest
+    from hasteward.ports.request import Access, RepositoryRequest, Worker
 
 PROJECT = "hasteward"
 ENGINE_GROUP = "hasteward.engines"
@@ -132,6 +132,13 @@ class PluginSpec:
     def repository_missing(self, request: RepositoryRequest) -> str | None:
         """Called when no repository, or another one, is at a location. Return a hint on how to get the old
         one back, if there is a way. ``init`` then refuses to create a new one in its place.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def worker(self, run: Any, repositories: tuple[RepositoryRequest, ...]) -> Worker | None:
+        """Called when one of the `repositories` of a request is on a claim that is not mounted here. Return
+        what carries out the requests of `run`, the `Execution`, where it is mounted.
         """
         raise NotImplementedError
 

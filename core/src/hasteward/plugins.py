@@ -31,7 +31,7 @@ from hasteward.hookspecs import (
 
 if TYPE_CHECKING:
     from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.request import Access, RepositoryRequest
+    from hasteward.ports.request import Access, RepositoryRequest, Worker
 
 #: finds the address, the password and the credentials of a repository that has a name
 Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
@@ -230,6 +230,10 @@ class Plugin:
     def repository_missing(self, request: RepositoryRequest) -> str:
         """How to get a deleted or replaced repository back; "" if it knows no way."""
         return str(self._call("repository_missing", request=request) or "")
+
+    def worker(self, run: Any, repositories: tuple[RepositoryRequest, ...]) -> Worker | None:
+        """What carries out requests where these repositories are mounted, if the plugin knows a way."""
+        return cast("Worker | None", self._call("worker", run=run, repositories=repositories))
 
 
 @dataclass(frozen=True, slots=True)

@@ -51,12 +51,18 @@ class SystemClock:
 
 def zone_tag(moment: datetime, name: str = "") -> str:
     """The time zone `name`, or else that of this machine, as a backup of `moment` records it."""
-    given = name or os.environ.get("TZ", "/etc/localtime").removeprefix(":")
+    given = name or local_zone()
+    found = zone.named(given) if given else None
+    return zone.to_tag(moment.astimezone(found), given if found else "")
+
+
+def local_zone() -> str:
+    """The name of this machine's time zone; "" if it has none."""
+    given = os.environ.get("TZ", "/etc/localtime").removeprefix(":")
     if given.startswith("/"):
         given = str(Path(given).resolve()).rpartition("/zoneinfo/")[2]
     # a container may have the file of its host mounted over that of UTC, so this name says nothing
-    found = None if not name and given.endswith("UTC") else zone.named(given)
-    return zone.to_tag(moment.astimezone(found), given if found else "")
+    return given if not given.endswith("UTC") and zone.named(given) else ""
 
 
 def leave_no_core_dump() -> None:

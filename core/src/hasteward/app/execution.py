@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
@@ -18,7 +18,7 @@ from hasteward.app import output_file
 from hasteward.app.recorder import Recorder
 from hasteward.app.report import envelope, errors_of, known, report
 from hasteward.app.results import Envelope
-from hasteward.app.world import Lazy, Secret, World
+from hasteward.app.world import Lazy, Secret, World, is_out_of_reach
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import (
     ExitCode,
@@ -48,6 +48,7 @@ from hasteward.ports.request import (
     PasswordFile,
     PasswordSecret,
     RepositoryRequest,
+    Worker,
 )
 
 if TYPE_CHECKING:
@@ -78,6 +79,13 @@ def launcher_of(repository: Repository) -> Launcher:
     """The launcher of the repository's restic; the repository is opened first."""
     repository.open()
     return cast("Launcher", cast("Any", repository).launcher)
+
+
+def _repositories_of(request: Any) -> tuple[RepositoryRequest, ...]:
+    """The repositories in the fields of a request."""
+    held = (getattr(request, one.name) for one in fields(request)) if is_dataclass(request) else ()
+    parts = (part for one in held for part in (one if isinstance(one, tuple) else (one,)))
+    return tuple(one for one in parts if isinstance(one, RepositoryRequest))
 
 
 class Execution:
@@ -114,7 +122,21 @@ class Execution:
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
         self._repositories: list[Repository] = []
+        self._workers: dict[tuple[str, ...], Worker] = {}
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
+
+    def perform(self, request: Any) -> Any:
+        """Carry out a request: here, or by a worker if it needs a claim that is not mounted here.
+
+        A request that sets `on_this_machine` stays here, and passes on the parts that need the repository.
+        """
+        repositories = () if getattr(request, "on_this_machine", False) else _repositories_of(request)
+        if any(map(is_out_of_reach, repositories)):
+            offered = (one.worker(self, repositories) for one in self.plugins.loaded)
+            if worker := next(filter(None, offered), None):
+                names = tuple(one.name for one in repositories)
+                return self._workers.setdefault(names, worker).perform(request)
+        return request.perform(self)
 
     # -- plugins and ports ---------------------------------------------------------------------------------
 
@@ -206,7 +228,7 @@ class Execution:
                 api = self.kubernetes(access)
                 return Secret(ways.from_secret(api, reference, source), f"the Secret {reference}")
             case text:
-                return Secret(text.value, text.source, exact=True)
+                return Secret(text.value, text.source, exact=text.exact)
 
     def context(self, request: ClusterRequest, depth: Depth = Depth.PLAIN) -> EngineContext:
         """The context for hooks that work on one cluster."""
@@ -332,10 +354,12 @@ class Execution:
             self._write(finished.report())
 
     def release(self) -> None:
-        """Close the repositories that were used so far."""
+        """Close the repositories that were used so far, and their workers."""
         for repository in self._repositories:
             repository.close()
         self._repositories.clear()
+        while self._workers:
+            self._workers.popitem()[1].close()
 
     def envelope(self, finished: Finished) -> Envelope:
         """The envelope with the warnings so far."""

@@ -25,6 +25,16 @@ class Writer(Protocol):
         """Take all of `data`."""
 
 
+class Files(Protocol):
+    """Where the output of a run goes. This module is the implementation for this machine."""
+
+    def check(self, name: str, *, force: bool) -> None:
+        """Raise InvalidInput if the file cannot be written."""
+
+    def opened(self, name: str, run: str, *, force: bool) -> contextlib.AbstractContextManager[Writer]:
+        """Write the file, which appears only if the block ends without an error."""
+
+
 class _Guarded:
     """Converts a failed write to a single clear error."""
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from hasteward.adapters.system import SystemClock
+from hasteward.app import output_file
 from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
 from hasteward.plugins import EntryPoint, Plugins, built_in, installed_entry_points, load
 from hasteward.ports.context import Clock
@@ -23,8 +24,6 @@ if TYPE_CHECKING:
     from hasteward.adapters.restic.known import KnownRepositories
     from hasteward.domain.snapshot import Snapshot
     from hasteward.ports.repository import Repository, RepositoryInfo
-
-_INIT_JOB = "deploy/repository/init.yaml is a Job that creates a repository on a claim"
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,20 +98,34 @@ def processes() -> Host:
     return HostProcesses(os.environ, folder / "locks")
 
 
+def is_out_of_reach(request: RepositoryRequest) -> bool:
+    """Whether the repository is on a claim that is not mounted here."""
+    if not request.claim:
+        return False
+    from hasteward.adapters.restic.location import is_mounted_here
+
+    return not is_mounted_here(request.location)
+
+
+def require_in_reach(request: RepositoryRequest) -> None:
+    """Raise InvalidInput if it is: the same path on this machine is another directory."""
+    if is_out_of_reach(request):
+        raise InvalidInput(
+            f"{request.name} is on the PersistentVolumeClaim {request.claim}, which is not mounted at"
+            f" {request.location} here",
+            hint="this needs the volume itself; data leaves the cluster only by `hasteward export`",
+            code="repository.in_cluster",
+        )
+
+
 def restic(request: RepositoryRequest, secret: Secret) -> Repository:
     """A restic repository, whose id is compared with the one that was at this location before."""
-    from hasteward.adapters.restic.location import is_mounted_here, require_mount
+    from hasteward.adapters.restic.location import require_mount
     from hasteward.adapters.restic.password import Password
     from hasteward.adapters.restic.program import find_program
     from hasteward.adapters.restic.repository import ResticRepository
 
-    if request.claim and not is_mounted_here(request.location):
-        raise InvalidInput(
-            f"{request.name} is on the PersistentVolumeClaim {request.claim}, which is not mounted at"
-            f" {request.location} here",
-            hint=f"only a Job that mounts the claim can use it; {_INIT_JOB}",
-            code="repository.in_cluster",
-        )
+    require_in_reach(request)
     if request.require_mount:
         require_mount(request.location)
     repository = ResticRepository(
@@ -126,10 +139,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
     )
     known = known_repositories()
     check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))
-    create = _INIT_JOB if request.claim else ""
-    return cast(
-        "Repository", PinnedRepository(repository, request.location, check, require_new, create=create)
-    )
+    return cast("Repository", PinnedRepository(repository, request.location, check, require_new))
 
 
 def known_repositories() -> KnownRepositories:
@@ -152,8 +162,7 @@ def known() -> Mapping[str, str]:
 class PinnedRepository:
     """A repository whose id is compared with the one that was at this location before.
 
-    `way_back` returns a hint on how to restore one that was deleted, if that is possible. `create` is the
-    hint for a missing one that `init` cannot create from any machine.
+    `way_back` returns a hint on how to restore one that was deleted, if that is possible.
     """
 
     def __init__(
@@ -164,13 +173,12 @@ class PinnedRepository:
         require_new: Callable[[str], None] = lambda _: None,
         *,
         way_back: Callable[[], str] = str,
-        create: str = "",
     ) -> None:
         self._repository = repository
         self._location = location
         self._check = check
         self._require_new = require_new
-        self.way_back, self._create = way_back, create
+        self.way_back = way_back
         self._info: RepositoryInfo | None = None
 
     def on_missing(self, way_back: Callable[[], str]) -> None:
@@ -196,7 +204,7 @@ class PinnedRepository:
         try:
             yield
         except RepositoryMissing as error:
-            error.hint = self.way_back() or self._create or error.hint
+            error.hint = self.way_back() or error.hint
             raise
         except Refused as error:
             error.hint = "; ".join(filter(None, (self.way_back(), error.hint)))
@@ -238,6 +246,7 @@ class World:
     reserved: Collection[str] = ()
     #: plugins that are already loaded, so that a process with many runs loads them only once
     loaded: Plugins | None = None
+    output: output_file.Files = output_file
 
     def plugins(self) -> Plugins:
         """All installed engines and plugins, including broken ones."""

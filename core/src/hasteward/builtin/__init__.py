@@ -24,6 +24,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.s3",
     "hasteward.builtin.jobs",
     "hasteward.builtin.operator",
+    "hasteward.builtin.claims",
     "hasteward.builtin.notices",
     "hasteward.builtin.doctor",
     "hasteward.builtin.engines",

@@ -113,7 +113,7 @@ class Session(Inputs):
 
     def perform(self, request: Request, human: Text, *, to_stderr: bool = False) -> Answer:
         """Carry out the request. `human` formats its result as text."""
-        data = request.perform(self.execution)
+        data = self.execution.perform(request)
         return Answer(data, human, data.status, to_stderr=to_stderr)
 
     def _ask(self) -> bool | None:

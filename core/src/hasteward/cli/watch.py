@@ -18,7 +18,7 @@ def watched(session: Session, work: Work) -> Answer:
     """
     run, request = session.execution, work.request
     printed = _Printed(session, work)
-    data = request.perform(run)
+    data = run.perform(request)
     outage: set[tuple[str, str]] = set()
     while True:
         try:
@@ -29,7 +29,7 @@ def watched(session: Session, work: Work) -> Answer:
         run.release()
         run.clock.sleep(work.every)
         try:
-            data = request.perform(run)
+            data = run.perform(request)
         except HastewardError as error:
             if not error.retryable:
                 raise

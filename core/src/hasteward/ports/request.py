@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any, Protocol
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
@@ -48,10 +49,11 @@ class ClusterRequest:
 
 @dataclass(frozen=True, slots=True)
 class PasswordText:
-    """The password itself, including any spaces around it."""
+    """The password itself. If it is `exact`, spaces around it are part of it."""
 
     value: str = field(repr=False)
     source: str = "the request"
+    exact: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +112,16 @@ class RepositoryRequest:
         """The flags for a suggested command. A location with a password is not included."""
         place = self.table or self.name or self.location
         return (*(("--backups-path", place) if without_passwords(place) == place else ()), *self.flags)
+
+
+class Worker(Protocol):
+    """Carries out requests in another place, as part of this run."""
+
+    def perform(self, request: Any) -> Any:
+        """The result of the request. Raises its error."""
+
+    def close(self) -> None:
+        """No more requests follow. MUST NOT raise."""
 
 
 @dataclass(frozen=True, slots=True)

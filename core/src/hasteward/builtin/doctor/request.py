@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import Search, each
 from hasteward.app.document import Result
+from hasteward.app.opening import Opening
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.builtin.doctor.readiness import check_cluster, check_engines
@@ -66,6 +67,7 @@ class DoctorRequest:
     """
 
     command: ClassVar[str] = "doctor"
+    on_this_machine: ClassVar[bool] = True
     access: Access = field(default_factory=Access)
     repository: RepositoryRequest | HastewardError | None = None
     namespace: str = ""
@@ -95,7 +97,7 @@ class DoctorRequest:
         try:
             if isinstance(self.repository, HastewardError):
                 raise self.repository
-            info = run.repository(self.repository).open()
+            info = run.perform(Opening(self.repository))
         except HastewardError as error:
             yield _problem("repository", error)
             return

@@ -67,12 +67,17 @@ class ExportRequest:
     options: ExportOptions = field(default_factory=ExportOptions)
     selection: Selection = WHOLE
 
+    @property
+    def output_file(self) -> tuple[str, bool]:
+        """The file and `force`: they stay on this machine if a worker carries the request out."""
+        return self.file, self.force
+
     def perform(self, run: Execution) -> ExportData:
         """Export it. The file appears under its name only after all data has matched its checksums."""
         # the export needs the name of the engine's dump file, which every engine that can dump has
         engine = run.engine(self.cluster, Capability.DUMP)
         self._require_offered(engine)
-        output_file.check(self.file, force=self.force)
+        run.world.output.check(self.file, force=self.force)
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         entry = self._chosen(run, engine, repository)
@@ -82,7 +87,7 @@ class ExportRequest:
             result = ExportResult("", "", 0, 0, proven=False, seconds=0.0)
         else:
             context = run.context(self.cluster)
-            with output_file.opened(self.file, run.run.id, force=self.force) as output:
+            with run.world.output.opened(self.file, run.run.id, force=self.force) as output:
                 result = export(
                     context,
                     repository,

@@ -50,7 +50,7 @@ class Job:
         """Carry out the request, or raise its error."""
         if isinstance(self.request, HastewardError):
             raise self.request
-        return self.request.perform(run)
+        return run.perform(self.request)
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,13 +10,16 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
 from hasteward.app.lines import plan_data
+from hasteward.app.opening import Opening
 from hasteward.app.results import PlanData
+from hasteward.app.world import is_out_of_reach
+from hasteward.builtin.keys.on_claim import KeysOnClaim
 from hasteward.builtin.keys.rotation import opened_by, rotate
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, WrongPassword
 from hasteward.domain.events import StepDone
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.saved import without_passwords
-from hasteward.ports.keys import Key, PasswordPlace
+from hasteward.ports.keys import Key, KeyRing, PasswordPlace
 from hasteward.ports.request import (
     Access,
     Password,
@@ -27,7 +30,6 @@ from hasteward.ports.request import (
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.builtin.keys.restic import ResticKeys
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +86,8 @@ class KeyAddRequest:
     """
 
     command: ClassVar[str] = "key add"
+    #: the file or Secret with the password is changed here, with the rights of the user
+    on_this_machine: ClassVar[bool] = True
     repository: RepositoryRequest
     new: Password
     access: Access = field(default_factory=Access)
@@ -162,6 +166,8 @@ class KeyRotateRequest:
     """
 
     command: ClassVar[str] = "key rotate"
+    #: the file or Secret with the password is changed here, with the rights of the user
+    on_this_machine: ClassVar[bool] = True
     repository: RepositoryRequest
     sharing: tuple[tuple[str, RepositoryRequest | None], ...] = ()
 
@@ -213,7 +219,7 @@ class KeyRotateRequest:
         if other.location == self.repository.location:
             return False
         try:
-            return run.repository(other).open().id != run.repository(self.repository).open().id
+            return bool(run.perform(Opening(other)).id != run.perform(Opening(self.repository)).id)
         except WrongPassword:
             return False
         except HastewardError:
@@ -235,9 +241,12 @@ class KeyRotateRequest:
                 )
 
 
-def _opened(run: Execution, repository: RepositoryRequest) -> tuple[ResticKeys, str]:
+def _opened(run: Execution, repository: RepositoryRequest) -> tuple[KeyRing, str]:
     """The keys, and the password that was given."""
     from hasteward.builtin.keys.restic import ResticKeys
 
+    if is_out_of_reach(repository):
+        keys = KeysOnClaim(run, repository)
+        return keys, keys.password()
     launcher = run.launcher(repository)
     return ResticKeys(launcher), launcher.password.reveal()

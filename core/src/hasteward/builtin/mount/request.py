@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
+from hasteward.app.world import require_in_reach
 from hasteward.domain.events import PhaseStarted
 from hasteward.ports.request import RepositoryRequest
 
@@ -30,6 +31,7 @@ class MountRequest:
     """Mount the backups on an empty `directory`, read-only, until the run is interrupted."""
 
     command: ClassVar[str] = "mount"
+    on_this_machine: ClassVar[bool] = True
     repository: RepositoryRequest
     directory: str
 
@@ -38,6 +40,7 @@ class MountRequest:
         from hasteward.builtin.mount.restic import mounted, require_empty, require_fuse
 
         directory = Path(self.directory).absolute()
+        require_in_reach(self.repository)
         require_fuse()
         require_empty(directory)
         launcher = launcher_of(run.repository(self.repository))

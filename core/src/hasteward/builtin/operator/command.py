@@ -11,9 +11,11 @@ from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
+    from hasteward.builtin.operator.job_body import JobSettings
     from hasteward.builtin.operator.serve import ServeData
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
+    from hasteward.config.resolve import Settings
 
 
 def _text_of(name: str, text: str, metavar: str, default: str | None = None) -> Setting:
@@ -74,15 +76,13 @@ def _text(_data: ServeData, _paint: Paint) -> Iterable[str]:
     return ()
 
 
-def _work(inputs: Inputs) -> Work:
+def job_settings(chosen: Settings, own_namespace: str) -> JobSettings:
+    """The settings of the Jobs of an operator in `own_namespace`."""
     from hasteward.builtin.operator.job_body import JobSettings, resources_for
-    from hasteward.builtin.operator.serve import ServeRequest
     from hasteward.builtin.operator.task_records import HistoryLimits
 
-    chosen = inputs.settings
-    own_namespace = inputs.execution.world.namespace_of(inputs.access) or "default"
     kept = chosen.integer("job_history") or 0
-    jobs = JobSettings(
+    return JobSettings(
         namespace=chosen.text("job_namespace") or own_namespace,
         image=chosen.text("image"),
         service_account=chosen.text("service_account"),
@@ -92,6 +92,13 @@ def _work(inputs: Inputs) -> Work:
         retries=chosen.integer("job_retries") or 0,
         history=HistoryLimits(kept, kept),
     )
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.operator.serve import ServeRequest
+
+    chosen = inputs.settings
+    jobs = job_settings(chosen, inputs.execution.world.namespace_of(inputs.access) or "default")
     request = ServeRequest(
         jobs,
         inputs.access,

@@ -169,24 +169,36 @@ def _look(run: Execution, name: str, asked: RepositoryRequest | HastewardError) 
     if isinstance(asked, HastewardError):
         return RepositoryData(name, "", "", State.FAILED, asked.message)
     try:
-        repository = run.repository(asked)
-        repository.prefetch("snapshots")
-        info, snapshots = repository.open(), repository.snapshots()
+        found: RepositoryData = run.perform(_Look(name, asked))
     except Exception as failure:  # noqa: BLE001  a broken one must not hide the others
         return RepositoryData(name, redact_location(asked.location), "", State.FAILED, known(failure).message)
-    listed, damage = entries(snapshots), known_damage(snapshots)
-    backups = [entry.snapshot for entry in listed if entry.proven]
-    checks = [one.time for one in snapshots if one.tags.type == SnapshotType.CHECK]
-    return RepositoryData(
-        name=name,
-        location=info.location,
-        id=info.id,
-        state=State.READY,
-        reason="",
-        backups=len(backups),
-        size=sum(one.size or 0 for one in backups),
-        newest=next((one.snapshot.time for one in listed if one.proven and not one.damaged), None),
-        checked=max(checks, default=None),
-        damage_found=damage.found if damage else None,
-        damaged=sum(one.damaged for one in listed),
-    )
+    return found
+
+
+@dataclass(frozen=True, slots=True)
+class _Look:
+    """Open one repository, and count its backups."""
+
+    name: str
+    repository: RepositoryRequest
+
+    def perform(self, run: Execution) -> RepositoryData:
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        info, snapshots = repository.open(), repository.snapshots()
+        listed, damage = entries(snapshots), known_damage(snapshots)
+        backups = [entry.snapshot for entry in listed if entry.proven]
+        checks = [one.time for one in snapshots if one.tags.type == SnapshotType.CHECK]
+        return RepositoryData(
+            name=self.name,
+            location=info.location,
+            id=info.id,
+            state=State.READY,
+            reason="",
+            backups=len(backups),
+            size=sum(one.size or 0 for one in backups),
+            newest=next((one.snapshot.time for one in listed if one.proven and not one.damaged), None),
+            checked=max(checks, default=None),
+            damage_found=damage.found if damage else None,
+            damaged=sum(one.damaged for one in listed),
+        )

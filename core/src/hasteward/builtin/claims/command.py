@@ -1,0 +1,37 @@
+"""``hasteward worker``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Command, Work
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.builtin.claims.worker import WorkerData
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.render.console import Paint
+
+
+def _text(data: WorkerData, _paint: Paint) -> Iterable[str]:
+    from hasteward.app.document import dumps
+
+    yield from dumps(data.result, indent=2).splitlines() if data.result else ()
+
+
+def _work(_inputs: Inputs) -> Work:
+    from hasteward.builtin.claims.worker import WorkerRequest
+
+    return Work(WorkerRequest(), _text)
+
+
+COMMAND = Command(
+    _work,
+    "You do not start it yourself: a command whose repository is on a PersistentVolumeClaim creates such a"
+    " Job, and follows it. If that command is killed, the worker finishes what was confirmed, prints the"
+    " result, and ends with its exit status.",
+    exit_codes={ExitCode.DEPENDENCY: "no workstation has connected"},
+    data="hasteward.builtin.claims.worker:WorkerData",
+    examples=("hasteward worker",),
+)

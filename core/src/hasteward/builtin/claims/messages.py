@@ -1,0 +1,81 @@
+"""What a follower and its worker tell each other, through two FIFOs in the worker's pod.
+
+Each message to the worker is a line, written by an exec of its own. One exec reads what the worker says, in
+frames: messages, the data of an export, and an empty one each second in which there is nothing to say.
+"""
+
+from __future__ import annotations
+
+import struct
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Any
+
+from hasteward.domain.errors import HastewardError
+from hasteward.ports.request import Confirmation
+
+#: /tmp is the pod's own
+TO_WORKER, FROM_WORKER = "/tmp/worker.in", "/tmp/worker.out"  # noqa: S108
+#: the kind of a frame, and the length of what follows
+HEADER = struct.Struct("!BI")
+
+
+class Frame(IntEnum):
+    """The kinds of frames."""
+
+    ALIVE = 0
+    MESSAGE = 1
+    DATA = 2
+    #: the worker is about to exit
+    END = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """Carry out a request as part of the run with the id `run`. The worker supplies `confirmation.ask`."""
+
+    request: Any
+    run: str
+    command: str
+    confirmation: Confirmation
+    notes: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Stop:
+    """The user has interrupted the run."""
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """Whether the plan that was sent last is confirmed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reply:
+    """The answer to a `Question`; None if there is no user to ask."""
+
+    confirmed: bool | None
+
+
+@dataclass(frozen=True, slots=True)
+class Hidden:
+    """A secret that the run has read, and that must not be printed."""
+
+    secret: str
+
+
+@dataclass(frozen=True, slots=True)
+class Detail:
+    """A line for ``--verbose``."""
+
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Done:
+    """The end of an `Order`. `digest` is the SHA-256 of its output file, if it has written one completely."""
+
+    result: Any = None
+    error: HastewardError | None = None
+    digest: str = ""
