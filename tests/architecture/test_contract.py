@@ -13,6 +13,7 @@ BESIDE_CAPABILITIES = {
     "observers",
     "repository",
     "repository_missing",
+    "worker",
     "options",
     "layout",
     "put_back",

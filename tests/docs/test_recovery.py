@@ -1,4 +1,4 @@
-"""Runs the disaster recovery page as written, using only restic and the databases' own clients."""
+"""Runs the end of the page "After a disaster" as written, with only restic and the databases' clients."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Machine:
 
     @staticmethod
     def _part(title: str) -> str:
-        return PAGE.partition(f"\n## {title}\n")[2].partition("\n## ")[0]
+        return PAGE.partition(f"\n### {title}\n")[2].partition("\n##")[0]
 
 
 def secret(lab: Lab, name: str) -> dict[str, str]:

@@ -75,7 +75,9 @@ def test_json_is_one_document_with_the_whole_head(cli: Any, there: tuple[str, ..
 
 
 # serve answers only when it is stopped
-@pytest.mark.parametrize("command", sorted(set(with_schema(Catalog())) - OF_REAL_REPOSITORIES - {"serve"}))
+@pytest.mark.parametrize(
+    "command", sorted(set(with_schema(Catalog())) - OF_REAL_REPOSITORIES - {"serve", "worker"})
+)
 def test_the_schema_describes_the_answer(
     command: str, cli: Any, there: tuple[str, ...], tmp_path: Path
 ) -> None:

@@ -1,4 +1,4 @@
-"""Commands on a repository that is on a claim, from a machine that has not mounted it. The operator is down."""
+"""Commands on a repository whose claim this machine has not mounted. The operator is down."""
 
 from __future__ import annotations
 
@@ -49,6 +49,7 @@ def lab() -> Iterator[Lab]:
         kubectl(lab, "create", "-n", "hasteward", *secret)
         declare(lab, "near")
         lab.psql(lab.primary, "CREATE TABLE t AS SELECT 'saved' AS word", "app")
+        lab.psql(lab.primary, "CREATE TABLE big AS SELECT repeat('x', 6000000)", "app")
         yield lab
 
 
@@ -204,17 +205,27 @@ def test_an_export_arrives_on_the_workstation(tool: Hasteward, backup: list[dict
 
 
 @pytest.mark.long
-def test_an_export_whose_connection_is_cut_leaves_no_file(lab: Lab, tool: Hasteward, backup: object) -> None:
-    whole, _ = tool.told("export", *PG, "-o", "-")
-    lab.add_fault("exec-cut", match="worker.out", after_bytes=len(whole) // 2)
+@pytest.mark.parametrize(
+    ("fault", "status", "text"),
+    [
+        ("cut", 1, "next: kubectl logs -n hasteward job/worker-"),
+        ("false-success", 1, "next: kubectl logs -n hasteward job/worker-"),
+        ("flip", 22, "differs from what the Job has sent"),
+    ],
+)
+def test_an_export_that_is_damaged_on_its_way_leaves_no_file(
+    lab: Lab, tool: Hasteward, backup: object, fault: str, status: int, text: str
+) -> None:
+    lab.add_fault(fault, command="worker.out", after=3_000_001)
     try:
-        _, said = tool.told("export", *PG, "-o", "cut.sql", status=1)
+        _, said = tool.told("export", *PG, "-o", "damaged.sql", status=status)
     finally:
         lab.clear_faults()
 
-    assert "next: kubectl logs -n hasteward job/worker-" in said
-    assert [one.name for one in tool.folder.iterdir() if "cut" in one.name or "part" in one.name] == []
-    left_behind(lab)
+    assert text in said
+    assert not [*tool.folder.glob("damaged*"), *tool.folder.glob(".*.part")]
+    if status == 1:
+        left_behind(lab)
 
 
 @pytest.mark.long

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from enum import Enum
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from hasteward.domain.errors import DependencyError, HastewardError
 
@@ -89,7 +89,7 @@ def _typed(plain: Any, request: bool) -> Any:
         HastewardError.__init__(error, content[0], hint=content[1], code=content[2])
         error.retryable = content[3]
         return error
-    known = {one.name for one in dataclasses.fields(kind)}
+    known = {one.name for one in dataclasses.fields(cast("Any", kind))}
     return kind(**{key: _typed(one, request) for key, one in content.items() if request or key in known})
 
 

@@ -138,7 +138,8 @@ class _Output:
 
     def __init__(self, run: Execution, request: Any, stack: contextlib.ExitStack) -> None:
         self._run, self._stack = run, stack
-        self._name, self._force = getattr(request, "output_file", ("", False))
+        named: tuple[str, bool] = getattr(request, "output_file", ("", False))
+        self._name, self._force = named
         self._file: Writer | None = None
         self._digest = hashlib.sha256()
         if self._name:

@@ -20,6 +20,7 @@ from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import resolve_job
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed
 from hasteward.domain.events import PhaseStarted
+from hasteward.domain.option import Kind as OptionKind
 from hasteward.ports.kubernetes import (
     PERSISTENT_VOLUME_CLAIMS,
     ApiForbidden,
@@ -179,11 +180,15 @@ def _settings_of(deployment: Json) -> JobSettings:
     containers = pod["spec"]["containers"]
     container = next((one for one in containers if one["name"] == "hasteward"), containers[0])
     words = [part for word in container.get("args") or () for part in _split(word)]
-    typed = dict(itertools.pairwise(words))
     variables = {one["name"]: one["value"] for one in container.get("env") or () if "value" in one}
-    known = COMMAND.settings
-    given = {one.name: typed.get(one.flag) for one in known if one.metavar}
-    chosen = resolve_job(known, {}, variables, ConfigFile(), given=given)
+    # not by the parser, which would refuse the flags of a newer operator
+    given: dict[str, str | tuple[str, ...]] = {}
+    for one in COMMAND.settings:
+        if one.metavar and (
+            typed := [value for flag, value in itertools.pairwise(words) if flag == one.flag]
+        ):
+            given[one.name] = tuple(typed) if one.kind is OptionKind.LIST else typed[-1]
+    chosen = resolve_job(COMMAND.settings, {}, variables, ConfigFile(), given=given)
     settings = job_settings(chosen, deployment["metadata"]["namespace"])
     return settings if settings.image else settings.like(pod)
 

@@ -14,8 +14,7 @@ from typing import Any
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.request import Confirmation
 
-#: /tmp is the pod's own
-TO_WORKER, FROM_WORKER = "/tmp/worker.in", "/tmp/worker.out"  # noqa: S108
+TO_WORKER, FROM_WORKER = "/tmp/worker.in", "/tmp/worker.out"  # noqa: S108  the pod's own
 #: the kind of a frame, and the length of what follows
 HEADER = struct.Struct("!BI")
 
