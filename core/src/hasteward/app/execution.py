@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
@@ -20,7 +20,7 @@ from hasteward.app.lines import Line, ProgressLine, WarningLine
 from hasteward.app.recorder import Recorder
 from hasteward.app.report import envelope, errors_of, known, report
 from hasteward.app.results import Envelope
-from hasteward.app.world import Lazy, Secret, World
+from hasteward.app.world import Lazy, Secret, World, is_out_of_reach
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import (
     ExitCode,
@@ -50,6 +50,7 @@ from hasteward.ports.request import (
     PasswordFile,
     PasswordSecret,
     RepositoryRequest,
+    Worker,
 )
 
 if TYPE_CHECKING:
@@ -80,6 +81,13 @@ def launcher_of(repository: Repository) -> Launcher:
     """The launcher of the repository's restic; the repository is opened first."""
     repository.open()
     return cast("Launcher", cast("Any", repository).launcher)
+
+
+def _repositories_of(request: Any) -> tuple[RepositoryRequest, ...]:
+    """The repositories in the fields of a request."""
+    held = (getattr(request, one.name) for one in fields(request)) if is_dataclass(request) else ()
+    parts = (part for one in held for part in (one if isinstance(one, tuple) else (one,)))
+    return tuple(one for one in parts if isinstance(one, RepositoryRequest))
 
 
 class Execution:
@@ -121,7 +129,21 @@ class Execution:
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
         self._repositories: list[Repository] = []
+        self._workers: dict[tuple[str, ...], Worker] = {}
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
+
+    def perform(self, request: Any) -> Any:
+        """Carry out a request: here, or by a worker if it needs a claim that is not mounted here.
+
+        A request that sets `on_this_machine` stays here, and passes on the parts that need the repository.
+        """
+        repositories = () if getattr(request, "on_this_machine", False) else _repositories_of(request)
+        if any(map(is_out_of_reach, repositories)):
+            offered = (one.worker(self, repositories) for one in self.plugins.loaded)
+            if worker := next(filter(None, offered), None):
+                names = tuple(one.name for one in repositories)
+                return self._workers.setdefault(names, worker).perform(request)
+        return request.perform(self)
 
     # -- plugins and ports ---------------------------------------------------------------------------------
 
@@ -213,7 +235,7 @@ class Execution:
                 api = self.kubernetes(access)
                 return Secret(ways.from_secret(api, reference, source), f"the Secret {reference}")
             case text:
-                return Secret(text.value, text.source, exact=True)
+                return Secret(text.value, text.source, exact=text.exact)
 
     def context(self, request: ClusterRequest, depth: Depth = Depth.PLAIN) -> EngineContext:
         """The context for hooks that work on one cluster."""
@@ -242,15 +264,20 @@ class Execution:
 
     def approve(self, plan: Plan) -> bool:
         """Show the plan, and return whether to carry it out. Raises Refused if it replaces something and was
-        not confirmed.
-
-        The error only names what is replaced, which is the part of each text before a parenthesis.
+        not confirmed, or if another plan was confirmed.
         """
         self.recorder.emit(Planned(replace(plan, notes=(*plan.notes, *self.notes))))
         chosen = self.confirmation
         if chosen.dry_run:
             return False
-        if not plan.gives_up or chosen.agreed:
+        if chosen.token and chosen.token != plan.token:
+            raise Refused(
+                f"the plan does not have the token {chosen.token} and was not carried out: its target, its"
+                " snapshot or what it replaces is not what was confirmed",
+                hint="run it with --dry-run to see the plan and its token",
+                code="gate.token",
+            )
+        if not plan.gives_up or chosen.agreed or chosen.token:
             return True
         answer = chosen.ask()
         if answer:
@@ -261,9 +288,8 @@ class Execution:
                 hint='answer "yes", or add --yes',
                 code="gate.yes",
             )
-        subjects = ", ".join(text.partition(" (")[0] for text in plan.gives_up)
         raise Refused(
-            f"confirmation required: this {self.command} replaces {subjects}",
+            f"confirmation required: this {self.command} replaces {', '.join(plan.replaced)}",
             hint="add --yes",
             code="gate.yes",
         )
@@ -367,10 +393,12 @@ class Execution:
         )
 
     def release(self) -> None:
-        """Close the repositories that were used so far."""
+        """Close the repositories that were used so far, and their workers."""
         for repository in self._repositories:
             repository.close()
         self._repositories.clear()
+        while self._workers:
+            self._workers.popitem()[1].close()
 
     def envelope(self, finished: Finished) -> Envelope:
         """The envelope with the warnings so far."""

@@ -57,6 +57,7 @@ class Session(Inputs):
             dry_run="dry_run" in settings and settings.flag("dry_run"),
             agreed="yes" in settings and settings.flag("yes"),
             ask=self._ask,
+            token=settings.text("confirm") if "confirm" in settings else "",
         )
         execution = Execution(
             command,
@@ -115,7 +116,7 @@ class Session(Inputs):
 
     def perform(self, request: Request, human: Text, *, to_stderr: bool = False) -> Answer:
         """Carry out the request. `human` formats its result as text."""
-        data = request.perform(self.execution)
+        data = self.execution.perform(request)
         return Answer(data, human, data.status, to_stderr=to_stderr)
 
     def _ask(self) -> bool | None:

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any, Protocol
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
@@ -48,10 +49,11 @@ class ClusterRequest:
 
 @dataclass(frozen=True, slots=True)
 class PasswordText:
-    """The password itself, including any spaces around it."""
+    """The password itself. If it is `exact`, spaces around it are part of it."""
 
     value: str = field(repr=False)
     source: str = "the request"
+    exact: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,14 +114,27 @@ class RepositoryRequest:
         return (*(("--backups-path", place) if without_passwords(place) == place else ()), *self.flags)
 
 
+class Worker(Protocol):
+    """Carries out requests in another place, as part of this run."""
+
+    def perform(self, request: Any) -> Any:
+        """The result of the request. Raises its error."""
+
+    def close(self) -> None:
+        """No more requests follow. MUST NOT raise."""
+
+
 @dataclass(frozen=True, slots=True)
 class Confirmation:
     """Whether a run may replace live data. By default it may not.
 
     `agreed` confirms every plan. Otherwise, `ask` is called for a plan that replaces something; it returns
     None if there is no user to ask. In a `dry_run`, the plan is only shown.
+
+    `token` confirms the plan that has this token, and refuses every other one, also with `agreed`.
     """
 
     dry_run: bool = False
     agreed: bool = False
     ask: Callable[[], bool | None] = lambda: None
+    token: str = ""
