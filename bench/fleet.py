@@ -1,4 +1,6 @@
-"""What `get status --fleet` takes over many repositories, each with a key of restic's usual cost.
+"""What `get status --fleet` takes over many repositories, each with the key that `restic init` makes.
+
+Restic chooses the cost of a key by the clock, so on a busy machine it is cheaper than usual.
 
 usage: fleet.py [--write]
 """
@@ -17,7 +19,7 @@ from pathlib import Path
 from shutil import copytree
 
 from many import Sealed
-from measure import hasteward, keep, machine
+from measure import hasteward, keep, machine, run
 
 from hasteward import __version__
 from hasteward.domain.snapshot import PROOF, SnapshotTags, manifest_path
@@ -57,15 +59,20 @@ def fill(folder: Path, environment: dict[str, str]) -> None:
     (folder / "config.toml").write_text("".join(tables))
 
 
+def processor_time() -> float:
+    """Of all programs that have ended."""
+    used = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return used.ru_utime + used.ru_stime
+
+
 def row(title: str, environment: dict[str, str]) -> str:
     """One run, with the processor time of hasteward and all its restics."""
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    before = processor_time()
     taken = hasteward("get", "status", "--fleet", **environment)
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    cpu = processor_time() - before
     clusters = taken.data["fleet"]["clusters"]
     assert [one["state"] for one in clusters] == ["on-time"] * CLUSTERS
     assert sum(one["backups"] for one in clusters) == BACKUPS
-    cpu = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
     return f"| {title} | {taken.wall:.1f} s | {cpu:.1f} s | {taken.cpu:.1f} s | {taken.mib:.0f} MiB |"
 
 
@@ -78,6 +85,9 @@ def measured() -> Iterator[str]:
         own["HASTEWARD_CONFIG"] = str(folder / "config.toml")
         yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
         yield f"{REPOSITORIES} repositories in directories, {CLUSTERS} clusters, {BACKUPS:,} backups."
+        before = processor_time()
+        run(["restic", "--no-cache", "--no-lock", "-r", str(folder / "model"), "cat", "config"], **own)
+        yield f"restic needs {processor_time() - before:.2f} s of processor time to open one."
         yield ""
         yield "| `get status --fleet` | time | processor time | of that hasteward's | its memory |"
         yield "| --- | --- | --- | --- | --- |"

@@ -54,7 +54,8 @@ def listing(run: Execution, request: RepositoryRequest) -> Listing:
     if file and found != last:
         with suppress(OSError, HastewardError):
             file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with output_file.opened(str(file), run.run.id, force=True) as output:
+            # other threads write to the same folder, so the temporary file needs a name of its own
+            with output_file.opened(str(file), f"{run.run.id}-{file.stem}", force=True) as output:
                 output.write(memoryview(_LISTING.dump_json(found, exclude_defaults=True)))
     return found
 
