@@ -157,7 +157,7 @@ def test_the_selection_of_a_policy_reaches_the_request(kind: Kind, plugins: Plug
 
 
 def test_a_backup_records_the_schedule_of_its_policy(plugins: Plugins) -> None:
-    policy = replace(POLICY, backup=Schedule.parse("H(7-7) 2 * * *"))
+    policy = replace(POLICY, backup=Schedule.parse("H(7-7) 2 * * *"), repositories=("near",))
 
     command = Requests(plugins).command(Task(Kind.BACKUP, NOON, BOX, "near"), None, policy)
 

@@ -39,6 +39,9 @@ class Requests:
         if cluster and task.kind is not Kind.COPY:
             values |= self._options(cluster, policy)
         command, more = self._command(task, policy)
+        if policy and policy.backup and task.kind is Kind.BACKUP and task.repository in policy.repositories:
+            # one name for all policies: a cluster has only one at a time
+            more |= {"schedule": policy.backup.text, "schedule_name": "policy"}
         undone = task.values.get("undo", "latest")
         arguments = {} if undone == "latest" else {"run": (str(undone),)}
         return Description(
@@ -55,9 +58,6 @@ class Requests:
             values["database"] = policy.selection.databases
             values["exclude_database"] = policy.selection.exclude_databases
             values["exclude_table_data"] = policy.selection.exclude_table_data
-        if policy and policy.backup and task.kind is Kind.BACKUP:
-            # one name for all policies: a cluster has only one at a time
-            values |= {"schedule": policy.backup.text, "schedule_name": "policy"}
         match task.kind:
             case Kind.RESTORE | Kind.PLAN:
                 command = "undo" if "undo" in task.values else "restore"
