@@ -51,7 +51,7 @@ SECOND = timedelta(seconds=1)
 @pytest.mark.parametrize(
     ("backups", "due", "deadline"),
     [
-        pytest.param([backup(1)], at(2), at(2, 3), id="an hour after it was due"),
+        pytest.param([changed(backup(1), made=at(1))], at(2), at(2, 3), id="an hour after it was due"),
         pytest.param(
             [changed(backup(1), made=at(1), ended=at(1, 4))], at(2), at(2, 6), id="longer if it takes long"
         ),
@@ -75,10 +75,12 @@ SECOND = timedelta(seconds=1)
     ],
 )
 def test_a_backup_is_late(backups: list[SnapshotEntry], due: datetime, deadline: datetime) -> None:
-    (before,), (after,) = judge(backups, {}, deadline - SECOND), judge(backups, {}, deadline)
+    (before,), (after,) = (judge(backups, {}, now, "") for now in (deadline - SECOND, deadline))
 
     assert (before.state, after.state) == (State.ON_TIME, State.LATE)
     assert before.due == after.due == due
+    assert before.schedule == after.schedule
+    assert text_tag(after.schedule) in {one.snapshot.tags.schedule for one in backups}
     assert after.reason == f"a backup was due at {due:%Y-%m-%d %H:%M} UTC"
 
 

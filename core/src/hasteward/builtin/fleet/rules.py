@@ -88,7 +88,7 @@ def unretired(backups: Iterable[SnapshotEntry], retired: Mapping[str, datetime])
 
 
 def judge(
-    backups: Sequence[SnapshotEntry], retired: Mapping[str, datetime], now: datetime, max_age: str = ""
+    backups: Sequence[SnapshotEntry], retired: Mapping[str, datetime], now: datetime, max_age: str
 ) -> list[Judgement]:
     """Judge each series of a cluster that goes on, the worst first. `backups` are newest first. `max_age`,
     such as ``26h``, stands in for a schedule that is not recorded.
