@@ -197,6 +197,16 @@ spec:
                   maxLength: 253
                   minLength: 1
                   pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
+                verifyPullSecrets:
+                  description: The Secrets in that namespace with which the images of scratch servers are pulled.
+                  type: array
+                  items:
+                    type: string
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
+                  maxItems: 20
+                  x-kubernetes-list-type: set
                 checkSchedule:
                   description: When the repositories are checked for damage; never if empty.
                   type: string

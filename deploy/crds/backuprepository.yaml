@@ -111,6 +111,25 @@ spec:
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
+                    filesSecretRef:
+                      description: 'A Secret with files for the repository''s backend: ca.crt, an authority to trust;
+                        tls.crt and tls.key, a client certificate; ssh-privatekey and known_hosts for sftp; key.json
+                        for gs.'
+                      type: object
+                      required:
+                        - name
+                        - namespace
+                      properties:
+                        name:
+                          type: string
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
+                        namespace:
+                          type: string
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                     volumeClaim:
                       description: 'If the repository is a path: the PersistentVolumeClaim in the operator''s namespace
                         that is mounted there.'

@@ -22,11 +22,16 @@ spec:
             onExitCodes: {containerName: hasteward, operator: NotIn, values: [1, 22, 75, 130, 137, 143]}
       template:
         metadata:
+          # The sidecar of a service mesh would keep the pod running.
+          annotations:
+            linkerd.io/inject: disabled
           labels:
+            sidecar.istio.io/inject: "false"
             app.kubernetes.io/name: hasteward
         spec:
           restartPolicy: Never
           serviceAccountName: hasteward
+          enableServiceLinks: false
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532

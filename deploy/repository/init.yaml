@@ -9,11 +9,16 @@ spec:
   backoffLimit: 0
   template:
     metadata:
+      # The sidecar of a service mesh would keep the pod running.
+      annotations:
+        linkerd.io/inject: disabled
       labels:
+        sidecar.istio.io/inject: "false"
         app.kubernetes.io/name: hasteward
     spec:
       restartPolicy: Never
       serviceAccountName: hasteward-run
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+import ssl
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -99,9 +100,11 @@ class _Request(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def serving(folder: Path) -> Iterator[Store]:
+def serving(folder: Path, tls: ssl.SSLContext | None = None) -> Iterator[Store]:
     """Serve the repository in `folder`."""
     with Store(folder) as store:
+        if tls:
+            store.socket = tls.wrap_socket(store.socket, server_side=True)
         thread = threading.Thread(target=store.serve_forever, args=(0.05,))
         thread.start()
         try:

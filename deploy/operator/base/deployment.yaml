@@ -18,6 +18,7 @@ spec:
         prometheus.io/port: "8080"
     spec:
       serviceAccountName: hasteward-operator
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true

@@ -13,7 +13,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.repair import MANIFEST, RepairPlan, RepairRequest
 from hasteward.hookspecs import hookimpl
 from hasteward.kit.admission import Provisions, try_creating
-from hasteward.kit.helperpod import Helper, Mount, helper_pod, manifest, start_helper
+from hasteward.kit.helperpod import Helper, Mount, Scratch, helper_pod, manifest, start_helper
 from hasteward.pipelines.repair.stopped import triage
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, Resource
@@ -103,6 +103,22 @@ def test_a_reader_leaves_its_resources_to_a_limit_range_that_allows_less_than_th
     world.kubernetes.admission = lambda _, body: said if "8Gi" in json.dumps(body) else ""
 
     assert resources_of(world, READER) == {"requests": {}, "limits": {}}
+
+
+def test_a_scratch_pod_leaves_its_user_to_openshift_but_a_reader_of_files_cannot() -> None:
+    world = ToyWorld()
+    said = "unable to validate against any security context constraint: runAsUser: Invalid value: 26"
+    world.kubernetes.admission = lambda _, body: said if '": 26' in json.dumps(body) else ""
+    reader = replace(READER, user=26, group=26)
+
+    with helper_pod(
+        world.context(), "db", replace(reader, mounts=(), scratch=(Scratch("/s", 1, claim=True),), purpose="x")
+    ):
+        (container,) = world.kubernetes.get(PODS, "db", reader.name)["spec"]["containers"]
+
+    assert container["securityContext"]["runAsNonRoot"] is True
+    with pytest.raises(Refused, match="security context constraint"):
+        resources_of(world, reader)
 
 
 def test_a_quota_that_is_used_up_is_named() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from drills import NAMESPACE, Drills
@@ -35,6 +36,20 @@ def test_a_backup_of_a_replica_comes_back_in_a_pod_that_is_gone_afterwards(clust
     assert (data["verdict"], data["differences"]) == ("verified", [])
     (row,) = cluster.hasteward("get", "backups")["data"]["backups"]
     assert row["verdict"] == "verified"
+    cluster.lab.wait(lambda: cluster.left() == [])
+
+
+def test_the_pod_has_its_policy_as_owner_and_the_pull_secret_that_was_named(cluster: Drills) -> None:
+    pods = POLICIES.replace("/apis/networking.k8s.io/", "/api/").replace("networkpolicies", "pods")
+    with ThreadPoolExecutor() as pool:
+        drill = pool.submit(cluster.verify, "--scratch-pull-secret", "registry")
+        cluster.lab.wait(lambda: cluster.lab.client.call("GET", pods)["items"], 120)
+        (pod,) = cluster.lab.client.call("GET", pods)["items"]
+        drill.result()
+
+    policy = cluster.lab.client.call("GET", f"{POLICIES}/hasteward-scratch")
+    assert [one["uid"] for one in pod["metadata"]["ownerReferences"]] == [policy["metadata"]["uid"]]
+    assert pod["spec"]["imagePullSecrets"] == [{"name": "registry"}]
     cluster.lab.wait(lambda: cluster.left() == [])
 
 

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 import signal
-import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -16,31 +14,19 @@ from typing import Any
 
 import pytest
 import standalone_kit
+from local_servers import free_port
+from ssh_server import needs_ssh, sshd
 
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.kit.streaming import stream_mark
 from hasteward.ports.host import HostRef
 
-FETCHED = Path(__file__).parents[3] / ".tools" / "sshd" / "sshd"
-SSHD = shutil.which("sshd", path=f"{os.environ['PATH']}:/usr/sbin") or (
-    str(FETCHED) if FETCHED.exists() else ""
-)
 pytestmark = [
     pytest.mark.servers,
     pytest.mark.long,
     pytest.mark.timeout(600),
-    pytest.mark.skipif(not SSHD, reason="no SSH server: tools/fetch-sshd .tools/sshd"),
-    pytest.mark.skipif(not shutil.which("ssh"), reason="no SSH client: apt-get install openssh-client"),
+    needs_ssh,
 ]
-SERVER = """
-ListenAddress 127.0.0.1:{port}
-HostKey {folder}/host
-AuthorizedKeysFile {folder}/key.pub
-AuthenticationMethods publickey
-StrictModes no
-UsePAM no
-PidFile none
-"""
 CLIENT = """
 Host box stranger
   HostName 127.0.0.1
@@ -98,41 +84,15 @@ def below(pid: int) -> list[int]:
     return [one for child in children for one in (child, *below(child))]
 
 
-def free_port() -> int:
-    with socket.socket() as taken:
-        taken.bind(("127.0.0.1", 0))
-        return int(taken.getsockname()[1])
-
-
 @pytest.fixture(scope="module")
 def ssh(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ssh]:
     folder = tmp_path_factory.mktemp("ssh")
     port = free_port()
-    for key in ("host", "key", "other"):
-        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(folder / key)], check=True)
-    (folder / "server").write_text(SERVER.format(folder=folder, port=port))
     (folder / "client").write_text(CLIENT.format(folder=folder, port=port))
-    (folder / "known").write_text(f"[127.0.0.1]:{port} {(folder / 'host.pub').read_text()}")
-    words = [SSHD, "-D", "-e", "-f", str(folder / "server")]
-    if os.getuid() == 0:  # as root, sshd needs the account and directory that its package creates
-        accounts = Path("/etc/passwd").read_text(encoding="utf-8")
-        (folder / "passwd").write_text(f"{accounts}sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin\n")
-        box = ["bwrap", "--die-with-parent", "--dev-bind", "/", "/", "--tmpfs", "/run", "--dir", "/run/sshd"]
-        words = [*box, "--ro-bind", str(folder / "passwd"), "/etc/passwd", *words]
-    with (folder / "log").open("wb") as log:
-        server = subprocess.Popen(words, stderr=log)
-    made = Ssh(folder, server)
-    try:
-        deadline = time.monotonic() + 60
-        while subprocess.run([*made.prefix(), "true"], capture_output=True, check=False).returncode:
-            assert server.poll() is None, (folder / "log").read_text()
-            assert time.monotonic() < deadline, (folder / "log").read_text()
-            time.sleep(0.1)
+    with sshd(folder, port) as server:
+        made = Ssh(folder, server)
         yield made
-    finally:
         made.hang_up()
-        server.terminate()
-        server.wait()
 
 
 def through(steward: Any, *prefix: str) -> Any:

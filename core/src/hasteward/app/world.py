@@ -136,6 +136,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         patience=request.stall_seconds,
         named=request.words,
         options=request.options,
+        files=request.files,
     )
     known = known_repositories()
     check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))

@@ -27,6 +27,7 @@ _USUAL = {"cpu": "1", "memory": "1Gi"}
 #: with less than this, a pod could not do its work
 _LEAST = {"cpu": "10m", "memory": "64Mi"}
 _OUT_OF_RANGE = re.compile(r"(?:maximum|minimum) \S+ usage per|limit to request ratio")
+_NO_CONSTRAINT = "unable to validate against any security context constraint"
 #: a quota counts a deleted pod for a moment longer
 _QUOTA_SECONDS = 15.0
 _REFITS = 4
@@ -134,12 +135,18 @@ def _send(
 
 
 def _refitted(body: Json, message: str) -> Json:
-    """The pod with resources that the refusal allows. One that writes to a member's volumes stays as it is:
-    what is not enough for it is not enough for the member afterwards.
+    """The pod with the resources or the user that the refusal allows. One that writes to a member's volumes
+    stays as it is: what is not enough for it is not enough for the member afterwards.
     """
     if any(not claim.get("readOnly") for claim in _claim_volumes(body)):
         return body
     refitted = copy.deepcopy(body)
+    if _NO_CONSTRAINT in message and not _claim_volumes(body):
+        # OpenShift gives each namespace its own user ids, and assigns one to a pod that names none
+        refitted["spec"].get("securityContext", {}).pop("fsGroup", None)
+        for name in ("runAsUser", "runAsGroup"):
+            refitted["spec"]["containers"][0].get("securityContext", {}).pop(name, None)
+        return refitted
     stated = refitted["spec"]["containers"][0].setdefault("resources", {})
     requests, limits = stated.setdefault("requests", {}), stated.setdefault("limits", {})
     before = copy.deepcopy(stated)

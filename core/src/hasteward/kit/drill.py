@@ -115,7 +115,7 @@ def in_a_pod(
         image=image,
         cluster=cluster,
         # a pod can use pull secrets of its own namespace only
-        pull_secrets=helper.pull_secrets if namespace == cluster.namespace else (),
+        pull_secrets=options.pull_secrets or (helper.pull_secrets if namespace == cluster.namespace else ()),
     )
     if options.user is not None:
         helper = replace(helper, user=options.user)

@@ -23,6 +23,9 @@ from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
 from hasteward.streams.wrapper import READ_MARK, STREAM_MARK
 
+#: tell the service meshes Istio and Linkerd to leave a pod alone
+NO_SIDECAR_LABELS = {"sidecar.istio.io/inject": "false"}
+NO_SIDECAR_ANNOTATIONS = {**NO_SIDECAR_LABELS, "linkerd.io/inject": "disabled"}
 _CONTAINER = "helper"
 _POLL_SECONDS = 0.5
 _TRIES = 5
@@ -130,6 +133,8 @@ class Helper:
     fs_group: int | None = None
     environment: Mapping[str, str] = field(default_factory=dict)
     provisions: Provisions = field(default_factory=Provisions)
+    #: an entry for the pod's ownerReferences
+    owner: Mapping[str, str] | None = None
 
 
 def _volumes(helper: Helper) -> tuple[list[Json], list[Json]]:
@@ -241,14 +246,10 @@ def manifest(namespace: str, helper: Helper, run: str) -> Json:
                 **helper.labels,
                 **(_cluster_labels(helper.cluster) if helper.cluster is not None else {}),
                 **_LABELS,
-                "sidecar.istio.io/inject": "false",
+                **NO_SIDECAR_LABELS,
             },
-            "annotations": {
-                "sidecar.istio.io/inject": "false",
-                "linkerd.io/inject": "disabled",
-                _RUN: run,
-                _HOLDER: holder_of(run),
-            },
+            "annotations": {**NO_SIDECAR_ANNOTATIONS, _RUN: run, _HOLDER: holder_of(run)},
+            **({"ownerReferences": [dict(helper.owner)]} if helper.owner else {}),
         },
         "spec": spec,
     }

@@ -1,8 +1,8 @@
 """An isolated pod for a scratch server, with its data on a temporary volume.
 
-A NetworkPolicy blocks all traffic of scratch pods in the namespace; it is created once and stays. Not every
-network plugin enforces policies, so the pod itself tests this before it is used: neither the source cluster
-nor the API server may be reachable.
+A NetworkPolicy blocks all traffic of scratch pods in the namespace; it is created once and stays. It owns the
+pods, so they end with it. Not every network plugin enforces policies, so the pod itself tests this before it
+is used: neither the source cluster nor the API server may be reachable.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from hasteward.kit.scratch import ScratchLocation
 from hasteward.kit.streaming import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.drill import DrillOptions
-from hasteward.ports.kubernetes import NETWORK_POLICIES, ApiConflict, ApiNotFound, PodRef
+from hasteward.ports.kubernetes import NETWORK_POLICIES, ApiConflict, ApiNotFound, Json, PodRef
 
 _FOLDER = "/scratch"
 _POLICY = "hasteward-scratch"
@@ -68,8 +68,11 @@ def scratch_pod(
         cluster = ClusterRef(cluster.engine, namespace, cluster.name)
         for name in left_helpers(context, cluster):
             end_helper(context, namespace, name)
+    uid = _policy(context, namespace)["metadata"]["uid"]
     helper = replace(
         helper,
+        # the network plugin of EKS applies policies only to pods that have an owner
+        owner={"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "name": _POLICY, "uid": uid},
         cluster=cluster,
         scratch=(Scratch(_FOLDER, room, claim=True, storage_class=options.storage_class),),
         labels={**helper.labels, **_LABEL},
@@ -79,24 +82,24 @@ def scratch_pod(
         environment={**helper.environment, "HOME": _FOLDER},
         purpose=f"starting a scratch server in {namespace}",
     )
-    _create_policy(context, namespace)
     with helper_pod(context, namespace, helper) as pod:
         _check_isolated(context, pod, sources)
         yield ScratchLocation(pod, _FOLDER)
 
 
-def _create_policy(context: EngineContext, namespace: str) -> None:
+def _policy(context: EngineContext, namespace: str) -> Json:
+    """The NetworkPolicy, which is created if it does not exist."""
     body = {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": {"name": _POLICY, "namespace": namespace},
         "spec": {"podSelector": {"matchLabels": _LABEL}, "policyTypes": ["Ingress", "Egress"]},
     }
-    try:
-        context.kubernetes.get(NETWORK_POLICIES, namespace, _POLICY)
-    except ApiNotFound:
-        with contextlib.suppress(ApiConflict):
-            context.kubernetes.create(NETWORK_POLICIES, namespace, body)
+    with contextlib.suppress(ApiNotFound):
+        return context.kubernetes.get(NETWORK_POLICIES, namespace, _POLICY)
+    with contextlib.suppress(ApiConflict):
+        return context.kubernetes.create(NETWORK_POLICIES, namespace, body)
+    return context.kubernetes.get(NETWORK_POLICIES, namespace, _POLICY)
 
 
 def _check_isolated(context: EngineContext, pod: PodRef, sources: Sequence[str]) -> None:

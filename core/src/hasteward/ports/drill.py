@@ -18,7 +18,7 @@ class DrillOptions:
 
     `as_superuser` is as in `RestoreOptions`. `settings` are pairs of name and value for the server. They are
     the user's own, and override what the manifest recorded of the source. `user` is the uid that the pod
-    runs as (default: that of the cluster's pods).
+    runs as (default: that of the cluster's pods). `pull_secrets` are Secrets in `namespace` for the image.
     """
 
     namespace: str = ""
@@ -28,6 +28,7 @@ class DrillOptions:
     as_superuser: bool = False
     settings: tuple[tuple[str, str], ...] = ()
     user: int | None = None
+    pull_secrets: tuple[str, ...] = ()
 
 
 class Inventory(Protocol):

@@ -106,6 +106,8 @@ class RepositoryRequest:
     flags: tuple[str, ...] = field(default=(), compare=False)
     claim: str = ""
     options: ResticOptions = field(default_factory=ResticOptions)
+    #: the contents of certificates and keys, by the keys of a BackupRepository's ``filesSecretRef``
+    files: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
 
     @property
     def words(self) -> tuple[str, ...]:

@@ -2,24 +2,32 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
 
+from hasteward.app.execution import Execution
 from hasteward.app.summary import Summary, text_of
+from hasteward.app.world import World
 from hasteward.builtin.operator.job_body import JobSettings, resources_for
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.serve import ServeRequest
 from hasteward.builtin.operator.task_records import HistoryLimits
 from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.builtin.policies.objects import policy_spec
+from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, cluster_policy
+from hasteward.cli.description import Description
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
-from hasteward.ports.kubernetes import PODS, Json
+from hasteward.ports.kubernetes import EVENTS, PODS, Json
+from hasteward.ports.request import Confirmation
+from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import ToyEngine
@@ -141,6 +149,146 @@ def test_a_job_uses_the_image_and_the_nodes_of_the_operator(api: FakeKubernetes)
     run = container(job(api, BACKUP))
     assert run["image"] == "registry.example.com/hasteward@sha256:ab"
     assert run["resources"] == {"requests": {"cpu": "100m", "memory": "2Gi"}, "limits": {"memory": "2Gi"}}
+
+
+def test_a_job_gets_neither_a_sidecar_nor_its_image_nor_the_variables_of_services(
+    api: FakeKubernetes,
+) -> None:
+    own = {
+        "containers": [{"name": "linkerd-proxy", "image": "proxy"}, {"name": "hasteward", "image": "ours"}]
+    }
+    runner_of(api, JobSettings("steward", "").like({"spec": own})).start(BACKUP, FOUND, POLICY)
+
+    pod = job(api, BACKUP)["spec"]["template"]
+    assert container(job(api, BACKUP))["image"] == "ours"
+    assert pod["metadata"]["labels"]["sidecar.istio.io/inject"] == "false"
+    assert pod["metadata"]["annotations"]["linkerd.io/inject"] == "disabled"
+    assert pod["spec"]["enableServiceLinks"] is False
+
+
+def test_the_end_of_a_sidecar_is_not_the_end_of_the_run(api: FakeKubernetes, runner: JobRunner) -> None:
+    runner.start(BACKUP, FOUND, POLICY)
+    end(api, BACKUP, message=summary_text(BACKUP, facts={"size": 7}))
+    pod = api.get(PODS, "steward", f"{BACKUP.name}-x")
+    proxy = {"name": "proxy", "state": {"terminated": {"finishedAt": "2026-03-01T12:00:30Z"}}}
+    api.add(PODS, pod | {"status": {"containerStatuses": [*pod["status"]["containerStatuses"], proxy]}})
+
+    assert [one and one.facts for one in runner.tasks().values()] == [{"size": 7}]
+
+
+@pytest.mark.parametrize(
+    ("own", "expected"),
+    [
+        ({}, {"runAsUser": 65532, "runAsGroup": 65532, "fsGroup": 65532}),
+        ({"runAsUser": 7, "fsGroup": 8}, {"runAsUser": 7, "runAsGroup": 65532, "fsGroup": 8}),
+        # on OpenShift: the template of the Deployment, and the pod that was admitted
+        ({"runAsNonRoot": True}, {}),
+        ({"runAsNonRoot": True, "fsGroup": 1000680000}, {"fsGroup": 1000680000}),
+    ],
+)
+def test_a_job_runs_as_the_operator_does_also_with_another_image(
+    own: Json, expected: Json, api: FakeKubernetes
+) -> None:
+    settings = SETTINGS.like({"spec": {"containers": [{"image": "other"}], "securityContext": own}})
+    runner_of(api, settings).start(BACKUP, FOUND, POLICY)
+
+    always = {
+        "runAsNonRoot": True,
+        "fsGroupChangePolicy": "OnRootMismatch",
+        "seccompProfile": {"type": "RuntimeDefault"},
+    }
+    assert job(api, BACKUP)["spec"]["template"]["spec"]["securityContext"] == always | expected
+    assert container(job(api, BACKUP))["image"] == "hasteward:1"
+
+
+def settings_of(**values: Any) -> JobSettings:
+    run = Execution("serve", World(entry_points=list, namespace_of=lambda _: "steward"), Confirmation())
+    request = Description("serve", {"image": "ours", **values}).work(run).request
+    assert isinstance(request, ServeRequest)
+    return request.jobs
+
+
+def test_labels_annotations_and_limits_are_options_of_the_operator(api: FakeKubernetes) -> None:
+    settings = settings_of(
+        job_label=(
+            "azure.workload.identity/use=true",
+            "sidecar.istio.io/inject=true",
+            "app.kubernetes.io/name=x",
+        ),
+        job_annotation=("example.com/ports=1,2=3",),
+        job_cpu="50m",
+        job_memory="1Gi",
+    )
+    runner_of(api, settings).start(BACKUP, FOUND, POLICY)
+
+    meta = job(api, BACKUP)["spec"]["template"]["metadata"]
+    assert meta["labels"] == job(api, BACKUP)["metadata"]["labels"] | {
+        "azure.workload.identity/use": "true",
+        "sidecar.istio.io/inject": "true",
+    }
+    assert meta["annotations"]["example.com/ports"] == "1,2=3"
+    both = {"cpu": "50m", "memory": "1Gi"}
+    assert container(job(api, BACKUP))["resources"] == {"requests": both, "limits": both}
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("job_label", ("team",)),
+        ("job_label", ("team=a b",)),
+        ("job_annotation", ("=x",)),
+        ("job_memory", "2GB"),
+    ],
+)
+def test_an_option_with_which_every_job_would_be_refused_is_invalid(name: str, value: Any) -> None:
+    with pytest.raises(InvalidInput, match=f"--{name.replace('_', '-')}: "):
+        settings_of(**{name: value})
+
+
+def test_a_verification_gets_the_pull_secrets_of_its_policy(api: FakeKubernetes, runner: JobRunner) -> None:
+    task = Task(Kind.VERIFY, NOON, BOX, "near")
+    spec = policy_spec({"spec": {"verifyPullSecrets": ["registry"]}})
+
+    runner.start(task, FOUND, cluster_policy({"default": spec}, {f"{PREFIX}policy": "default"}, "box"))
+
+    assert "--scratch-pull-secret=registry" in container(job(api, task))["args"]
+
+
+def refused_by_quota(api: FakeKubernetes, message: str) -> Callable[[], Outcome | None]:
+    """Start a Job whose pod is refused. Returns a function that lets ten minutes pass."""
+    clock = VirtualClock()
+    runner = JobRunner(api, Requests(load([FakeEntryPoint("toy", ToyEngine())])), SETTINGS, clock)
+    runner.start(BACKUP, FOUND, POLICY)
+    event = {"type": "Warning", "involvedObject": {"name": BACKUP.name}, "message": message}
+    api.add(EVENTS, {"metadata": {"name": "refused", "namespace": "steward"}, **event})
+
+    def later() -> Outcome | None:
+        for _ in range(10):
+            runner.tasks()
+            clock.sleep(60)
+        return runner.tasks()[BACKUP]
+
+    return later
+
+
+def test_a_job_waits_for_the_quota_that_another_job_uses(api: FakeKubernetes) -> None:
+    later = refused_by_quota(api, "exceeded quota: q, requested: pods=1, used: pods=3, limited: pods=3")
+    meta = {"name": "other-x", "namespace": "steward", "labels": {"job-name": "other"}}
+    api.add(PODS, {"metadata": meta, "status": {"phase": "Running"}})
+    assert later() is None
+
+    api.remove(PODS, "steward", "other-x")
+    outcome = later()
+
+    assert outcome is not None
+    assert (outcome.error, "exceeded quota: q" in outcome.message) == ("job.pending", True)
+
+
+def test_if_a_quota_demands_limits_the_options_for_them_are_named(api: FakeKubernetes) -> None:
+    outcome = refused_by_quota(api, "failed quota: q: must specify limits.cpu for: hasteward")()
+
+    assert outcome is not None
+    assert outcome.message.endswith("for: hasteward; set --job-cpu and --job-memory of the operator")
 
 
 def test_arguments_are_escaped_for_the_kubelet(api: FakeKubernetes, runner: JobRunner) -> None:

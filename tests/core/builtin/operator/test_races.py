@@ -100,19 +100,19 @@ class Race:
         self.acting = 0
         self.replicas = [self.replica(), self.replica()]
 
-    def replica(self) -> tuple[Controller, Changes]:
+    def replica(self, namespace: str = NAMESPACE) -> tuple[Controller, Changes]:
         entries = [FakeEntryPoint("toy", self.toy.toy)]
         line: Any = Line(self)
         world = World(entry_points=lambda: entries, kubernetes=lambda _: line, clock=lambda: self.clock)
         requests, metrics, changes = Requests(load(entries)), Metrics(self.clock), Changes()
         events = Events(line, self.clock, "one")
         announcer = Announcer(line, requests, events, metrics, RecordingReporter(), at_once=1)
-        runner = JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1"))
+        runner = JobRunner(line, requests, JobSettings(namespace, "hasteward:1"))
         controller = Controller(
-            clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),
+            clusters=Clusters(Execution("discover", world, Confirmation()), "", {}, namespace),
             runner=runner,
             triages=TriageSchedule(line, TriagePool(world, 0, changes.wake.set), announcer),
-            repositories=Repositories(line, line, metrics),
+            repositories=Repositories(line, line, metrics, namespace),
             objects=Objects(line, runner, announcer),
             announcer=announcer,
             clock=self.clock,
@@ -168,6 +168,27 @@ class Race:
             self.end_jobs()
             self.step(self.dice.randrange(2))
         return sorted(line.removeprefix("create jobs ") for line in self.api.writes if "create jobs " in line)
+
+
+def test_an_operator_leaves_the_objects_of_another_installation_and_their_databases_alone() -> None:
+    race = Race(0)
+    for resource, name in ((POLICIES, "default"), (REPOSITORIES, "near"), (REPOSITORIES, "far")):
+        race.api.patch(resource, "", name, {"metadata": {"labels": {f"{PREFIX}operator": NAMESPACE}}})
+    race.replicas[1] = race.replica("other")
+
+    for _ in range(12):
+        race.clock.sleep(60)
+        race.step(0)
+        race.api.writes.clear()
+        race.step(1)
+        assert [line for line in race.api.writes if "third" not in line] == []
+
+    def kinds(namespace: str) -> list[str]:
+        return sorted(one["metadata"]["name"].rsplit("-", 2)[0] for one in race.api.list(JOBS, namespace))
+
+    assert f"backup-{CLUSTER.name}" in kinds(NAMESPACE)
+    # this one has no label
+    assert kinds("other") == ["stats-third"]
 
 
 class Chaos(Race):

@@ -57,6 +57,62 @@ def test_location_password_and_credentials_are_those_of_the_object(cli: Any, cal
     assert calls == ["get backuprepositories", "get secrets", "get secrets"]
 
 
+FILES = {"filesSecretRef": {"name": "files", "namespace": NAMESPACE}}
+
+
+@pytest.mark.parametrize(
+    ("location", "used"),
+    [
+        ("sftp:far:/restic", ["ssh-privatekey", "known_hosts"]),
+        ("s3:https://store/bucket", ["ca.crt"]),
+        ("gs:bucket:/", ["ca.crt", "key.json"]),
+    ],
+)
+def test_a_backend_gets_its_own_files(cli: Any, calls: list[str], location: str, used: list[str]) -> None:
+    keep(cli, "files", **{key: f"{key}\n" for key in ("ca.crt", "key.json", "ssh-privatekey", "known_hosts")})
+    declare(cli, "main", location, **FILES)
+
+    assert cli("get", "backups", *OF_MAIN).code == 0
+    assert cli.asked[0].files == {key: key for key in used}
+
+
+@pytest.mark.parametrize(
+    ("location", "key", "lacks"),
+    [
+        ("sftp:far:/restic", "ssh-privatekey", "known_hosts"),
+        ("rest:https://far/", "tls.crt", "tls.key"),
+        ("rest:https://far/", "ca.pem", "ca.crt, or tls.crt and tls.key"),
+    ],
+)
+def test_a_file_that_is_missing_is_named(
+    cli: Any, calls: list[str], location: str, key: str, lacks: str
+) -> None:
+    keep(cli, "files", **{key: HUSH})
+    declare(cli, "main", location, **FILES)
+
+    done = cli("get", "backups", *OF_MAIN)
+
+    assert (done.code, cli.asked) == (3, [])
+    assert f"the Secret vault/files lacks {lacks}; its keys are {key}" in done.err
+
+
+@pytest.mark.parametrize(
+    ("location", "key"),
+    [
+        ("rclone::webdav,bearer_token_command=id:", "RCLONE_X"),
+        ("rclone:far:", "RCLONE_CONFIG_FAR_SSH"),
+        ("rclone:far:", "RCLONE_PASSWORD_COMMAND"),
+    ],
+)
+def test_rclone_is_not_told_to_run_a_program(cli: Any, calls: list[str], location: str, key: str) -> None:
+    keep(cli, "rclone", **{key: "id"})
+    declare(cli, "main", location, envSecretRef={"name": "rclone", "namespace": NAMESPACE})
+
+    done = cli("get", "backups", *OF_MAIN)
+
+    assert (done.code, cli.asked, "run a program" in done.err) == (3, [], True)
+
+
 def test_without_credentials_of_its_own_it_has_those_of_the_environment(cli: Any, calls: list[str]) -> None:
     declare(cli, "cloud", "s3:https://store/bucket")
 

@@ -60,6 +60,12 @@ def location(tmp_path: Path) -> Iterator[str]:
         thread.join()
 
 
+def test_the_authority_among_the_files_of_a_repository_is_trusted(location: str, tmp_path: Path) -> None:
+    bucket = Bucket(location, OWN, {"ca.crt": (tmp_path / "authority.pem").read_text()})
+
+    assert list(bucket.versions()) == []
+
+
 @pytest.mark.parametrize("names", [["store"], ["other", "authority"]], ids=["no root", "a list"])
 def test_the_authorities_of_our_environment_apply_to_a_repository_with_its_own_credentials(
     location: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: list[str]

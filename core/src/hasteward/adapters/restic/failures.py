@@ -37,6 +37,8 @@ _RETRIED = re.compile(r"(?:<|\\u003c)(\w+/[0-9a-f]+).* returned error, retrying"
 #: a frame of a Go stack trace: the function, and below it the file and line
 _FRAME = re.compile(r"^.*\n\t\S+:\d+.*$", re.MULTILINE)
 _CRASH = re.compile(r"^(?:panic|fatal error): .*", re.MULTILINE)
+_NO_SESSION = re.compile("unable to start the sftp session|error talking HTTP to rclone")
+_OF_PROGRAM = re.compile(r"^(?:subprocess )?((?:ssh|rclone): (?!Connection closed).+)", re.MULTILINE)
 _CACHE = "unable to open cache"
 _HELD_BY = re.compile(r"already locked (?:exclusively )?by (.*)")
 
@@ -131,7 +133,9 @@ def failure(
 ) -> HastewardError:
     """The error for a restic that failed. `named` are the flags that lead to the repository."""
     where = redact_location(location)
-    words = redact(outcome.reason())
+    # restic only says that the session has not started; ssh or rclone has said why
+    said_before = _OF_PROGRAM.findall(outcome.stderr)[-1:] if _NO_SESSION.search(outcome.stderr) else []
+    words = redact("; ".join((outcome.reason(), *map(str.strip, said_before))))
     match outcome.status:
         case code if code == _NO_REPOSITORY:
             return RepositoryMissing(

@@ -28,6 +28,8 @@ RCLONE = {
     "gs": ("google cloud storage", "SERVICE_ACCOUNT_FILE"),
     "swift": ("swift", "AUTH", "USER", "KEY"),
 }
+_CLIENT = "RESTIC_TLS_CLIENT_CERT"
+_RCLONE_TLS = ("RCLONE_CA_CERT", "RCLONE_CLIENT_CERT", "RCLONE_CLIENT_KEY")
 #: the credentials in a URL
 _USER = re.compile(r"://[^/]*@")
 
@@ -69,7 +71,9 @@ def reading_from(target: Launcher, source: Launcher) -> Launcher:
     return replace(
         target,
         options=target.options.reading_from(source.options, shared),
-        environment=without_credentials(target.environment)
+        files=(*target.files, *source.files),
+        environment={name: value for name, value in source.environment.items() if name == _CLIENT}
+        | without_credentials(target.environment)
         | ({"RESTIC_CACERT": ",".join(dict.fromkeys(certificates))} if certificates else {})
         | theirs
         | ours,
@@ -156,5 +160,6 @@ def _through_rclone(launcher: Launcher) -> tuple[Launcher, dict[str, str]]:
         "NO_CHECK_BUCKET": "true",
     }
     told = {f"RCLONE_CONFIG_{_REMOTE.upper()}_{name}": value for name, value in options.items() if value}
+    told |= {name: given[name] for name in _RCLONE_TLS if name in given}
     path = f"{address.bucket}/{address.prefix}".removesuffix("/")
     return replace(launcher, location=f"rclone:{_REMOTE}:{path}"), told

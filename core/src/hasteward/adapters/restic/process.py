@@ -26,6 +26,7 @@ from hasteward.adapters.restic.environment import (
 from hasteward.adapters.restic.failures import Outcome, Redactor, Retries, failure, stalled
 from hasteward.adapters.restic.password import Password, password_descriptor
 from hasteward.adapters.restic.program import Program
+from hasteward.adapters.stores.files import launching
 from hasteward.domain.errors import DependencyError, HastewardError, WrongPassword
 from hasteward.domain.restic import ResticOptions
 
@@ -253,6 +254,8 @@ class Launcher:
     #: the flags that lead to the repository, for suggested commands
     named: Sequence[str] = ()
     options: ResticOptions = field(default_factory=ResticOptions)
+    #: the descriptors of certificates and keys
+    files: tuple[int, ...] = ()
 
     def start(
         self, arguments: Sequence[str], *, descriptors: Sequence[int] = (), stream_stdout: bool = False
@@ -280,7 +283,8 @@ class Launcher:
                 # restic strips spaces from a file, but not from stdin; --quiet hides its notice about stdin
                 stdin, options = secret, options if deleting else [*options, "--quiet"]
             stdout, stderr = (_memory_file(name, stack) for name in ("stdout", "stderr"))
-            argv = [*_death_signal(), self.program.path, *options, *self.options.flags, *arguments]
+            argv = [*_death_signal(), *launching(self.files), self.program.path]
+            argv += [*options, *self.options.flags, *arguments]
             argv += [f"{option}=/dev/fd/{descriptor}" for option, descriptor in more.items()]
             try:
                 child = subprocess.Popen(
@@ -290,7 +294,7 @@ class Launcher:
                     stderr=stderr,
                     bufsize=0,
                     env=environment,
-                    pass_fds=(secret, *more.values(), *descriptors),
+                    pass_fds=(secret, *more.values(), *self.files, *descriptors),
                     # its own process group, so that Ctrl-C reaches only us, and we can stop restic cleanly
                     process_group=0,
                 )

@@ -10,6 +10,7 @@ import contextlib
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from datetime import datetime
 from typing import Literal, Protocol, cast
 
@@ -19,6 +20,7 @@ from hasteward.adapters.restic.process import Launcher, Query
 from hasteward.adapters.restic.program import Program
 from hasteward.adapters.restic.read import SmallFile, reading
 from hasteward.adapters.restic.save import saving
+from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import with_credentials
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.domain.restic import ResticOptions
@@ -42,7 +44,7 @@ class ResticRepository:
 
     `environment` is added to our own environment. If `credentials` (the variables of the backend) are given,
     none are taken from there. `patience` is the stall timeout in seconds of calls that have no parameter for
-    it. `named` are the flags that lead to it, for suggested commands.
+    it. `named` are the flags that lead to it, for suggested commands. `files` are certificates and keys.
 
     Reads take no lock, because a read-only or append-only repository cannot store one, and because they must
     not wait for a prune or for the lock of a dead process.
@@ -59,12 +61,21 @@ class ResticRepository:
         patience: float = 60.0,
         named: Sequence[str] = (),
         options: ResticOptions | None = None,
+        files: Mapping[str, str] | None = None,
     ) -> None:
         if not location:
             raise InvalidInput("no repository was given", hint="set --backups-path or HASTEWARD_BACKUPS_PATH")
-        merged = with_credentials({**os.environ, **(environment or {})}, credentials)
+        opened, options = OpenFiles.of(files or {}), options or ResticOptions()
+        merged = {**with_credentials({**os.environ, **(environment or {})}, credentials), **opened.variables}
         self.launcher = Launcher(
-            program, location, password, merged, patience, named=named, options=options or ResticOptions()
+            program,
+            location,
+            password,
+            merged,
+            patience,
+            named=named,
+            options=replace(options, extended=(*options.extended, *opened.options)),
+            files=opened.descriptors,
         )
         self._pending: dict[tuple[str, ...], Pending] = {}
 

@@ -190,7 +190,7 @@ def _settings_of(deployment: Json) -> JobSettings:
             given[one.name] = tuple(typed) if one.kind is OptionKind.LIST else typed[-1]
     chosen = resolve_job(COMMAND.settings, {}, variables, ConfigFile(), given=given)
     settings = job_settings(chosen, deployment["metadata"]["namespace"])
-    return settings if settings.image else settings.like(pod)
+    return settings.like(pod)
 
 
 def _split(word: str) -> list[str]:

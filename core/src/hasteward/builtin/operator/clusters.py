@@ -13,7 +13,7 @@ from hasteward.builtin.policies.cluster_policy import annotated_time
 from hasteward.builtin.policies.kinds import POLICIES
 from hasteward.builtin.policies.objects import not_installed, policy_spec
 from hasteward.builtin.policies.promises import policy_in_effect
-from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, Gap, PolicySpec
+from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, Gap, PolicySpec, belongs_to, policy_name
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
@@ -47,11 +47,14 @@ class Clusters:
     """The clusters that the hook `discover` of all engines returns.
 
     `run` must use a `CachedClient`, so that `refresh` sends no requests. `options` are values of the engines'
-    own options, by engine.
+    own options, by engine. `operator` is the operator's own namespace.
     """
 
-    def __init__(self, run: Execution, namespace: str, options: Mapping[str, Mapping[str, Value]]) -> None:
+    def __init__(
+        self, run: Execution, namespace: str, options: Mapping[str, Mapping[str, Value]], operator: str = ""
+    ) -> None:
         self._run = run
+        self._operator = operator
         self._search = Search(Access(), namespace, options)
         self._engines = [
             engine
@@ -67,6 +70,9 @@ class Clusters:
         self._objects: dict[ClusterRef, str] = {}
         self._history: dict[ClusterRef, datetime] = {}
         self._unlisted: dict[str, str] = {}
+        #: the BackupPolicies of other operators, and the clusters that name one of them
+        self._others: set[str] = set()
+        self.foreign: set[ClusterRef] = set()
         #: the clusters that were managed, and are now excluded
         self.released: list[FoundCluster] = []
         #: the reasons why policies or clusters could not be read
@@ -82,7 +88,7 @@ class Clusters:
         if discover or not self._found:
             problems += self._discover()
         managed: dict[ClusterRef, ManagedCluster] = {}
-        self.released = []
+        self.released, self.foreign = [], set()
         rows = [one for rows in self._found.values() for one in rows]
         # an invalid object may have the name of a valid one's cluster, and must not take its place
         for engine, found in sorted(rows, key=lambda row: bool(row[1].problem)):
@@ -130,6 +136,9 @@ class Clusters:
         cluster, declared = found.cluster, found.declared_by
         if declared is None:
             return None
+        if self._others and policy_name(declared.annotations) in self._others:
+            self.foreign.add(cluster)
+            return None
         known = self._managed.get(cluster)
         if known is not None and known.found == found:
             return known
@@ -157,9 +166,12 @@ class Clusters:
         except HastewardError as error:
             yield f"the BackupPolicies cannot be read: {error.message}"
             return
-        specs, read = {}, {}
+        specs, read, self._others = {}, {}, set()
         for body in bodies:
             name = str(body["metadata"]["name"])
+            if not belongs_to(self._operator, body["metadata"].get("labels") or {}):
+                self._others.add(name)
+                continue
             read[name] = body, ""
             try:
                 specs[name] = policy_spec(body)

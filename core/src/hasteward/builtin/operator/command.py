@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE
 from hasteward.config.setting import Kind, Setting
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.operator.job_body import JobSettings
@@ -16,6 +17,9 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
     from hasteward.config.resolve import Settings
+
+_WORD = "[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
+_LABEL = f"({_WORD})?"
 
 
 def _text_of(name: str, text: str, metavar: str, default: str | None = None) -> Setting:
@@ -28,6 +32,10 @@ def _number(name: str, text: str, metavar: str, default: int) -> Setting:
     return Setting(
         name, Kind.INTEGER, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar=metavar
     )
+
+
+def _pairs(name: str, text: str) -> Setting:
+    return Setting(name, Kind.LIST, text, env=(f"HASTEWARD_{name.upper()}",), default=(), metavar="KEY=VALUE")
 
 
 INSIDE = Setting(
@@ -45,8 +53,7 @@ JOBS = (
     ),
     _text_of(
         "image",
-        "Image of the Jobs. By default, they use the image, node selector and tolerations of the operator's"
-        " pod.",
+        "Image of the Jobs. By default, that of the operator's pod.",
         "IMAGE",
     ),
     _text_of("service_account", "Service account of the Jobs.", "NAME", "hasteward-run"),
@@ -56,6 +63,9 @@ JOBS = (
         "Memory request and limit of a Job, for example 2Gi. By default, it requests 256Mi and has no limit.",
         "SIZE",
     ),
+    _text_of("job_cpu", "CPU limit of a Job, for example 2. By default, it has none.", "CORES"),
+    _pairs("job_label", "Label for the pods of the Jobs; may be repeated."),
+    _pairs("job_annotation", "Annotation for the pods of the Jobs; may be repeated."),
     _number("job_deadline", "Seconds after which a Job is terminated.", "SECONDS", 24 * 3600),
     _number("job_retries", "How often a Job is retried after an error that may be temporary.", "N", 3),
     _number("job_history", "Successful Jobs to keep for each schedule, and as many failed ones.", "N", 1),
@@ -70,6 +80,26 @@ OBJECT_HISTORY = _number(
 )
 METRICS_PORT = _number("metrics_port", "Port of /metrics.", "PORT", 8080)
 HEALTH_PORT = _number("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
+
+
+def _quantity(chosen: Settings, name: str) -> str:
+    from hasteward.domain.quota import amount
+
+    text = chosen.text(name)
+    try:
+        amount(text or 0)
+    except ValueError as error:
+        raise InvalidInput(f"--{name.replace('_', '-')}: {error}", code="setting.invalid") from None
+    return text
+
+
+def _metadata(chosen: Settings, name: str, value: str) -> dict[str, str]:
+    """Labels or annotations whose values match `value`. The API server would refuse every Job otherwise."""
+    for text in chosen.items(name):
+        if not re.fullmatch(f"([a-z0-9.-]+/)?{_WORD}={value}", text, re.DOTALL):
+            message = f"--{name.replace('_', '-')}: {text!r} is not KEY=VALUE as Kubernetes allows them"
+            raise InvalidInput(message, code="setting.invalid")
+    return dict(text.split("=", 1) for text in chosen.items(name))
 
 
 def _text(_data: ServeData, _paint: Paint) -> Iterable[str]:
@@ -87,7 +117,9 @@ def job_settings(chosen: Settings, own_namespace: str) -> JobSettings:
         image=chosen.text("image"),
         service_account=chosen.text("service_account"),
         secret=chosen.text("job_secret"),
-        resources=resources_for(chosen.text("job_memory")),
+        resources=resources_for(_quantity(chosen, "job_memory"), _quantity(chosen, "job_cpu")),
+        labels=_metadata(chosen, "job_label", _LABEL),
+        annotations=_metadata(chosen, "job_annotation", ".*"),
         deadline_seconds=chosen.integer("job_deadline") or 1,
         retries=chosen.integer("job_retries") or 0,
         history=HistoryLimits(kept, kept),

@@ -8,12 +8,14 @@ from typing import Any
 
 from hasteward.builtin.operator.task_records import HistoryLimits
 from hasteward.builtin.operator.tasks import Kind
+from hasteward.domain.quota import amount
+from hasteward.kit.helperpod import NO_SIDECAR_ANNOTATIONS, NO_SIDECAR_LABELS
 
 Json = dict[str, Any]
 
-_CONTAINER = "hasteward"
+CONTAINER = "hasteward"
 #: the user of the image
-_USER = 65532
+_IDENTITY = {"runAsUser": 65532, "runAsGroup": 65532, "fsGroup": 65532}
 #: the file from which the kubelet reads the termination message of the container
 _SUMMARY = "/dev/termination-log"
 #: exit codes after which a Job is retried: the repository was locked, or the run was interrupted or killed
@@ -23,19 +25,20 @@ _RETRIED_BACKUPS = (1, 22)
 _BACKUPS = frozenset({Kind.BACKUP, Kind.NATIVE, Kind.COPY})
 
 
-def resources_for(memory: str = "") -> dict[str, dict[str, str]]:
-    """The resources of the container. `memory` is both request and limit."""
-    requests = {"requests": {"cpu": "100m", "memory": memory or "256Mi"}}
-    return requests | ({"limits": {"memory": memory}} if memory else {})
+def resources_for(memory: str = "", cpu: str = "") -> dict[str, dict[str, str]]:
+    """The resources of the container. `memory` is both request and limit; `cpu` is a limit."""
+    requests = {"cpu": min("100m", cpu or "100m", key=amount), "memory": memory or "256Mi"}
+    limits = {name: value for name, value in (("cpu", cpu), ("memory", memory)) if value}
+    return {"requests": requests} | ({"limits": limits} if limits else {})
 
 
 @dataclass(frozen=True, slots=True)
 class JobSettings:
     """The settings of all Jobs. `secret` is a Secret with additional environment variables.
 
-    `resources`, `node_selector`, `tolerations` and `pull_secrets` have the form of a pod's spec. A Job is
-    retried up to `retries` times after an error that may be temporary, and terminated after
-    `deadline_seconds`.
+    `resources`, `node_selector`, `tolerations` and `pull_secrets` have the form of a pod's spec, and
+    `identity` that of its security context. `labels` and `annotations` are for the pods. A Job is retried up
+    to `retries` times after an error that may be temporary, and terminated after `deadline_seconds`.
     """
 
     namespace: str
@@ -49,13 +52,23 @@ class JobSettings:
     node_selector: Mapping[str, str] = field(default_factory=dict)
     tolerations: Sequence[Mapping[str, Any]] = ()
     pull_secrets: Sequence[str] = ()
+    identity: Mapping[str, int] = field(default_factory=_IDENTITY.copy)
+    labels: Mapping[str, str] = field(default_factory=dict)
+    annotations: Mapping[str, str] = field(default_factory=dict)
 
     def like(self, pod: Json) -> JobSettings:
-        """Use the image, node selector, tolerations and pull secrets of a pod."""
+        """Use the user, node selector, tolerations and pull secrets of a pod; its image if none is set."""
         spec = pod["spec"]
+        # a service mesh may have put its proxy first
+        own = next((one for one in spec["containers"] if one.get("name") == CONTAINER), spec["containers"][0])
+        context = spec.get("securityContext") or {}
+        identity = {name: context[name] for name in _IDENTITY if context.get(name)}
+        # OpenShift assigns the ids, and refuses others
+        assigned = context.get("runAsNonRoot") and "runAsUser" not in identity
         return replace(
             self,
-            image=str(spec["containers"][0]["image"]),
+            image=self.image or str(own["image"]),
+            identity=identity if assigned else _IDENTITY | identity,
             node_selector=spec.get("nodeSelector") or {},
             tolerations=spec.get("tolerations") or (),
             pull_secrets=[one["name"] for one in spec.get("imagePullSecrets") or ()],
@@ -82,7 +95,11 @@ def job_body(
             "backoffLimit": settings.retries,
             "podFailurePolicy": _failure_policy(kind),
             "template": {
-                "metadata": {"labels": dict(labels)},
+                # a sidecar would keep the pod running, and its proxy may not be ready when the run begins
+                "metadata": {
+                    "labels": {**NO_SIDECAR_LABELS, **settings.labels, **labels},
+                    "annotations": {**NO_SIDECAR_ANNOTATIONS, **settings.annotations},
+                },
                 "spec": _pod(settings, command, claims, zone),
             },
         },
@@ -98,7 +115,7 @@ def _failure_policy(kind: Kind) -> Json:
             {
                 "action": "FailJob",
                 "onExitCodes": {
-                    "containerName": _CONTAINER,
+                    "containerName": CONTAINER,
                     "operator": "NotIn",
                     "values": sorted(retried),
                 },
@@ -117,6 +134,8 @@ def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str
     return {
         "restartPolicy": "Never",
         "serviceAccountName": settings.service_account,
+        # the variables for a Service named hasteward-something would be taken for settings
+        "enableServiceLinks": False,
         # an interrupted repair needs time to undo its steps
         "terminationGracePeriodSeconds": 120,
         "nodeSelector": dict(settings.node_selector),
@@ -124,15 +143,13 @@ def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str
         "imagePullSecrets": [{"name": name} for name in settings.pull_secrets],
         "securityContext": {
             "runAsNonRoot": True,
-            "runAsUser": _USER,
-            "runAsGroup": _USER,
-            "fsGroup": _USER,
+            **settings.identity,
             "fsGroupChangePolicy": "OnRootMismatch",
             "seccompProfile": {"type": "RuntimeDefault"},
         },
         "containers": [
             {
-                "name": _CONTAINER,
+                "name": CONTAINER,
                 "image": settings.image,
                 "command": [_literal(command[0])],
                 "args": [_literal(word) for word in command[1:]],

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from hasteward.app.summary import Summary, parse
-from hasteward.builtin.operator.job_body import JobSettings, job_body
+from hasteward.builtin.operator.job_body import CONTAINER, JobSettings, job_body
 from hasteward.builtin.operator.pending import PendingJobs, pods_of
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import (
@@ -115,7 +115,8 @@ class JobRunner:
             return
         account = f"{self._settings.namespace}:{self._settings.service_account}"
         for name, restic in self._repositories(task):
-            for secret in (restic.password_secret_ref, restic.env_secret_ref) if forbidden else ():
+            secrets = restic.password_secret_ref, restic.env_secret_ref, restic.files_secret_ref
+            for secret in secrets if forbidden else ():
                 if secret and secret.namespace != self._settings.namespace:
                     role = f"hasteward-{secret.name} -n {secret.namespace}"
                     yield (
@@ -162,7 +163,7 @@ class JobRunner:
             status["state"]["terminated"]
             for pod in pods
             for status in (pod.get("status") or {}).get("containerStatuses") or []
-            if "terminated" in status.get("state", {})
+            if status.get("name", CONTAINER) == CONTAINER and "terminated" in status.get("state", {})
         ]
         last = max(states, key=lambda one: str(one.get("finishedAt") or ""), default={})
         refusal = parse(str(last.get("message")))

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.quota import shortages
 from hasteward.ports.context import Clock
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Kubernetes
 
@@ -14,8 +15,9 @@ from hasteward.ports.kubernetes import EVENTS, PODS, Json, Kubernetes
 _PATIENCE_SECONDS = 300.0
 #: the same if waiting does not help, and the time between two looks at the pods of a Job
 _LOOK_SECONDS = 60.0
-#: in the reason if a claim, a Secret, the account or the image does not exist
-_HOPELESS = re.compile("not found|ImagePullBackOff|InvalidImageName|ErrImageNeverPull")
+#: in the reason if a claim, a Secret, the account or the image does not exist, or a quota demands limits
+_NO_LIMITS = "must specify limits"
+_HOPELESS = re.compile(f"not found|ImagePullBackOff|InvalidImageName|ErrImageNeverPull|{_NO_LIMITS}")
 
 
 class PendingJobs:
@@ -49,6 +51,11 @@ class PendingJobs:
         why = "; ".join(dict.fromkeys(reasons)) or "Kubernetes gives no reason"
         if now - since < _PATIENCE_SECONDS and not _HOPELESS.search(why):
             return None
+        if shortages(why) and self._others_run():
+            self.forget(name)
+            return None
+        if _NO_LIMITS in why:
+            why += "; set --job-cpu and --job-memory of the operator"
         return f"the pod of its Job does not start: {why}", self._clock.now()
 
     def forget(self, name: str) -> None:
@@ -63,6 +70,14 @@ class PendingJobs:
             one for page in pages for pod in page.items if _phase(pod) == "Running" for one in _claims(pod)
         }
         return any(claim == other and node != there for claim, node in wanted for other, there in used)
+
+    def _others_run(self) -> bool:
+        """Whether the pod of another Job will free its part of a quota."""
+        try:
+            pages = self._api.pages(PODS, self._namespace, labels="job-name")
+            return any(_phase(pod) == "Running" for page in pages for pod in page.items)
+        except HastewardError:
+            return True
 
     def _warnings(self, job: Json, pods: Sequence[Json]) -> list[str]:
         """The last warning about the Job or its pods, for example that a quota has refused one."""

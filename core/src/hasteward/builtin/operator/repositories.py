@@ -11,6 +11,7 @@ from hasteward.builtin.operator.outcomes import DAMAGED, failure_of
 from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.operator.timers import Timers
 from hasteward.builtin.policies.kinds import REPOSITORIES
+from hasteward.builtin.policies.rules import belongs_to
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
@@ -23,10 +24,11 @@ class Repositories:
     after its first backup.
 
     `cached` is used to read the objects, and `api` to write them. What this leader has set in a status counts
-    even if it could not be written.
+    even if it could not be written. `operator` is the operator's own namespace.
     """
 
-    def __init__(self, cached: Kubernetes, api: Kubernetes, metrics: Metrics) -> None:
+    def __init__(self, cached: Kubernetes, api: Kubernetes, metrics: Metrics, operator: str = "") -> None:
+        self._operator = operator
         self._cached = cached
         self._api = api
         self._metrics = metrics
@@ -60,7 +62,11 @@ class Repositories:
     def refresh(self, now: datetime) -> None:
         """Read all BackupRepositories."""
         try:
-            bodies = {str(one["metadata"]["name"]): one for one in self._cached.list(REPOSITORIES, "")}
+            bodies = {
+                str(one["metadata"]["name"]): one
+                for one in self._cached.list(REPOSITORIES, "")
+                if belongs_to(self._operator, one["metadata"].get("labels") or {})
+            }
         except ApiNotFound:
             bodies = {}
         for name, old in tuple(self._bodies.items()):

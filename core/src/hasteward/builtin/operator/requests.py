@@ -65,6 +65,7 @@ class Requests:
                 values["no_escrow"] = not task.repository
             case Kind.VERIFY:
                 values["scratch_namespace"] = (policy and policy.verify_namespace) or None
+                values["scratch_pull_secret"] = policy.verify_pull_secrets if policy else ()
             case Kind.COPY:
                 values["to"] = (location_of(task.target),)
             case Kind.PRUNE:

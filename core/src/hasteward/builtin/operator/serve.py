@@ -31,7 +31,7 @@ from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
-from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiNotFound, Kubernetes
+from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiForbidden, ApiNotFound, Kubernetes
 from hasteward.ports.request import Access, Confirmation
 
 if TYPE_CHECKING:
@@ -114,7 +114,9 @@ class _Operator:
         self._events = Events(self._api, self._clock, self._leader.identity)
         self._announcer = self._create_announcer()
         discovery = Execution("discover", replace(world, kubernetes=lambda _: self._cached), Confirmation())
-        self._create_clusters = partial(Clusters, discovery, request.namespace, request.options)
+        self._create_clusters = partial(
+            Clusters, discovery, request.namespace, request.options, request.jobs.namespace
+        )
         self._listeners: list[Listener] = []
         self._controller: Controller | None = None
         self._problems: set[str] = set()
@@ -168,13 +170,15 @@ class _Operator:
         )
 
     def _with_image(self, jobs: JobSettings) -> JobSettings:
-        """Without an image, the Jobs use that of the operator's own pod, and run on the same nodes."""
-        if jobs.image:
-            return jobs
+        """The Jobs are like the operator's own pod. With an image for them, it need not have one."""
         name = platform.node()
         try:
             pod = self._api.get(PODS, jobs.namespace, name)
-        except ApiNotFound:
+        except (ApiNotFound, ApiForbidden) as error:
+            if jobs.image:
+                return jobs
+            if isinstance(error, ApiForbidden):
+                raise
             raise InvalidInput(
                 f"the image for the Jobs is not known: pod {jobs.namespace}/{name} does not exist",
                 hint="add --image, or --inside to run without Jobs",
@@ -190,7 +194,9 @@ class _Operator:
                 clusters=self._create_clusters(),
                 runner=self._runner,
                 triages=TriageSchedule(self._api, self._triage_pool, self._announcer),
-                repositories=Repositories(self._cached, self._api, self._metrics),
+                repositories=Repositories(
+                    self._cached, self._api, self._metrics, self._request.jobs.namespace
+                ),
                 objects=Objects(
                     self._cached,
                     self._runner,

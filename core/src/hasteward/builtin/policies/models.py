@@ -50,6 +50,8 @@ _BACKENDS = "s3|sftp|rest|b2|azure|gs|swift|rclone"
 _PLACE = f"^(/|local:/|({_BACKENDS}):)"
 #: ssh and rclone would interpret a host that begins with a dash as an option
 _OPTION = "^(sftp|rclone):(//)?([^/]*@)?-"
+#: the options with which rclone runs a program on our side
+RCLONE_PROGRAMS = "bearer_token_command|password_command|metadata_mapper|ssh"
 _NO_PLACE = f"is neither an absolute path nor a URL for restic ({_BACKENDS.replace('|', ', ')})"
 
 
@@ -57,6 +59,8 @@ def _place(text: str) -> str:
     """Also check it when reading, because restic passes parts of it to other programs."""
     if not re.search(_PLACE, text) or re.search(_OPTION, text) or not text.isprintable():
         raise ValueError(_NO_PLACE)
+    if text.startswith("rclone:") and re.search(rf",\s*({RCLONE_PROGRAMS})\s*=", text, re.IGNORECASE):
+        raise ValueError("rclone would run a program")
     return text
 
 
@@ -148,6 +152,9 @@ class BackupPolicySpec(Part):
     verify_namespace: Name = Field(
         "hasteward-drills", description="The namespace for scratch servers; deploy/verify creates it."
     )
+    verify_pull_secrets: Names = Field(
+        (), description="The Secrets in that namespace with which the images of scratch servers are pulled."
+    )
     check_schedule: Schedule = Field(
         "", description="When the repositories are checked for damage; never if empty."
     )
@@ -198,6 +205,11 @@ class Restic(Part):
         None,
         description="A Secret whose keys are environment variables for the repository's backend, for example"
         " AWS_ACCESS_KEY_ID.",
+    )
+    files_secret_ref: SecretRef | None = Field(
+        None,
+        description="A Secret with files for the repository's backend: ca.crt, an authority to trust; tls.crt"
+        " and tls.key, a client certificate; ssh-privatekey and known_hosts for sftp; key.json for gs.",
     )
     volume_claim: Name | None = Field(
         None,

@@ -10,9 +10,10 @@ from collections.abc import Iterator
 
 from hasteward.adapters.restic.environment import credentials_for
 from hasteward.adapters.restic.location import backend_of
+from hasteward.adapters.stores.files import groups_for
 from hasteward.builtin.policies import objects
 from hasteward.builtin.policies.kinds import REPOSITORIES, location_of
-from hasteward.builtin.policies.models import SecretRef
+from hasteward.builtin.policies.models import RCLONE_PROGRAMS, SecretRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import NotText, text_of
@@ -47,6 +48,7 @@ def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None)
         name=location_of(name),
         claim=restic.volume_claim or "",
         options=ResticOptions(restic.options, restic.limit_upload, restic.limit_download),
+        files=_files(kubernetes, restic.files_secret_ref, name, backend_of(restic.repository)),
     )
 
 
@@ -107,11 +109,12 @@ def _credentials(
     if secret is None or not backend:
         return None
     place, where = f"{secret.namespace}/{secret.name}", f"see envSecretRef of BackupRepository {name}"
-    try:
-        data = kubernetes.get(SECRETS, secret.namespace, secret.name).get("data") or {}
-    except ApiNotFound:
-        raise ApiNotFound(f"the Secret {place} does not exist", hint=where) from None
-    found = credentials_for(backend, {key: str(value or "") for key, value in data.items()})
+    data = _data(kubernetes, secret, where)
+    found = credentials_for(backend, data)
+    for key in found:
+        if re.fullmatch(f"RCLONE_(.*_)?({RCLONE_PROGRAMS})", key, re.IGNORECASE):
+            text = f"key {key} of the Secret {place} would make rclone run a program"
+            raise InvalidInput(text, hint=where, code="resource.invalid")
     if not found:
         keys = ", ".join(sorted(data)) or "none"
         raise InvalidInput(
@@ -120,6 +123,33 @@ def _credentials(
             code="repository.no_credentials",
         )
     return {key: _text(value, f"key {key} of the Secret {place}", where) for key, value in found.items()}
+
+
+def _files(kubernetes: Kubernetes, secret: SecretRef | None, name: str, backend: str) -> dict[str, str]:
+    """The files for the backend. Other keys are ignored, so that one Secret can serve several."""
+    if secret is None or not backend:
+        return {}
+    place, where = f"{secret.namespace}/{secret.name}", f"see filesSecretRef of BackupRepository {name}"
+    data = {key: value for key, value in _data(kubernetes, secret, where).items() if value}
+    groups = groups_for(backend)
+    used = [key for group in groups if data.keys() & group for key in group]
+    missing = " and ".join(key for key in used if key not in data)
+    if missing or not used:
+        wanted = missing or ", or ".join(map(" and ".join, groups))
+        raise InvalidInput(
+            f"the Secret {place} lacks {wanted}; its keys are {', '.join(sorted(data)) or 'none'}",
+            hint=where,
+            code="repository.no_credentials",
+        )
+    return {key: _text(data[key], f"key {key} of the Secret {place}", where) for key in used}
+
+
+def _data(kubernetes: Kubernetes, secret: SecretRef, where: str) -> dict[str, str]:
+    try:
+        data = kubernetes.get(SECRETS, secret.namespace, secret.name).get("data") or {}
+    except ApiNotFound:
+        raise ApiNotFound(f"the Secret {secret.namespace}/{secret.name} does not exist", hint=where) from None
+    return {key: str(value or "") for key, value in data.items()}
 
 
 def _text(value: str, what: str, where: str) -> str:

@@ -93,6 +93,7 @@ class PolicySpec:
     verify_namespace: str = "hasteward-drills"
     heal_timeout: int = 600
     delete_timeout: int = 300
+    verify_pull_secrets: tuple[str, ...] = ()
 
 
 #: used if the BackupPolicy does not exist
@@ -144,6 +145,7 @@ class ClusterPolicy:
     gaps: tuple[Gap, ...] = ()
     time_zone: str = UTC_ZONE
     selection: Selection = WHOLE
+    verify_pull_secrets: tuple[str, ...] = ()
 
     @property
     def active(self) -> bool:
@@ -160,7 +162,7 @@ def cluster_policy(
     `cluster`.
     """
     given = _Annotations(annotations)
-    name = given.text("policy").lower()
+    name = policy_name(annotations)
     if not name or given.flag("exclude"):
         return None
     spec = policies.get(name)
@@ -186,6 +188,7 @@ def cluster_policy(
         triage=_schedule(given, "triage", spec.triage_schedule, zone, cluster),
         verify=_schedule(given, "verify", spec.verify_schedule, zone, cluster),
         verify_namespace=spec.verify_namespace,
+        verify_pull_secrets=spec.verify_pull_secrets,
         repositories=repositories,
         copy_to=copy_to,
         upkeep=tuple(_upkeep(given, spec, zone, one) for one in (*repositories, *copy_to)),
@@ -198,6 +201,16 @@ def cluster_policy(
         time_zone=zone,
         selection=selection,
     )
+
+
+def belongs_to(operator: str, labels: Mapping[str, str]) -> bool:
+    """Whether a BackupPolicy or BackupRepository with these labels is for the operator in this namespace."""
+    return not operator or labels.get(f"{PREFIX}operator", operator) == operator
+
+
+def policy_name(annotations: Mapping[str, str]) -> str:
+    """The BackupPolicy that a cluster's object names; "" if it names none."""
+    return _Annotations(annotations).text("policy").lower()
 
 
 def lost_policy(annotations: Mapping[str, str]) -> ClusterPolicy | None:

@@ -15,6 +15,7 @@ from http import HTTPStatus
 from typing import Any
 
 from hasteward.adapters.stores.address import Address, is_s3
+from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import for_backend, with_credentials
 from hasteward.builtin.s3.rules import FileVersion
 from hasteward.domain.errors import DependencyError, HastewardError, PermissionDenied, RunFailed
@@ -49,12 +50,20 @@ class Bucket:
     """The files of one repository in a bucket.
 
     `credentials` are the environment variables that restic receives; None uses our own environment.
+    `files` are its certificates and keys.
     """
 
-    def __init__(self, location: str, credentials: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self,
+        location: str,
+        credentials: Mapping[str, str] | None = None,
+        files: Mapping[str, str] | None = None,
+    ) -> None:
         self._address = Address.of(location)
         self.name, self.prefix = self._address.bucket, self._address.prefix
-        self._environment = for_backend(with_credentials(os.environ, credentials))
+        self._environment = for_backend(
+            {**with_credentials(os.environ, credentials), **OpenFiles.of(files or {}).variables}
+        )
 
     @cached_property
     def _client(self) -> Any:

@@ -29,7 +29,7 @@ def extend_locks(request: RepositoryRequest, now: datetime) -> int:
     """
     if not is_s3(request.location):
         return 0
-    bucket = Bucket(request.location, request.credentials)
+    bucket = Bucket(request.location, request.credentials, request.files)
     lock = bucket.lock()
     return 0 if lock is None else bucket.extend_locks(bucket.files(), lock, now)
 
@@ -53,7 +53,7 @@ def protection(request: RepositoryRequest, now: datetime) -> Iterator[tuple[bool
     if not is_s3(request.location):
         return
     try:
-        bucket = Bucket(request.location, request.credentials)
+        bucket = Bucket(request.location, request.credentials, request.files)
         lock = bucket.lock()
         if lock is None:
             yield (

@@ -21,7 +21,7 @@ def way_back(request: RepositoryRequest) -> str:
     from hasteward.builtin.s3.bucket import Bucket
 
     with contextlib.suppress(HastewardError):
-        bucket = Bucket(request.location, request.credentials)
+        bucket = Bucket(request.location, request.credentials, request.files)
         config = f"{bucket.prefix}config"
         # one small request first, because most places never had a repository
         if before_loss(bucket.versions("config"), config) is not None:

@@ -64,7 +64,7 @@ class RecoverRequest:
         """Restore them. The repository is opened only afterwards, because its key files may be missing."""
         if self.time > run.clock.now():
             raise InvalidInput(f"{self.time:%Y-%m-%d %H:%M} UTC is in the future", code="setting.invalid")
-        bucket = Bucket(self.repository.location, self.repository.credentials)
+        bucket = Bucket(self.repository.location, self.repository.credentials, self.repository.files)
         found = self._look(bucket)
         total, hidden = sum(one.size for one in found.to_restore), dict(found.malformed)
         # restic can judge the rest only when the repository opens

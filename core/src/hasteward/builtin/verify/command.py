@@ -31,6 +31,14 @@ SCRATCH_IMAGE = Setting(
     env=("HASTEWARD_SCRATCH_IMAGE",),
     metavar="IMAGE",
 )
+SCRATCH_PULL_SECRET = Setting(
+    "scratch_pull_secret",
+    Kind.LIST,
+    "Secret in the scratch namespace with which the image is pulled; may be repeated.",
+    env=("HASTEWARD_SCRATCH_PULL_SECRET",),
+    default=(),
+    metavar="NAME",
+)
 SCRATCH_STORAGE_CLASS = Setting(
     "scratch_storage_class",
     Kind.TEXT,
@@ -102,6 +110,7 @@ def _work(inputs: Inputs) -> Work:
         as_superuser=chosen.flag("as_superuser"),
         settings=tuple(map(_pair, chosen.items("scratch_setting"))),
         user=chosen.integer("scratch_user"),
+        pull_secrets=chosen.items("scratch_pull_secret"),
     )
     snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
     request = VerifyRequest(
@@ -118,6 +127,7 @@ COMMAND = Command(
         SNAPSHOT,
         SCRATCH_NAMESPACE,
         SCRATCH_IMAGE,
+        SCRATCH_PULL_SECRET,
         SCRATCH_STORAGE_CLASS,
         SCRATCH_USER,
         SCRATCH_SETTING,
