@@ -31,7 +31,7 @@ from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.policies.kinds import BACKUPS, POLICIES, REPOSITORIES
 from hasteward.builtin.policies.rules import PREFIX
 from hasteward.domain.errors import HastewardError
 from hasteward.plugins import load
@@ -174,6 +174,8 @@ def test_an_operator_leaves_the_objects_of_another_installation_and_their_databa
     race = Race(0)
     for resource, name in ((POLICIES, "default"), (REPOSITORIES, "near"), (REPOSITORIES, "far")):
         race.api.patch(resource, "", name, {"metadata": {"labels": {f"{PREFIX}operator": NAMESPACE}}})
+    meta = {"name": "now", "namespace": CLUSTER.namespace, "creationTimestamp": START.isoformat()}
+    race.api.add(BACKUPS, {"metadata": meta, "spec": {"cluster": CLUSTER.name}})
     race.replicas[1] = race.replica("other")
 
     for _ in range(12):
@@ -187,6 +189,7 @@ def test_an_operator_leaves_the_objects_of_another_installation_and_their_databa
         return sorted(one["metadata"]["name"].rsplit("-", 2)[0] for one in race.api.list(JOBS, namespace))
 
     assert f"backup-{CLUSTER.name}" in kinds(NAMESPACE)
+    assert race.api.get(BACKUPS, CLUSTER.namespace, "now")["status"]["phase"]
     # this one has no label
     assert kinds("other") == ["stats-third"]
 

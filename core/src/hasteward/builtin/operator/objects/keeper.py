@@ -12,7 +12,7 @@ from hasteward.builtin.operator.cache import ObjectKey
 from hasteward.builtin.operator.objects import phases
 from hasteward.builtin.operator.objects.models import Phase
 from hasteward.builtin.operator.objects.phases import State, Tasks
-from hasteward.builtin.operator.objects.reach import Known
+from hasteward.builtin.operator.objects.reach import FOREIGN, Known
 from hasteward.builtin.operator.outcomes import EventText
 from hasteward.builtin.operator.queue import Queue
 from hasteward.builtin.operator.tasks import Kind, Outcome, Runner, Task
@@ -113,6 +113,8 @@ class Objects:
             return None
         self._unfinished.add(key)
         state = phases.state_of(key.resource, body, tasks, known)
+        if state.reason == FOREIGN.reason:
+            return None
         before = {name: value for name, value in (body.get("status") or {}).items() if name != "run"}
         status = phases.status_of(key.resource, body, state, now)
         if status != before:

@@ -25,6 +25,9 @@ CONSENT = f"{PREFIX}restore-to"
 class Known(Protocol):
     """The clusters that the operator knows."""
 
+    #: those whose policy is that of another operator
+    foreign: set[ClusterRef]
+
     def of(self, namespace: str) -> Mapping[ClusterRef, FoundCluster]:
         """All clusters of a namespace, with or without a policy."""
 
@@ -48,11 +51,16 @@ class Obstacle:
     message: str
 
 
+FOREIGN = Obstacle("Foreign", "another operator carries it out")
+
+
 def reach(spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known: Known) -> Reach | Obstacle:
     """What an object of this namespace may work on."""
     cluster = _target(spec, namespace, known)
     if isinstance(cluster, Obstacle):
         return cluster
+    if cluster in known.foreign:
+        return FOREIGN
     policy = known.policy(cluster)
     if policy and policy.mode is Mode.DISABLED:
         return Obstacle("Disabled", f"the mode of {cluster} is disabled")
@@ -66,6 +74,8 @@ def reach(spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known:
 def _for_restore(spec: DatabaseRestoreSpec, cluster: ClusterRef, known: Known) -> Reach | Obstacle:
     namespace = cluster.namespace
     source = _source(spec, cluster)
+    if source in known.foreign and not known.policy(cluster):
+        return FOREIGN
     if source is None or (source.namespace != namespace and not _consents(source, namespace, known)):
         # the same text if it does not exist, which is not this namespace's to know
         text = f"{spec.from_cluster} does not exist, or its annotation {CONSENT} does not name {namespace}"
