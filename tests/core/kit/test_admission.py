@@ -112,7 +112,9 @@ def test_a_scratch_pod_leaves_its_user_to_openshift_but_a_reader_of_files_cannot
     reader = replace(READER, user=26, group=26)
 
     with helper_pod(
-        world.context(), "db", replace(reader, mounts=(), scratch=(Scratch("/s", 1, claim=True),), purpose="x")
+        world.context(),
+        "db",
+        replace(reader, mounts=(), scratch=(Scratch("/s", 1, claim=True),), purpose="x"),
     ):
         (container,) = world.kubernetes.get(PODS, "db", reader.name)["spec"]["containers"]
 
