@@ -18,7 +18,7 @@ SOURCES := core/src $(wildcard engines/*/src) tests/lab/src $(wildcard tests/dow
 PYTHON := core engines tests tools $(wildcard bench)
 SCRIPTS := $(filter-out %.py %__pycache__,$(wildcard tools/*))
 
-.PHONY: help setup demo test test-wide test-long lint type bench fmt clean
+.PHONY: help setup demo test test-wide test-long lint type bench fmt release clean
 
 help:  ## this list
 	@echo "hasteward: make VERB"
@@ -68,6 +68,9 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 fmt: setup  ## put every file into its one form, with the safe fixes
 	@ruff format $(PYTHON)
 	@ruff check --fix $(PYTHON)
+
+release: setup  ## wheels, image, chart and install.yaml in dist/release, signed (KEY=a GnuPG key, IMAGE=its name)
+	@tools/release "$(KEY)" "$(IMAGE)"
 
 clean:  ## remove everything that was made here, .venv and .tools too
 	rm -rf .venv .tools .make .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis .coverage* dist
