@@ -142,6 +142,9 @@ if TYPE_CHECKING:
     from hasteward.kit.streaming import upload as upload
     from hasteward.kit.undo import KeptBy as KeptBy
     from hasteward.kit.undo import last_restore as last_restore
+    from hasteward.kit.workers import Feed as Feed
+    from hasteward.kit.workers import Piece as Piece
+    from hasteward.kit.workers import Workers as Workers
     from hasteward.ports.command import CommandContext as CommandContext
     from hasteward.ports.command import CommandOutcome as CommandOutcome
     from hasteward.ports.context import Captures as Captures
@@ -246,6 +249,7 @@ _HOMES = {
     ),
     "kit.steps": "Memo StepHandler walk",
     "kit.undo": "KeptBy last_restore",
+    "kit.workers": "Feed Piece Workers",
     "kit.admission": "Provisions",
     "kit.small_file": "read_small",
     "kit.helperpod": (

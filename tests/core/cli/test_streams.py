@@ -143,6 +143,17 @@ def test_the_last_estimate_of_a_phase_is_kept(capsys: pytest.CaptureFixture[str]
     assert [json.loads(line)["about"] for line in capsys.readouterr().out.splitlines()] == [20, 20, None]
 
 
+def test_the_time_left_of_a_share_counts_from_its_start_whatever_was_printed_since() -> None:
+    clock, said = VirtualClock(), []
+    meter = LineMeter(said.append, clock.monotonic)
+    meter.update(Progress("restore", 0, 900, 0.0))
+    clock.sleep(30)
+    meter.close()
+    meter.update(Progress("restore", 900, 900, 0.75))
+
+    assert said == ["restore: 900 B, 75 % of the work, 10.0 s left"]
+
+
 def test_an_estimate_that_was_exceeded_is_not_shown() -> None:
     assert so_far(Progress("dump", 5, 4), 5.0) == so_far(Progress("dump", 5), 5.0) == "5 B, 1 B/s, 5.0 s"
 

@@ -27,7 +27,9 @@ class PhaseLine(Result):
 
 @dataclass(frozen=True, slots=True)
 class ProgressLine(Result):
-    """The bytes that a phase has transferred. `about` is an estimate of the total, null if it is unknown."""
+    """The bytes that a phase has transferred. `about` is an estimate of the total, null if it is unknown.
+    `share` estimates how much of the phase's work is done, from 0 to 1, if that is more than the transfer.
+    """
 
     type: Literal["progress"]
     ts: datetime
@@ -36,6 +38,7 @@ class ProgressLine(Result):
     phase: str
     done: int
     about: int | None
+    share: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +91,9 @@ def line_of(event: Event, ts: datetime, command: str, run: str) -> Line:
         case PhaseStarted():
             return PhaseLine("phase", ts, command, run, event.phase, event.text)
         case Progress():
-            return ProgressLine("progress", ts, command, run, event.phase, event.done, event.about)
+            return ProgressLine(
+                "progress", ts, command, run, event.phase, event.done, event.about, event.share
+            )
         case StepDone():
             return StepLine("step", ts, command, run, event.phase, event.text)
         case Warned():

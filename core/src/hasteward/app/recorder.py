@@ -90,4 +90,4 @@ class Recorder:
         if event.about is not None:
             self._about[event.phase] = event.about
             return event
-        return Progress(event.phase, event.done, self._about.get(event.phase))
+        return Progress(event.phase, event.done, self._about.get(event.phase), event.share)

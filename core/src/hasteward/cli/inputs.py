@@ -179,7 +179,7 @@ class Inputs:
             self.access,
             self.via,
             chosen.options(),
-            Tuning(**seconds),
+            Tuning(**seconds, parallel=(chosen.integer("parallel") or 0) if "parallel" in chosen else 0),
             self.flags(),
             self.time_zone,
         )

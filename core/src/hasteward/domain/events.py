@@ -17,11 +17,14 @@ class PhaseStarted:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """Bytes transferred so far in a phase. `about` is the estimated total, None if unknown."""
+    """Bytes transferred so far in a phase. `about` is the estimated total, None if unknown. If there is
+    other work too, such as building indexes, `share` estimates how much of all is done, from 0 to 1.
+    """
 
     phase: str
     done: int
     about: int | None = None
+    share: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

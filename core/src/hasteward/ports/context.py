@@ -75,13 +75,14 @@ class Run:
 @dataclass(frozen=True, slots=True)
 class Tuning:
     """Timeouts in seconds. A stream may take any time; `stall_seconds` limits how long it may make no
-    progress.
+    progress. `parallel` is the number of sessions that a restore uses; 0 lets the engine choose.
     """
 
     stall_seconds: float = 300.0
     lock_seconds: float = 60.0
     heal_seconds: float = 600.0
     delete_seconds: float = 300.0
+    parallel: int = 0
 
 
 class Depth(IntEnum):

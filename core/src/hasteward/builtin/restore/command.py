@@ -42,6 +42,14 @@ AS_SUPERUSER = Setting(
     default=False,
     in_file=False,
 )
+PARALLEL = Setting(
+    "parallel",
+    Kind.INTEGER,
+    "Sessions that load the backup of an SQL server side by side. By default, or with 0, as many as the"
+    " server's cores, memory and free connections allow; half of that while it is in use.",
+    env=("HASTEWARD_PARALLEL",),
+    metavar="N",
+)
 OBJECT = Setting(
     "object",
     Kind.TEXT,
@@ -51,7 +59,7 @@ OBJECT = Setting(
     in_file=False,
 )
 #: settings that a command to repeat this restore needs, in addition to those that lead to the cluster
-_REPEATED = (*REPOSITORY, INSTANCE, FROM_CLUSTER, TABLE, AS, KEEP_OLD, AS_SUPERUSER)
+_REPEATED = (*REPOSITORY, INSTANCE, FROM_CLUSTER, TABLE, AS, KEEP_OLD, AS_SUPERUSER, PARALLEL)
 
 
 def _work(inputs: Inputs) -> Work:
@@ -102,6 +110,7 @@ COMMAND = Command(
         AS,
         KEEP_OLD,
         AS_SUPERUSER,
+        PARALLEL,
         METHOD,
         YES,
         CONFIRM,

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.restore.command import AS_SUPERUSER
+from hasteward.builtin.restore.command import AS_SUPERUSER, PARALLEL
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
 from hasteward.config.setting import Kind, Setting
@@ -133,6 +133,7 @@ COMMAND = Command(
         SCRATCH_SETTING,
         PROGRAMS,
         AS_SUPERUSER,
+        PARALLEL,
         *SELECTION,
         *CLUSTER,
         *REPOSITORY,

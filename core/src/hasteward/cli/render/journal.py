@@ -119,7 +119,8 @@ class Journal(Recorder):
             return True
         phase, shown = self._shown
         now = self._monotonic()
-        if event.phase == phase and now - shown < every and event.done != event.about:
+        last = event.done == event.about if event.share is None else event.share == 1
+        if event.phase == phase and now - shown < every and not last:
             return False
         self._shown = (event.phase, now)
         return True

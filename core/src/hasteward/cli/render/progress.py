@@ -33,6 +33,9 @@ def so_far(event: Progress, taken: float) -> str:
 
     If the estimate was exceeded, it is left out, together with the remaining time.
     """
+    if event.share:
+        left = seconds(taken * (1 - event.share) / event.share)
+        return f"{size(event.done)}, {int(event.share * 100)} % of the work, {left} left"
     rate = event.done / taken if taken > 0 else 0.0
     speed = f"{size(int(rate))}/s" if rate else "?/s"
     if event.about is None or not 0 < event.done <= event.about:
@@ -54,7 +57,9 @@ class LineMeter:
         """Print a line if ten seconds have passed."""
         now = self._monotonic()
         if event.phase != self._phase:
-            self._phase, self._begun, self._shown = event.phase, now, now
+            self._phase = event.phase
+            if not event.share:  # a share counts from 0, whatever was printed since
+                self._begun = self._shown = now
         if now - self._shown < _EVERY_SECONDS:
             return
         self._shown = now
@@ -81,6 +86,8 @@ class LiveMeter:
         if event.phase != self._phase:
             self.close()
             self._start(event.phase)
+            if not event.share:  # as in `LineMeter`
+                self._begun = self._monotonic()
         if self._bar is not None and self._task is not None:
             text = so_far(event, self._monotonic() - self._begun)
             self._bar.update(self._task, completed=event.done, total=event.about, about=text)
@@ -92,7 +99,7 @@ class LiveMeter:
         from rich.progress import SpinnerColumn, TextColumn
 
         plain = not self._console.paint_notes.on
-        self._phase, self._begun = phase, self._monotonic()
+        self._phase = phase
         self._bar = RichProgress(
             SpinnerColumn(),
             TextColumn("{task.description}: {task.fields[about]}", markup=False),
