@@ -18,6 +18,8 @@ from hasteward.deprecated import RENAMED, Finder
 if TYPE_CHECKING:
     from hasteward.app.document import Result as Result
     from hasteward.app.execution import Execution as Execution
+    from hasteward.builtin.jobs.listing import ScheduledJob as ScheduledJob
+    from hasteward.builtin.jobs.listing import scheduled_jobs as scheduled_jobs
     from hasteward.builtin.runs.records import RunRecord as RunRecord
     from hasteward.builtin.runs.records import Runs as Runs
     from hasteward.cli.command import Argument as Argument
@@ -205,6 +207,7 @@ _HOMES = {
     "cli.render.prometheus": "gauge",
     "ports.request": "Access ClusterRequest RepositoryRequest",
     "domain.run": "RunInfo RunOutcome RunPart",
+    "builtin.jobs.listing": "ScheduledJob scheduled_jobs",
     "builtin.runs.records": "RunRecord Runs",
     # how an engine describes itself
     "domain.capability": "Capability DumpLayout EngineInfo Feature Right Supported Unsupported",

@@ -1,2 +1,3 @@
 from real_restic import *  # noqa: F403  fixtures
+from receivers import *  # noqa: F403  fixtures
 from toy_cli import *  # noqa: F403  fixtures

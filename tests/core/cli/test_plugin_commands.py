@@ -97,7 +97,10 @@ def test_it_runs_as_a_job(weighing: Any, tmp_path: Path) -> None:
 def test_plugins_lists_ours_and_the_others_with_their_hooks(weighing: Any) -> None:
     listed = {one["name"]: one for one in weighing("plugins", "--output", "json").data["plugins"]}
 
-    assert (listed["notices"]["kind"], listed["notices"]["hooks"]) == ("built-in", ["observers", "options"])
+    assert (listed["notices"]["kind"], listed["notices"]["hooks"]) == (
+        "built-in",
+        ["commands", "observers", "options"],
+    )
     assert (listed["weights"]["kind"], listed["weights"]["commands"]) == ("plugin", ["get weights"])
     assert (listed["toy"]["kind"], "dump" in listed["toy"]["hooks"]) == ("engine", True)
 

@@ -119,6 +119,16 @@ def test_a_prefix_whose_program_is_not_there_is_named(context: EngineContext) ->
     assert caught.value.code == "via.program"
 
 
+def test_backups_of_different_clusters_share_a_target_with_nothing_else(side: FakeSide | RealSide) -> None:
+    shop, wiki = HostRef(reader="shop"), HostRef(reader="wiki")
+    with side.host.lock(shop), side.host.lock(wiki):
+        for other in (HERE, shop):
+            with pytest.raises(Refused), side.host.lock(other):
+                pass
+    with side.host.lock(HERE), pytest.raises(Refused), side.host.lock(shop):
+        pass
+
+
 def test_a_target_is_locked_for_one_run_at_a_time(side: FakeSide | RealSide) -> None:
     with side.host.lock(HERE):
         with pytest.raises(Refused, match="working on this host") as caught, side.host.lock(HERE):

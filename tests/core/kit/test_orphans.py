@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import os
 import subprocess
+import threading
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -54,6 +57,23 @@ def streams(host: HostProcesses) -> Iterator[dict[str, subprocess.Popen[bytes]]]
     for process in made.values():
         process.kill()
         process.communicate()
+
+
+def test_a_backup_ends_only_the_streams_of_its_cluster_and_a_restore_those_of_all(
+    host: HostProcesses,
+) -> None:
+    shop, wiki = HostRef(reader="shop"), HostRef(reader="wiki")
+    context = context_of(FakeKubernetes(), host)
+    with ExitStack() as stack:
+        for via in (shop, wiki):
+            argv = ["sh", "-c", "read never", f"{stream_mark(via, host, via)}:of-{via.reader}:nonce"]
+            process = stack.enter_context(
+                subprocess.Popen(argv, stdin=subprocess.PIPE, start_new_session=True)
+            )
+            threading.Thread(target=process.wait, daemon=True).start()
+
+        assert end_orphans(replace(context, via=shop), HERE) == ["of-shop"]
+        assert end_orphans(context, HERE) == ["of-wiki"]
 
 
 def context_of(kubernetes: FakeKubernetes, host: Host) -> EngineContext:

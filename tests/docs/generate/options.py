@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from pieces import anchor, code, table
 
+from hasteward.builtin.jobs.settings import OWN
 from hasteward.builtin.jobs.tables import job_settings
 from hasteward.cli import help_text
 from hasteward.cli.catalog import Catalog
@@ -145,12 +146,12 @@ stall_timeout = 120
 ```
 
 An unknown key, a wrong type, or a setting that a file may not hold is an error (exit status 3).
-A file that holds `restic_password`, `ping_url` or `notice_url` and can be read by others brings a warning.
+A file that others can read brings a warning if it holds `restic_password`, or a URL for messages or pings.
 
 ## Clusters, repositories and jobs
 
 Below the settings may follow tables with names. [`hasteward run`](commands.md#hasteward-run) works by them
-([how to use them](../how-to/back-up-by-a-timer.md)). Other commands take the NAME of a repository in
+([how to use them](../how-to/schedule-jobs.md)). Other commands take the NAME of a repository in
 place of a path, and the NAME of a cluster after `-c`.
 The `kubeconfig` and `context` of a repository lead to its Secret or BackupRepository, never to a database.
 
@@ -158,7 +159,7 @@ The `kubeconfig` and `context` of a repository lead to its Secret or BackupRepos
 | --- | --- |
 | `[clusters.NAME]` | {clusters}, and the options of its engine. `cluster` is NAME unless it is set. |
 | `[repositories.NAME]` | {repositories} |
-| `[jobs.NAME]` | `command` ({commands}), NAME unless it is set; its options; `clusters`, `repositories` |
+| `[jobs.NAME]` | `command` ({commands}), by default NAME; its options; {own} |
 
 `clusters` and `repositories` of a job are lists of such names. Without `clusters` all of the file are meant;
 without `repositories` the one that `backups_path` at the top names, or all if there is none.
@@ -211,6 +212,7 @@ def configuration() -> Iterator[str]:
         clusters=", ".join(map(code, CLUSTER_SETTINGS)),
         repositories=", ".join(map(code, REPOSITORY_SETTINGS)),
         commands=", ".join(map(code, JOBS)),
+        own=", ".join(map(code, ("clusters", "repositories", *OWN))),
     )
     rows = [
         (

@@ -42,8 +42,10 @@ def run_program(
     seconds: float,
     stdin: bytes = b"",
     with_stderr: bool = False,
+    chatty: bool = False,
 ) -> Finished:
-    """Run a program for at most `seconds`. Its stderr is discarded, unless `with_stderr` is set.
+    """Run a program for at most `seconds`. Its stderr is discarded, unless `with_stderr` is set. A `chatty`
+    one may print any amount, of which the end is kept.
 
     Raises OSError if it cannot be started.
     """
@@ -65,7 +67,7 @@ def run_program(
         os.close(given)
     why = "was given up"
     try:
-        why, output = _read_output(child, seconds)
+        why, output = _read_output(child, seconds, chatty=chatty)
     finally:
         if why:
             # the child is not reaped yet, so its process group id cannot have been reused
@@ -77,7 +79,7 @@ def run_program(
     return Finished(None if why else status, output, why)
 
 
-def _read_output(child: subprocess.Popen[bytes], seconds: float) -> tuple[str, bytes]:
+def _read_output(child: subprocess.Popen[bytes], seconds: float, *, chatty: bool) -> tuple[str, bytes]:
     """Why the program must be killed, "" if it has ended by itself; and its output."""
     assert child.stdout is not None  # noqa: S101 (it was started with a pipe)
     pipe = child.stdout.fileno()
@@ -95,7 +97,11 @@ def _read_output(child: subprocess.Popen[bytes], seconds: float) -> tuple[str, b
                 # read before checking the exit, so that the last output is not lost
                 while chunk := os.read(pipe, _CHUNK):
                     output += chunk
-                    if len(output) > OUTPUT_LIMIT:
+                    if chatty:
+                        del output[:-OUTPUT_LIMIT]
+                        if time.monotonic() >= deadline:
+                            break
+                    elif len(output) > OUTPUT_LIMIT:
                         return f"printed more than {OUTPUT_LIMIT // 1024} KiB", b""
                 if pipe in events:
                     poller.unregister(pipe)

@@ -42,6 +42,10 @@ class _ForwardingRecorder(Recorder):
         if pass_on := getattr(self._reporter, "hide", None):
             pass_on(secret)
 
+    def detail(self, text: str) -> None:
+        if pass_on := getattr(self._reporter, "detail", None):
+            pass_on(text)
+
 
 def run(
     request: Request,

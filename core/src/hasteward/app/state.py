@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import fcntl
 import hashlib
 import json
 import os
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -49,6 +52,18 @@ class StateFile:
         except OSError as error:
             raise unwritable(self._folder, error) from error
         return self._folder / self._name
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        """Wait until nobody else is in this block. Raises DependencyError."""
+        path = self.path().with_suffix(".lock")
+        try:
+            file = path.open("ab")
+        except OSError as error:
+            raise unwritable(path.parent, error) from error
+        with file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            yield
 
     def read(self) -> dict[str, Any]:
         """The document; empty if it is missing or damaged."""

@@ -248,6 +248,8 @@ class World:
     #: plugins that are already loaded, so that a process with many runs loads them only once
     loaded: Plugins | None = None
     output: output_file.Files = output_file
+    #: these are the real adapters, so a part of a run may be done by another process, which makes its own
+    child_processes: bool = False
 
     def plugins(self) -> Plugins:
         """All installed engines and plugins, including broken ones."""

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from hasteward.app.execution import Execution
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import CLUSTER, ENGINE, NAME, NAMESPACE, SELECTION, VIA
+from hasteward.cli.shared.around import AROUND_BACKUP
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {one.name: one for one in CLUSTER if one.in_file or one is VIA}
-CLUSTER_SETTINGS |= {one.name: one for one in SELECTION}
+CLUSTER_SETTINGS |= {one.name: one for one in (*SELECTION, *AROUND_BACKUP)}
 #: the settings that tell clusters of the same name apart
 _WHERE = ("engine", "namespace", "context", "kubeconfig", "via")
 
@@ -67,7 +68,9 @@ def cluster_inputs(table: Table, run: Execution) -> Inputs:
     """The cluster of a table, as a job sees it. A table without a name stands for the top of the file."""
     engines = engine_settings(run.plugins.options)
     values = cluster_values(table, engines) if table.name else {}
-    return Inputs(resolve_job((*CLUSTER, *SELECTION), values, os.environ, table.file, engines), run)
+    return Inputs(
+        resolve_job((*CLUSTER, *SELECTION, *AROUND_BACKUP), values, os.environ, table.file, engines), run
+    )
 
 
 def _table_values(typed: Settings, run: Execution) -> dict[str, Resolved]:

@@ -112,6 +112,8 @@ class Command:
     bare_cluster: bool = False
     #: where no user can be asked, a suggested command with ``--force`` also gets ``--yes``
     confirm_forced: bool = False
+    #: it may find nothing to do, and observers are told only if `run` calls ``inputs.execution.begin()``
+    may_idle: bool = False
 
     @property
     def about_cluster(self) -> bool:

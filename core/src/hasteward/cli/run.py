@@ -74,7 +74,7 @@ def _act(asked: Invocation, session: Session) -> Answer:
 
     _require_metrics(asked, session)
     require_all(asked.verb, session)
-    if asked.verb.observed:
+    if asked.verb.observed and not asked.verb.may_idle:
         session.execution.begin()
     work = asked.verb.run(session)
     if not isinstance(work, Work):

@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
-from hasteward.app.world import Secret, World
+from hasteward.app.world import World
 from hasteward.cli.command import Answer, Text
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.render.console import Console, Log, Mode
@@ -17,16 +17,12 @@ from hasteward.cli.shared import SHARED, secret_variables
 from hasteward.config.resolve import Origin, Settings
 from hasteward.plugins import built_in
 from hasteward.ports.request import (
-    Access,
     Confirmation,
-    RepositoryRequest,
 )
 
 if TYPE_CHECKING:
     from hasteward.app.run import Request
     from hasteward.plugins import Observer
-    from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.repository import Repository
 
 #: set by `Runs.start` to the id that it has recorded for this run
 RECORD_VARIABLE = "HASTEWARD_RECORD"
@@ -61,7 +57,7 @@ class Session(Inputs):
         )
         execution = Execution(
             command,
-            self._traced(replace(world or World(), reserved=self._reserved())),
+            self._traced(replace(world or World(child_processes=True), reserved=self._reserved())),
             confirmation,
             recorder=self._journal,
             observers=self._observers,
@@ -82,7 +78,8 @@ class Session(Inputs):
         vars(self).pop("namespace", None)
         for one in settings.all():
             if one.setting.plugin and one.setting.secret and one.value:
-                self.console.hide(str(one.value))
+                for secret in one.value if isinstance(one.value, tuple) else (str(one.value),):
+                    self.console.hide(secret)
             elif one.setting.name in _NAMES:
                 self.console.secrets.show(str(one.shown))
 
@@ -112,6 +109,7 @@ class Session(Inputs):
         dry_run = execution.dry_run
         now, monotonic = clock.now, clock.monotonic
         self.journal = Journal(self.console, self.command, run, now=now, monotonic=monotonic, dry_run=dry_run)
+        self.journal.quiet = "quiet" in settings and settings.flag("quiet")
         return self.journal
 
     def perform(self, request: Request, human: Text, *, to_stderr: bool = False) -> Answer:
@@ -144,18 +142,6 @@ class Session(Inputs):
         """With ``--verbose``, log every call to Kubernetes and restic."""
         if not self.settings.flag("verbose"):
             return world
-        from hasteward.cli.trace import Traced
+        from hasteward.cli.trace import traced
 
-        def say(text: str) -> None:
-            self.journal.detail(text)
-
-        def kubernetes(access: Access) -> Kubernetes:
-            return cast(
-                "Kubernetes", Traced("kubernetes", world.kubernetes(access), say, self.execution.clock)
-            )
-
-        def repository(request: RepositoryRequest, secret: Secret) -> Repository:
-            made = world.repository(request, secret)
-            return cast("Repository", Traced("restic", made, say, self.execution.clock))
-
-        return replace(world, kubernetes=kubernetes, repository=repository)
+        return traced(world, lambda text: self.journal.detail(text), world.clock())  # noqa: PLW0108  made later

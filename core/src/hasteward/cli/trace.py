@@ -6,11 +6,15 @@ Only names are logged: kinds, objects, snapshots, paths. Bodies, commands and re
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from dataclasses import replace
+from typing import Any, cast
 
+from hasteward.app.world import Secret, World
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
-from hasteward.ports.kubernetes import PodRef, Resource
+from hasteward.ports.kubernetes import Kubernetes, PodRef, Resource
+from hasteward.ports.repository import Repository
+from hasteward.ports.request import Access, RepositoryRequest
 
 _LONGEST = 80
 
@@ -26,6 +30,18 @@ def word(argument: object) -> str:
             return argument
         case _:
             return ""
+
+
+def traced(world: World, say: Callable[[str], None], clock: Clock) -> World:
+    """The world with these calls logged."""
+
+    def kubernetes(access: Access) -> Kubernetes:
+        return cast("Kubernetes", Traced("kubernetes", world.kubernetes(access), say, clock))
+
+    def repository(request: RepositoryRequest, secret: Secret) -> Repository:
+        return cast("Repository", Traced("restic", world.repository(request, secret), say, clock))
+
+    return replace(world, kubernetes=kubernetes, repository=repository)
 
 
 class Traced:

@@ -4,7 +4,7 @@ A client that disconnects does not end its process in the pod. The wrapper of th
 unless the kubelet or the container runtime died in between: then the process waits forever. The caller holds
 the cluster's Lease, so every stream of another run in the pod belongs to a dead run. On a host, processes of
 all users and clusters are visible, so only streams count that carry the mark of the lock that the caller
-holds.
+holds. The marks of backups, which share a host, begin with the mark of its exclusive lock.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from hasteward.ports.host import Place
 # visible only from a host; it is a stream in some container and not ours.
 _END = r"""
 n=$(readlink /proc/self/ns/pid 2>/dev/null)
-for f in $(grep -ls "$1:" /proc/[0-9]*/cmdline); do
-  m=$(tr '\0' '\n' <"$f" 2>/dev/null | grep "^$1:" | head -n 1)
-  case $m in ''|"$1:$2:"*) continue ;; esac
+for f in $(grep -ls "$1[-:]" /proc/[0-9]*/cmdline); do
+  m=$(tr '\0' '\n' <"$f" 2>/dev/null | grep "^$1[-:]" | head -n 1)
+  case $m in ''|*":$2:"*) continue ;; esac
   [ "$(readlink "${f%/*}/ns/pid" 2>/dev/null)" = "$n" ] || continue
   s=$(cat "${f%/*}/stat" 2>/dev/null) || continue
   set -- "$1" "$2" ${s##*)}
@@ -40,7 +40,8 @@ def end_orphans(context: EngineContext, pod: Place) -> list[str]:
     """Kill the streams of other runs in `pod`; returns the ids of those runs."""
     if is_scratch(pod):
         return []
-    found = capture(context, pod, ["sh", "-c", _END, "sh", stream_mark(pod, context.host), context.run.id])
+    mark = stream_mark(pod, context.host, context.via)
+    found = capture(context, pod, ["sh", "-c", _END, "sh", mark, context.run.id])
     runs = sorted({line.split(":")[1] for line in found.stdout.decode().splitlines() if ":" in line})
     for run in runs:
         context.reporter.emit(Warned("orphan.ended", f"ended a stream that the dead run {run} left in {pod}"))

@@ -85,12 +85,13 @@ class _Ending:
         return f": {text}" if text else ""
 
 
-def stream_mark(place: Place, host: Host | None = None) -> str:
+def stream_mark(place: Place, host: Host | None = None, via: HostRef | None = None) -> str:
     """A mark for the streams of one Lease, or of one lock on a host.
 
     A pod belongs to one cluster, and so to one Lease. If the containers of a node share a PID namespace, the
     marks tell their streams apart. The lock of a host depends on the machine, the user, the folder of the
-    locks (one per ``$HOME``) and the prefix, so the mark is a digest of these.
+    locks (one per ``$HOME``) and the prefix, so the mark is a digest of these. A backup shares that lock with
+    those of other clusters (`via` has a reader), so its mark goes on with a digest of its cluster.
     """
     if isinstance(place, HostRef):
         folder = str(getattr(host, "locks", ""))
@@ -98,7 +99,8 @@ def stream_mark(place: Place, host: Host | None = None) -> str:
     else:
         parts = (place.namespace, place.name)
     digest = hashlib.sha256("\0".join(parts).encode()).hexdigest()
-    return f"{STREAM_MARK}-{digest[:16]}"
+    reader = f"-{hashlib.sha256(via.reader.encode()).hexdigest()[:16]}" if via and via.reader else ""
+    return f"{STREAM_MARK}-{digest[:16]}{reader}"
 
 
 def is_scratch(place: Place) -> bool:
@@ -243,7 +245,7 @@ def download(
     if is_scratch(pod):
         wrapped = local_argv(argv, "download", **asked, memory_limit=memory_limit)
     else:
-        mark = stream_mark(pod, context.host)
+        mark = stream_mark(pod, context.host, context.via)
         wrapped = download_argv(argv, **asked, mark=mark, memory_limit=memory_limit, held=True)
     with _open_stream(context, pod, wrapped) as stream:
         _feed(stream, feed)
@@ -416,7 +418,7 @@ def upload(
     if local:
         wrapped = local_argv(argv, "upload", **asked)
     else:
-        mark = stream_mark(pod, context.host)
+        mark = stream_mark(pod, context.host, context.via)
         wrapped = upload_argv(argv, **asked, mark=mark, short=short, length=len(script) if held else None)
     with _open_stream(context, pod, wrapped) as stream:
         try:

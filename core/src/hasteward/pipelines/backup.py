@@ -218,6 +218,8 @@ def backup(
     found = identify(engine, context, cluster)
     info = repository.open()
     context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
+    if context.via is not None:
+        context = replace(context, via=replace(context.via, reader=str(cluster)))
     with contextlib.ExitStack() as stack:
         leased = leased_on_approval(context, cluster, stack)
         identity = found.identifiers if found else {}

@@ -17,12 +17,13 @@ class HostRef:
 
     `name` is used in messages instead of the prefix, if it is set. `scratch` is True for a folder that this
     run made on this machine: its streams are local pipes, which lose nothing, and no other run has left
-    processes there.
+    processes there. `reader` is set while a backup of this cluster only reads there; see `Host.lock`.
     """
 
     prefix: tuple[str, ...] = ()
     name: str = field(default="", compare=False)
     scratch: bool = field(default=False, compare=False)
+    reader: str = field(default="", compare=False)
 
     def __str__(self) -> str:
         return self.name or " ".join(self.prefix) or "this host"
@@ -50,6 +51,7 @@ class Host(Protocol):
         """Prevent other runs of the same user on this machine from working on `host`. Raises Refused
         (``lock.held``).
 
+        With a `HostRef.reader`, it admits the readers of other clusters.
         The lock ends with the process that holds it.
         """
 

@@ -35,6 +35,7 @@ class FakeHost:
     faults: list[StreamFault] = field(default_factory=list)
     locked: set[HostRef] = field(default_factory=set)
     execs: int = 0
+    _readers: list[tuple[HostRef, str]] = field(default_factory=list, init=False)
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[ExecStream]:
@@ -53,13 +54,19 @@ class FakeHost:
     def lock(self, host: HostRef) -> Iterator[None]:
         """Lock the host. The lock ends with the process."""
         self.on_call("host.lock")
-        if host in self.locked:
+        readers = [reader for one, reader in self._readers if one == host]
+        if host in self.locked and not (
+            host.reader and readers and all(readers) and host.reader not in readers
+        ):
             raise Refused(f"another run of hasteward is working on {host}", code="lock.held")
         self.locked.add(host)
+        self._readers.append((host, host.reader))
         try:
             yield
         finally:
-            self.locked.discard(host)
+            self._readers.remove((host, host.reader))
+            if all(one != host for one, _ in self._readers):
+                self.locked.discard(host)
 
     def _started(self, host: HostRef, argv: Sequence[str], stdin: bytes) -> Result:
         try:

@@ -1,4 +1,4 @@
-"""``hasteward run``: the jobs of the configuration file, one after the other."""
+"""``hasteward run``: the jobs of the configuration file."""
 
 from __future__ import annotations
 

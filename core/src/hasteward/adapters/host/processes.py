@@ -58,7 +58,17 @@ class HostProcesses:
     @contextlib.contextmanager
     def lock(self, host: HostRef) -> Iterator[None]:
         """Lock the host that the prefix leads to. The kernel releases the lock when we exit."""
-        name = hashlib.sha256("\0".join(host.prefix).encode()).hexdigest()[:32]
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(
+                self._locked(host, host.prefix, fcntl.LOCK_SH if host.reader else fcntl.LOCK_EX)
+            )
+            if host.reader:
+                stack.enter_context(self._locked(host, (*host.prefix, "", host.reader), fcntl.LOCK_EX))
+            yield
+
+    @contextlib.contextmanager
+    def _locked(self, host: HostRef, key: Sequence[str], mode: int) -> Iterator[None]:
+        name = hashlib.sha256("\0".join(key).encode()).hexdigest()[:32]
         try:
             self.locks.mkdir(parents=True, exist_ok=True, mode=0o700)
             descriptor = os.open(self.locks / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -68,7 +78,7 @@ class HostProcesses:
             ) from error
         try:
             try:
-                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                fcntl.flock(descriptor, mode | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise Refused(
                     f"another run of hasteward is working on {host}",

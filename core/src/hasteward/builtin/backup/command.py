@@ -7,10 +7,13 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
+from hasteward.cli.shared.around import AROUND_BACKUP
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
+    from hasteward.app.run import Request
+    from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
     from hasteward.cli.inputs import Inputs
     from hasteward.config.resolve import Settings
 
@@ -67,6 +70,14 @@ def require_dump(settings: Settings) -> None:
         )
 
 
+def _surrounded(request: BackupRequest | NativeBackupRequest, inputs: Inputs) -> Request:
+    if not any(inputs.settings.resolved(one.name).value for one in AROUND_BACKUP if one.default is None):
+        return request
+    from hasteward.builtin.notices.around import surrounded
+
+    return surrounded(request, inputs, request.cluster, getattr(request, "repository", None))
+
+
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
     from hasteward.builtin.backup.text import backup
@@ -84,14 +95,14 @@ def _work(inputs: Inputs) -> Work:
     if dumps:
         schedule = _schedule(inputs.settings), inputs.settings.text("schedule_name")
         request = BackupRequest(cluster, inputs.repository(), instance, inputs.selection(), *schedule)
-        return Work(request, backup)
+        return Work(_surrounded(request, inputs), backup)
     if instance is not None:
         raise InvalidInput(
             "--method native and -i exclude each other: the cluster's configuration chooses the member",
             hint="omit -i",
             code="setting.conflict",
         )
-    return Work(NativeBackupRequest(cluster), backup)
+    return Work(_surrounded(NativeBackupRequest(cluster), inputs), backup)
 
 
 COMMAND = Command(
@@ -99,7 +110,7 @@ COMMAND = Command(
     "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
     " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
     " --method native the database's operator makes and stores the backup, and no repository is needed.",
-    settings=(METHOD, SCHEDULE, SCHEDULE_NAME, *SELECTION, *CLUSTER, *REPOSITORY),
+    settings=(METHOD, SCHEDULE, SCHEDULE_NAME, *SELECTION, *AROUND_BACKUP, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups",

@@ -6,20 +6,28 @@ the file instead of flags.
 
 from __future__ import annotations
 
+import hashlib
+import json
 import os
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from hasteward.builtin.jobs.request import Job
-from hasteward.builtin.jobs.text import Entry
+from hasteward.builtin.jobs.results import Job, Limits
+from hasteward.builtin.jobs.settings import OWN, TIMING
+from hasteward.builtin.jobs.text import Entry, explanation
+from hasteward.builtin.jobs.timing import schedule_of
+from hasteward.builtin.notices import setting as notices_setting
+from hasteward.builtin.notices.programs import MARK, HookPrograms, Moment
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.clusters import cluster_inputs, cluster_values
 from hasteward.cli.command import Command
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.repositories import REPOSITORY_SETTINGS, without_access
 from hasteward.cli.shared import CLUSTER, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
+from hasteward.cli.shared.around import BACKUP_HOOKS
 from hasteward.cli.suggested import completed
 from hasteward.config.file import TABLES
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
@@ -31,13 +39,14 @@ from hasteward.domain.saved import without_passwords
 
 if TYPE_CHECKING:
     from hasteward.app.run import Request
+    from hasteward.builtin.policies.schedule import Schedule
     from hasteward.cli.render.console import Paint
 
 #: the keys of a job in addition to the settings of its command
 _JOB_KEYS = ("command", "clusters", "repositories")
 _PATH = REPOSITORY_SETTINGS["backups_path"]
 #: settings that a job cannot have: those of clusters and repositories, and --yes, which is always set
-_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *REPOSITORY, YES)}
+_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES)} | {"schedule_name"}
 #: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
 _ANY_CLUSTER = {one.name: Resolved(one, "", Origin.TABLE) for one in (ENGINE, NAME, NAMESPACE)}
 
@@ -49,12 +58,33 @@ def job_settings(verb: Command) -> dict[str, Setting]:
 
 @dataclass(frozen=True, slots=True)
 class _Job:
-    """A job of the file, with its values for the settings of its command."""
+    """A job of the file, with its values for the settings of its command. `scheduled` if the user has
+    given its schedule.
+    """
 
     name: str
     command: str
     verb: Command
     options: dict[str, Resolved]
+    schedule: Schedule | None
+    scheduled: bool
+    limits: Limits
+    programs: Mapping[Moment, tuple[str, ...]]
+    hook_seconds: float
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """A job for one cluster and repository, with their names. It has no request yet, because making one may
+    ask a server. `key` is the same whenever the file is read.
+    """
+
+    job: _Job
+    clusters: Sequence[Table]
+    settings: Settings
+    cluster: str
+    repository: str
+    key: str
 
 
 class Jobs:
@@ -65,6 +95,8 @@ class Jobs:
         self._catalog = Catalog(lambda: self._run.plugins)
         engines = engine_settings(self._run.plugins.options)
         self._clusters, self._repositories, self._jobs = (tables(self._file, kind) for kind in TABLES)
+        self.path, self.names = os.path.realpath(str(self._file.path)), tuple(self._jobs)
+        self._top = resolve_job((*TIMING, notices_setting("hook_timeout")), {}, os.environ, self._file)
         #: the values of each table; tables that no job uses are checked too
         self._set = {str(one): cluster_values(one, engines) for one in self._clusters.values()}
         self._set |= {str(one): one.resolved(REPOSITORY_SETTINGS) for one in self._repositories.values()}
@@ -73,7 +105,7 @@ class Jobs:
         for repository in self._repositories.values():
             self._required(repository, _PATH)
 
-    def entries(self, only: Sequence[str]) -> list[Entry]:
+    def planned(self, only: Sequence[str] = ()) -> list[Planned]:
         """The jobs with the names `only`, or all, in the order of the file."""
         if not self._jobs:
             raise InvalidInput(
@@ -98,7 +130,7 @@ class Jobs:
             raise table.lacks(setting.name)
         return text
 
-    def _entries_of(self, table: Table) -> Iterator[Entry]:
+    def _entries_of(self, table: Table) -> Iterator[Planned]:
         """One entry for each cluster and repository. A command on a repository gets all clusters in one
         entry.
         """
@@ -115,14 +147,36 @@ class Jobs:
         referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
         engines = self._catalog.engine_options(command).values()
         known = {one.name: one for options in engines for one in options if one.in_file} | job_settings(verb)
-        job = _Job(table.name, command, verb, table.resolved(known, referring))
+        # a plugin's command keeps an option that has the name of one of the job's own keys
+        known = OWN | known | {"schedule": OWN["schedule"]}
+        job = self._job(table, command, verb, table.resolved(known, referring))
         clusters = self._clusters_of(table) if NAME in verb.settings else []
         groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
         chosen = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
         repositories = self._repositories_of(table, chosen) if verb.opens_repository(chosen) else [None]
         for group in groups:
             for repository in repositories:
-                yield self._entry(job, group, repository)
+                yield self._planned(job, group, repository)
+
+    def _job(self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]) -> _Job:
+        """Separate the job's own keys from the options of its command."""
+        given = {name: one for name, one in values.items() if one.setting is OWN.get(name)}
+        own = Settings(
+            (given.get(name, Resolved(one, None, Origin.DEFAULT)) for name, one in OWN.items()), self._file
+        )
+        # a drill restores the whole cluster, so the space that was enough for one may not be for several
+        parallel = own.integer("parallel") or (1 if command == "verify" else None)
+        return _Job(
+            table.name,
+            command,
+            verb,
+            {name: one for name, one in values.items() if name not in given},
+            schedule_of(table, given.get("schedule"), self._top, self._run.clock.now()),
+            "schedule" in given or self._top.resolved("default_schedule").origin is not Origin.DEFAULT,
+            Limits(own.seconds("timeout") if "timeout" in given else None, parallel),
+            {moment: argv for moment in Moment if (argv := own.items(f"{moment}_hook"))},
+            (own if "hook_timeout" in given else self._top).seconds("hook_timeout"),
+        )
 
     def _clusters_of(self, job: Table) -> Sequence[Table]:
         """The clusters that the job names, or all of the file, including one at its top."""
@@ -147,7 +201,7 @@ class Jobs:
         targets = chosen.items("to") if "to" in chosen else ()
         return [one for name, one in self._repositories.items() if name not in targets]
 
-    def _entry(self, job: _Job, clusters: Sequence[Table], repository: Table | None) -> Entry:
+    def _planned(self, job: _Job, clusters: Sequence[Table], repository: Table | None) -> Planned:
         place = repository and (repository.name or without_passwords(self._required(repository, _PATH)))
         about = _ANY_CLUSTER
         if job.verb.about_cluster:
@@ -164,20 +218,50 @@ class Jobs:
         )
         # without the cluster's table, which may set another `context`
         settings.of_repository = resolve_job(REPOSITORY, of_repository, os.environ, self._file)
+        names = [one.name or settings.text("cluster") for one in clusters]
+        cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
+        key = json.dumps([self.path, job.name, cluster if job.verb.about_cluster else "", place or ""])
+        digest = hashlib.sha256(key.encode()).hexdigest()[:32]
+        return Planned(job, clusters, settings, cluster, place or "", digest)
+
+    def entry(self, planned: Planned, inputs: Inputs, *, by_schedule: bool) -> Entry:
+        """Make the request, for the run of `inputs`."""
+        job, run = planned.job, inputs.execution
+        # the default schedule says nothing about a run that cron starts at times of its own
+        settings = _with_schedule(planned) if by_schedule or job.scheduled else planned.settings
         request: Request | HastewardError
         try:
-            found = tuple(one for one in map(self._ref, clusters) if one)
-            work = job.verb.work(Inputs(settings, self._run, limits=() if job.verb.about_cluster else found))
+            found = tuple(one for one in map(self.ref, planned.clusters) if one)
+            limits = () if job.verb.about_cluster else found
+            work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=self._top.text("time_zone")))
             request, text = work.request, work.text
         except HastewardError as error:
             request, text = error, _nothing
-        names = [one.name or settings.text("cluster") for one in clusters]
-        cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
-        plans = DRY_RUN in job.verb.settings
-        entry = Job(job.name, job.command, request, cluster, place or "", plans=plans)
-        return Entry(entry, text, partial(completed, settings))
 
-    def _ref(self, table: Table) -> ClusterRef | None:
+        def complete(command: str) -> str:
+            return completed(inputs.settings, completed(settings, command))
+
+        hooks = None
+        if job.programs and MARK not in os.environ:
+            hooks = HookPrograms(
+                job.programs, [job.command], job.hook_seconds, os.environ, run.recorder.detail, job.name
+            )
+        again = complete(shlex.join(["hasteward", "run", job.name, "--failed"]))
+        made = Job(
+            job.name,
+            job.command,
+            request,
+            planned.cluster,
+            planned.repository,
+            plans=DRY_RUN in job.verb.settings,
+            key=planned.key,
+            limits=job.limits,
+            hooks=hooks,
+            explain=partial(explanation, text, complete, again),
+        )
+        return Entry(made, text, complete)
+
+    def ref(self, table: Table) -> ClusterRef | None:
         """The cluster of a table; None if the file does not name one."""
         inputs = cluster_inputs(table, self._run)
         settings = inputs.settings
@@ -187,6 +271,16 @@ class Jobs:
         if not namespace:
             raise table.lacks("namespace")
         return ClusterRef(settings.text("engine"), namespace, settings.text("cluster"))
+
+
+def _with_schedule(planned: Planned) -> Settings:
+    """A backup records its schedule, so that other machines can tell when it is late."""
+    job, settings = planned.job, planned.settings
+    if job.schedule is None or "schedule_name" not in settings:
+        return settings
+    told = {"schedule": job.schedule.text, "schedule_name": f"{job.name}/{planned.cluster}"}
+    values = (replace(one, value=told.get(one.setting.name, one.value)) for one in settings.all())
+    return Settings(values, settings.file, settings.of_repository)
 
 
 def _nothing(_data: Any, _paint: Paint) -> Iterable[str]:

@@ -7,14 +7,15 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Text
-from hasteward.cli.render.console import Paint, pasted
+from hasteward.cli.render.console import Paint, one_line, pasted
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import seconds, table
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
-    from hasteward.builtin.jobs.request import Job, JobData, JobsData
+    from hasteward.app.results import Envelope
+    from hasteward.builtin.jobs.results import Job, JobData, JobsData
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,32 +27,48 @@ class Entry:
     complete: Callable[[str], str]
 
 
-def jobs(entries: Sequence[Entry]) -> Callable[[JobsData, Paint], Iterable[str]]:
-    """The answers of failed jobs, or in a dry run of all, then one line per job."""
+def jobs(entries: Sequence[Entry], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
+    """The answers of failed jobs, or in a dry run of all, then one line per job. `quiet` leaves out those
+    that are done.
+    """
 
     def text(data: JobsData, paint: Paint) -> Iterable[str]:
         for entry, done in zip(entries, data.jobs, strict=True):
             if done.answer and (data.dry_run or not done.answer.success):
                 yield paint.bold(str(entry.job))
-                yield from (f"  {pasted(line, entry.complete)}" for line in _told(entry, done, paint))
+                yield from _told(entry.text, entry.complete, done.answer, paint)
         rows = [
             (one.name, one.command, one.cluster, one.repository, *_ending(one, paint, dry_run=data.dry_run))
             for one in data.jobs
+            if not (quiet and one.answer and one.answer.success)
         ]
-        yield from table(("JOB", "COMMAND", "CLUSTER", "REPOSITORY", "STATUS", "TOOK"), rows, right=("TOOK",))
+        if rows:
+            header = ("JOB", "COMMAND", "CLUSTER", "REPOSITORY", "STATUS", "TOOK")
+            yield from table(header, rows, right=("TOOK",))
+        if rows and len(rows) < len(data.jobs):
+            yield f"Done: {len(data.jobs) - len(rows)} of {len(data.jobs)}."
+        elif not (data.jobs or quiet):
+            yield "Nothing to do."
 
     return text
 
 
-def _told(entry: Entry, done: JobData, paint: Paint) -> Iterable[str]:
-    """The text output of the job's command."""
-    assert done.answer  # noqa: S101  (only called for a job that was started)
-    if done.answer.data is not None:
-        # the text of a result includes the errors within it
-        yield from entry.text(done.answer.data, paint)
-        return
-    for error in done.answer.errors:
-        yield f"{paint.bad('error:')} {error.message}"
+def explanation(text: Text, complete: Callable[[str], str], again: str, answer: Envelope) -> list[str]:
+    """Why a job has failed, and the next command; if its error names none, the one to try `again`."""
+    lines = _told(text, complete, answer, Paint())
+    has_next = any(line.lstrip().startswith("next: ") for line in lines)
+    return lines if has_next else [*lines, f"    next: {again}"]
+
+
+def _told(text: Text, complete: Callable[[str], str], answer: Envelope, paint: Paint) -> list[str]:
+    """The text output of the job's command. That of a result includes the errors within it."""
+    lines = _errors(answer, paint) if answer.data is None else text(answer.data, paint)
+    return [f"  {pasted(line, complete)}" for line in lines]
+
+
+def _errors(answer: Envelope, paint: Paint) -> Iterator[str]:
+    for error in answer.errors:
+        yield f"{paint.bad('error:')} {one_line(error.message)}"
         yield from (f"  {mark}: {text}" for mark, text in hint_lines(error.hint) if text)
 
 

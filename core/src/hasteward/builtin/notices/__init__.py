@@ -1,12 +1,13 @@
-"""Hook programs, pings and notices: the observers that the user configures."""
+"""Hook programs, pings, notices and messages: the observers that the user configures."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
 
+from hasteward.config.setting import Setting, setting_of
 from hasteward.domain.option import Kind, OptionSpec, Value
-from hasteward.hookspecs import ObserverSpec, hookimpl
+from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
 
 #: they belong to a machine and not to a single run, so they have only variables and keys in the file
 _option = partial(OptionSpec, has_flag=False)
@@ -26,7 +27,7 @@ def options() -> tuple[OptionSpec, ...]:
         _option("hook_timeout", "Seconds after which a hook program is killed.", Kind.SECONDS, 60.0),
         _option(
             "hook_verbs",
-            "Commands with hook programs and notices.",
+            "Commands with hook programs, notices and messages.",
             Kind.LIST,
             ("backup", "restore", "repair", "undo", "run"),
         ),
@@ -39,7 +40,38 @@ def options() -> tuple[OptionSpec, ...]:
             "failure",
             ("failure", "always"),
         ),
-        _option("notice_timeout", "Seconds to wait for the answer to a ping or notice.", Kind.SECONDS, 10.0),
+        _option("notify", "URLs of apprise, for messages by mail or in a chat.", Kind.LIST, secret=True),
+        _option(
+            "notify_when",
+            "Send a message when something fails or is well again, or after every run.",
+            Kind.CHOICE,
+            "change",
+            ("change", "always"),
+        ),
+        _option(
+            "notice_timeout",
+            "Seconds to wait for the answer to a ping, notice or message.",
+            Kind.SECONDS,
+            10.0,
+        ),
+    )
+
+
+def setting(name: str) -> Setting:
+    """One of the options, for a command that is not observed."""
+    return next(setting_of(one, plugin="notices") for one in options() if one.name == name)
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "notify test",
+            "Send a test message by mail or to a chat.",
+            f"{__name__}.command:COMMAND",
+            section="Unattended",
+        ),
     )
 
 

@@ -12,10 +12,10 @@ from hasteward.hookspecs import ObserverSpec
 
 
 def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterator[tuple[str, ObserverSpec]]:
-    """The hook programs, the ping and the notice. A run that was started by a hook has none."""
+    """The hook programs, the ping, the notice and the messages. A run that was started by a hook has none."""
     programs = {name: argv for name in ("pre", "post", "error") if (argv := options.get(f"{name}_hook"))}
     ping, notice = options.get("ping_url"), options.get("notice_url")
-    if "HASTEWARD_HOOK" in os.environ or not (programs or ping or notice):
+    if "HASTEWARD_HOOK" in os.environ or not (programs or ping or notice or options.get("notify")):
         return
     commands = _observed(options["hook_verbs"])
     if programs:
@@ -33,6 +33,15 @@ def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterat
         if notice:
             url = checked_url(notice, "notice_url (HASTEWARD_NOTICE_URL)")
             yield "notice", Notice(url, commands, always, seconds)
+    if options.get("notify"):
+        from hasteward.builtin.notices.messages import Messages
+        from hasteward.builtin.notices.services import checked_urls
+
+        urls = checked_urls(options["notify"], "notify (HASTEWARD_NOTIFY)")
+        yield (
+            "notify",
+            Messages(urls, commands, options["notify_when"] == "always", options["notice_timeout"]),
+        )
 
 
 def _observed(names: Iterable[str]) -> list[str]:

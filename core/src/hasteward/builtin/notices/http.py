@@ -11,9 +11,10 @@ import urllib.error
 import urllib.request
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from hasteward import __version__
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
@@ -65,6 +66,23 @@ def post(url: str, body: bytes, seconds: float) -> None:
         raise RunFailed(f"no answer from {host}: {why}") from None
 
 
+def ping(url: str, suffix: str, seconds: float) -> None:
+    """Ping the URL, with `suffix` before its query. Raises RunFailed."""
+    path, mark, query = url.partition("?")
+    post(f"{path.rstrip('/')}{suffix}{mark}{query}", b"", seconds)
+
+
+def ping_url(pattern: str, cluster: ClusterRef, repository: str) -> str:
+    """The URL for one cluster. A name cannot lead out of its place in the URL."""
+    for key, name in {
+        "cluster": cluster.name,
+        "namespace": cluster.namespace,
+        "repository": repository,
+    }.items():
+        pattern = pattern.replace(f"{{{key}}}", quote(name, safe=""))
+    return pattern
+
+
 @dataclass(frozen=True, slots=True)
 class Ping(ObserverSpec):
     """Pings a monitor such as healthchecks.io for backups and jobs: ``URL/start``, then ``URL`` or
@@ -91,8 +109,7 @@ class Ping(ObserverSpec):
 
     def _ping(self, run: RunInfo, suffix: str) -> None:
         if run.verb in _PINGED and not run.dry_run:
-            path, mark, query = self.url.partition("?")
-            post(f"{path.rstrip('/')}{suffix}{mark}{query}", b"", self.seconds)
+            ping(self.url, suffix, self.seconds)
 
 
 @dataclass(frozen=True, slots=True)

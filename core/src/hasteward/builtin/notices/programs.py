@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward.adapters.programs import Finished, run_program
+from hasteward.adapters.programs import run_program
 from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
@@ -45,13 +45,14 @@ def environment(
 
 @dataclass(frozen=True, slots=True)
 class HookPrograms(ObserverSpec):
-    """Runs `programs` at their moments. `detail` receives their output."""
+    """Runs `programs`, of the run or of a `job`, at their moments. `detail` receives their output."""
 
     programs: Mapping[Moment, tuple[str, ...]]
     verbs: Collection[str]
     seconds: float
     environ: Mapping[str, str]
     detail: Callable[[str], None]
+    job: str = ""
 
     @property
     def patience(self) -> float:
@@ -66,7 +67,7 @@ class HookPrograms(ObserverSpec):
         why = self._run(Moment.PRE, run, None)
         if why:
             raise Refused(
-                f"{why}, so the run was not started",
+                f"{why}, so the {'job' if self.job else 'run'} was not started",
                 hint="--verbose shows the output of the program",
                 code="hook.refused",
             )
@@ -88,21 +89,29 @@ class HookPrograms(ObserverSpec):
         if not argv or run.dry_run or run.verb not in self.verbs:
             return ""
         report = outcome.report.encode() if outcome else b""
+        variables = environment(moment, run, outcome, self.environ) | (
+            {"HASTEWARD_JOB": self.job} if self.job else {}
+        )
         name = f"the {moment} hook {argv[0]!r}"
-        try:
-            done = run_program(
-                argv,
-                environment(moment, run, outcome, self.environ),
-                seconds=self.seconds,
-                stdin=report,
-                with_stderr=True,
-            )
-        except OSError as error:
-            return f"{name} cannot be started: {error.strerror}"
-        self._show(name, done)
-        return "" if done.status == 0 else f"{name} {done.ending}"
+        return run_hook(name, argv, variables, self.detail, seconds=self.seconds, stdin=report)
 
-    def _show(self, name: str, done: Finished) -> None:
-        self.detail(f"{name} {done.ending}")
-        for line in done.output.decode("utf-8", "replace").splitlines()[-_SHOWN_LINES:]:
-            self.detail(f"  {line}")
+
+def run_hook(
+    name: str,
+    argv: Sequence[str],
+    variables: Mapping[str, str],
+    detail: Callable[[str], None],
+    *,
+    seconds: float,
+    stdin: bytes = b"",
+    chatty: bool = False,
+) -> str:
+    """Run a program, whose output goes to `detail`. Returns the reason if it failed, otherwise ""."""
+    try:
+        done = run_program(argv, variables, seconds=seconds, stdin=stdin, with_stderr=True, chatty=chatty)
+    except OSError as error:
+        return f"{name} cannot be started: {error.strerror}"
+    detail(f"{name} {done.ending}")
+    for line in done.output.decode("utf-8", "replace").splitlines()[-_SHOWN_LINES:]:
+        detail(f"  {line}")
+    return "" if done.status == 0 else f"{name} {done.ending}"

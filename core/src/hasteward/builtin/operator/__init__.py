@@ -3,20 +3,3 @@
 Everything that it does to a database is a request to `app`, the same as that of a command. Its own decisions
 (what is due, what may run at the same time, when a cluster is repaired) depend only on what it has read.
 """
-
-from __future__ import annotations
-
-from hasteward.hookspecs import CommandSpec, hookimpl
-
-
-@hookimpl
-def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
-    return (
-        CommandSpec(
-            "serve",
-            "Run the operator, which carries out BackupPolicies.",
-            f"{__name__}.command:COMMAND",
-            section="Unattended",
-        ),
-    )

@@ -189,11 +189,7 @@ class Queue:
     def _failed(self, task: Task, outcome: Outcome) -> None:
         series = task.series
         self._failures[series] += 1
-        stats, failures = task.kind is Kind.STATS, self._failures[series]
-        delay = min(backoff(failures, _STATS_DELAY), _MAX_STATS_DELAY) if stats else backoff(failures)
-        if outcome.status is ExitCode.UNPROVEN and task.kind not in _BACKUPS:
-            delay = backoff(failures, _VERDICT_DELAY)
-        retry = outcome.ended + delay
+        retry = outcome.ended + retry_delay(task.kind, outcome, self._failures[series])
         if outcome.is_repository_error or outcome.error == "job.pending":
             self._refused.add(series)
         else:
@@ -201,7 +197,7 @@ class Queue:
         if series in self._waiting:
             self._leave_line(series)
         self._delays.set(series, retry)
-        if series not in self._waiting and (stats or task.kind in _BACKUPS or outcome.status in _TEMPORARY):
+        if series not in self._waiting and is_retried(task.kind, outcome):
             self.put(replace(task, due=retry))
 
     def _in_order(self, now: datetime) -> Iterator[Series]:
@@ -223,6 +219,19 @@ class Queue:
     def _remove(self, series: Series) -> None:
         self._leave_line(series)
         del self._waiting[series], self._positions[series]
+
+
+def retry_delay(kind: Kind, outcome: Outcome, failures: int) -> timedelta:
+    """How long a series waits after the last of so many failures in a row."""
+    if outcome.status is ExitCode.UNPROVEN and kind not in _BACKUPS:
+        return backoff(failures, _VERDICT_DELAY)
+    return min(backoff(failures, _STATS_DELAY), _MAX_STATS_DELAY) if kind is Kind.STATS else backoff(failures)
+
+
+def is_retried(kind: Kind, outcome: Outcome) -> bool:
+    """Whether a failed task is tried again after the delay, and not only at its next time."""
+    shrunk = kind is Kind.BACKUP and outcome.status is ExitCode.PARTIAL
+    return not shrunk and (kind is Kind.STATS or kind in _BACKUPS or outcome.status in _TEMPORARY)
 
 
 class _Used:

@@ -33,15 +33,17 @@ class Recording(ObserverSpec):
                 )
 
     @hookimpl
-    def event(self, line: str) -> None:
+    def event(self, run: RunInfo, line: str) -> None:
         """Append the event. On a full disk, the warning comes once, at the end."""
+        del run
         if self._file:
             with contextlib.suppress(OSError):
                 self._file.write(f"{line}\n".encode())
 
     @hookimpl
-    def run_finished(self, outcome: RunOutcome) -> None:
+    def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
         """Append the result, with what people read about the parts that failed."""
+        del run
         if self._file:
             with self._file as file:
                 self._file = None

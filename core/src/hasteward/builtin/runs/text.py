@@ -51,6 +51,8 @@ def _logged(line: Mapping[str, Any], paint: Paint) -> Iterator[str]:
             yield f"{time} {paint.warn('warning:')} {one_line(line['message'])}"
         case "result":
             yield from line.get("explanation") or (f"error: {one['message']}" for one in line["errors"])
+        case _:
+            pass
 
 
 def _state(run: RunRecord, paint: Paint) -> str:

@@ -43,9 +43,13 @@ class Journal(Recorder):
         #: the text with which each phase has started last; phases can be nested
         self._started: dict[str, str] = {}
         self._previous: Event | None = None
+        #: print only the warnings about hooks and messages, which nothing else would tell
+        self.quiet = False
 
     def show(self, event: Event, line: Line) -> None:
         """Print an event in the requested format."""
+        if self.quiet and not (isinstance(event, Warned) and event.code.startswith(("observer.", "hook."))):
+            return
         if self._console.mode is Mode.JSONL:
             if self._is_due(event, _JSONL_SECONDS):
                 self._console.answer([dumps(line)])

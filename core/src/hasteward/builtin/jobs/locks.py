@@ -1,0 +1,47 @@
+"""Keep two processes on this machine from running the same job of a file."""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+
+from hasteward.domain.errors import Refused
+from hasteward.ports.host import Host, HostRef
+
+
+class JobLocks:
+    """The locks of the jobs of `file`. Runs that share this object share its locks."""
+
+    def __init__(self, host: Host, file: str) -> None:
+        self._host, self._file = host, file
+        self._guard = threading.Lock()
+        self._users: Counter[str] = Counter()
+        self._held: dict[str, ExitStack] = {}
+
+    @contextmanager
+    def held(self, name: str) -> Iterator[None]:
+        """Lock the job during the block. Raises Refused."""
+        job = HostRef(("hasteward", "run", self._file, name), f"the job {name} of {self._file}")
+        with self._guard:
+            if not self._users[name]:
+                stack = ExitStack()
+                stack.enter_context(self._host.lock(job))
+                self._held[name] = stack
+            self._users[name] += 1
+        try:
+            yield
+        finally:
+            with self._guard:
+                self._users[name] -= 1
+                if not self._users[name]:
+                    self._held.pop(name).close()
+
+    def taken(self, name: str) -> bool:
+        """Whether another process has locked the job."""
+        try:
+            with self.held(name):
+                return False
+        except Refused:
+            return True

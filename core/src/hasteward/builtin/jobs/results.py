@@ -1,0 +1,141 @@
+"""A job for one cluster and one repository, and how it has ended."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from hasteward.app.document import Result
+from hasteward.app.report import error_data
+from hasteward.app.results import Envelope, ErrorData
+from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
+from hasteward.domain.run import RunPart
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.app.run import Request
+    from hasteward.builtin.notices.programs import HookPrograms
+
+
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """What a job has of its own. `timeout` is in seconds, for each cluster. `parallel` limits its clusters at
+    the same time, in addition to the limit of the run.
+    """
+
+    timeout: float | None = None
+    parallel: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """A request of a job, for one cluster and one repository, with their names in the configuration file.
+
+    `request` is an error if it could not be created; the job then fails with it. A dry run only starts jobs
+    whose command has a plan (`plans`). With a `key`, this machine remembers how it has ended. `explain` puts
+    a failure into words.
+    """
+
+    name: str
+    command: str
+    request: Request | HastewardError
+    cluster_name: str = ""
+    repository_name: str = ""
+    plans: bool = True
+    key: str = ""
+    limits: Limits = field(default_factory=Limits)
+    hooks: HookPrograms | None = None
+    explain: Callable[[Envelope], Iterable[str]] | None = None
+
+    def __str__(self) -> str:
+        return _title(self.name, self.command, self.cluster_name, self.repository_name)
+
+    @property
+    def cluster(self) -> Any:
+        """The cluster of the request, if it has one."""
+        return getattr(self.request, "cluster", None)
+
+    def perform(self, run: Execution) -> Any:
+        """Carry out the request, or raise its error."""
+        if isinstance(self.request, HastewardError):
+            raise self.request
+        return run.perform(self.request)
+
+    def ended(self, answer: Envelope | None) -> JobData:
+        """Its result; `answer` is None if it was not started."""
+        told = self.explain(answer) if self.explain and answer and not answer.success else ()
+        names = self.name, self.command, self.cluster_name, self.repository_name
+        return JobData(*names, answer, self.key, tuple(told))
+
+
+@dataclass(frozen=True, slots=True)
+class JobData(Result):
+    """A job for one cluster and one repository. `answer` is the answer of its command, as with ``--output
+    json``; null if it was not started. `key` is the same in every run. If it failed, `explanation` has the
+    cause and the next command, as lines for people.
+    """
+
+    name: str
+    command: str
+    cluster: str
+    repository: str
+    answer: Envelope | None
+    key: str = ""
+    explanation: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return _title(self.name, self.command, self.cluster, self.repository)
+
+
+@dataclass(frozen=True, slots=True)
+class JobsData(Result):
+    """All jobs, in the order of the file."""
+
+    jobs: tuple[JobData, ...]
+    dry_run: bool
+
+    @property
+    def status(self) -> ExitCode:
+        """PARTIAL if one of them did not end with 0."""
+        codes = {one.answer.exit_code for one in self.jobs if one.answer}
+        if ExitCode.INTERRUPTED in codes or not (self.dry_run or all(one.answer for one in self.jobs)):
+            return ExitCode.INTERRUPTED
+        return ExitCode.PARTIAL if codes - {ExitCode.OK} else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """At least one for each job that did not end with 0. Each message begins with the job."""
+        return tuple(
+            replace(error, message=f"{one}: {error.message}")
+            for one in self.jobs
+            if one.answer
+            for error in errors_of(one.answer)
+        )
+
+    @property
+    def run_parts(self) -> tuple[RunPart, ...]:
+        """The jobs that have come to an end. One that was interrupted is still to be done."""
+        return tuple(
+            RunPart(one.key or str(one), str(one), code_of(one.answer), (str(one), *one.explanation))
+            for one in self.jobs
+            if one.answer and one.answer.exit_code != ExitCode.INTERRUPTED
+        )
+
+
+def errors_of(answer: Envelope) -> Iterator[ErrorData]:
+    """At least one, unless it has succeeded."""
+    if not answer.success:
+        unnamed = RunFailed(f"it ended with exit code {answer.exit_code}", code="job.failed")
+        yield from answer.errors or (error_data(unnamed),)
+
+
+def code_of(answer: Envelope) -> str:
+    """The code of its first error; "" if it has succeeded."""
+    return next((one.code for one in errors_of(answer)), "")
+
+
+def _title(name: str, command: str, cluster: str, repository: str) -> str:
+    name = name if name == command else f"{name} ({command})"
+    store = f"repository {repository}" if repository else ""
+    return f"{name}: {', '.join(filter(None, (cluster, store)))}"

@@ -1,0 +1,65 @@
+"""The settings of `run`, and those that a job has of its own."""
+
+from __future__ import annotations
+
+from hasteward.config.setting import Kind, Setting
+
+#: the schedule of a job that only runs by hand
+NEVER = "never"
+
+ONLY = Setting("only", Kind.LIST, "Only the jobs with these names.", metavar="NAME...", in_file=False)
+DUE = Setting(
+    "due",
+    Kind.BOOLEAN,
+    "Only what is due by its schedule, or to be retried. Nothing while another run of the file is at work.",
+    default=False,
+    in_file=False,
+)
+FAILED = Setting("failed", Kind.BOOLEAN, "Only what failed the last time.", default=False, in_file=False)
+QUIET = Setting(
+    "quiet",
+    Kind.BOOLEAN,
+    "Print only what has failed. `get runs` has the log.",
+    short="-q",
+    default=False,
+    in_file=False,
+)
+PARALLEL = Setting(
+    "parallel",
+    Kind.INTEGER,
+    "Maximum number of clusters that jobs work on at the same time.",
+    env=("HASTEWARD_PARALLEL",),
+    default=4,
+    metavar="N",
+)
+TIMING = (
+    Setting(
+        "default_schedule",
+        Kind.TEXT,
+        "Schedule of the jobs that have none, as five fields of cron.",
+        env=("HASTEWARD_DEFAULT_SCHEDULE",),
+        # between 23:00 and 04:00 some time zone skips an hour when summer time begins
+        default="30 4 * * *",
+        has_flag=False,
+    ),
+    Setting(
+        "time_zone",
+        Kind.TEXT,
+        "Time zone of the schedules of jobs, such as Europe/Berlin; by default that of this machine.",
+        env=("HASTEWARD_TIME_ZONE",),
+        has_flag=False,
+    ),
+)
+#: keys of a job's table; those of the same name at the top of the file are for the whole run
+OWN = {
+    one.name: one
+    for one in (
+        Setting("schedule", Kind.TEXT, "When it is due."),
+        Setting("timeout", Kind.SECONDS, "Seconds after which it is stopped for a cluster."),
+        Setting("parallel", Kind.INTEGER, "Maximum number of its clusters at the same time."),
+        Setting("pre_hook", Kind.COMMAND, "Program to run before it."),
+        Setting("error_hook", Kind.COMMAND, "Program to run after it, if it has failed for a cluster."),
+        Setting("post_hook", Kind.COMMAND, "Program to run after it."),
+        Setting("hook_timeout", Kind.SECONDS, "Seconds after which one of these programs is killed."),
+    )
+}

@@ -1,0 +1,82 @@
+"""``hasteward notify test``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Result
+from hasteward.builtin.notices import setting
+from hasteward.cli.command import Command, Work
+from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
+from hasteward.domain.events import StepDone
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.render.console import Paint
+
+
+@dataclass(frozen=True, slots=True)
+class NotifyData(Result):
+    """The schemes of the URLs that have accepted the message."""
+
+    sent: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class NotifyRequest:
+    """Send a test message to each URL."""
+
+    command: ClassVar[str] = "notify test"
+    urls: Sequence[str] = field(repr=False)
+    seconds: float
+
+    def perform(self, run: Execution) -> NotifyData:
+        """Try all URLs. Raises RunFailed if one has failed."""
+        from hasteward.builtin.notices.messages import origin
+        from hasteward.builtin.notices.news import Message
+        from hasteward.builtin.notices.services import scheme, send
+
+        body = "You will get a message here when a run fails, and when it is well again."
+        problems = []
+        for number, url in enumerate(self.urls, 1):
+            try:
+                send(url, Message(f"{origin()}: test", body), self.seconds)
+            except RunFailed as error:
+                problems.append(f"URL {number} of notify: {error.message}")
+            else:
+                run.recorder.emit(
+                    StepDone("notify", f"URL {number}, {scheme(url)}, has accepted the message")
+                )
+        if problems:
+            raise RunFailed("; ".join(problems), code="notify.failed")
+        return NotifyData(tuple(map(scheme, self.urls)))
+
+
+def _text(data: NotifyData, paint: Paint) -> Iterable[str]:
+    yield f"A test message was {paint.good('sent')} by {', '.join(data.sent)}. Check that it arrives."
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.notices.services import checked_urls
+
+    urls = checked_urls(inputs.settings.items("notify"), "notify (HASTEWARD_NOTIFY)")
+    if not urls:
+        raise InvalidInput(
+            "no URL for messages is configured",
+            hint='write notify = ["..."] at the top of the configuration file, or set HASTEWARD_NOTIFY',
+            code="setting.missing",
+        )
+    return Work(NotifyRequest(urls, inputs.settings.seconds("notice_timeout")), _text)
+
+
+COMMAND = Command(
+    _work,
+    "Sends one message to each URL of the setting `notify`, and says why if it cannot.",
+    settings=(setting("notify"), setting("notice_timeout")),
+    exit_codes={ExitCode.FAILED: "a message was not sent", ExitCode.INVALID: "no URL is configured"},
+    data=NotifyData,
+    examples=("hasteward notify test",),
+)

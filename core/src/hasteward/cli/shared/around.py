@@ -1,0 +1,37 @@
+"""Settings for what happens around each backup. They belong to a cluster, and so have no flags."""
+
+from __future__ import annotations
+
+from hasteward.config.setting import Kind, Setting
+
+BACKUP_HOOKS = (
+    Setting(
+        "before_backup",
+        Kind.COMMAND,
+        "Program to run before each backup of a cluster; if it does not exit with 0, no backup is made.",
+        has_flag=False,
+    ),
+    Setting(
+        "after_backup",
+        Kind.COMMAND,
+        "Program to run after each backup of a cluster, however that has ended.",
+        has_flag=False,
+    ),
+)
+AROUND_BACKUP = (
+    *BACKUP_HOOKS,
+    Setting(
+        "backup_hook_timeout",
+        Kind.SECONDS,
+        "Seconds after which `before_backup` or `after_backup` is killed.",
+        default=3600.0,
+        has_flag=False,
+    ),
+    Setting(
+        "backup_ping_url",
+        Kind.TEXT,
+        "URL to ping for each backup; may contain `{cluster}`, `{namespace}` and `{repository}`.",
+        secret=True,
+        has_flag=False,
+    ),
+)

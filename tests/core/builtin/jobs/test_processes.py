@@ -1,0 +1,115 @@
+"""Jobs in real processes, with real restic: side by side, stopped, killed, and under ``serve --local``."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import subprocess
+import urllib.request
+from pathlib import Path
+
+import pytest
+from office import PASSWORD, Office, until
+from receivers import Mailbox
+
+pytestmark = [pytest.mark.wide, pytest.mark.servers]
+
+
+@pytest.fixture
+def office(tmp_path: Path) -> Office:
+    return Office(tmp_path)
+
+
+def test_clusters_run_side_by_side_and_one_that_hangs_is_stopped_and_closed(office: Office) -> None:
+    # neither can go on before the other has begun
+    meet = f"until [ $(grep -c here {office.log}) = 2 ]; do sleep 0.1; done"
+    both = "".join(office.directory(one, more=f"before_backup = {office.hook('here', meet)}") for one in "ab")
+    stuck = office.directory(
+        "stuck", more=f"before_backup = 'sleep 600'\nafter_backup = {office.hook('closed')}"
+    )
+    office.configured(
+        f'{both}{stuck}[jobs.backup]\nclusters = ["a", "b"]\n[jobs.verify]\nclusters = "a"\ntimeout = 600\n'
+        '[jobs.short]\ncommand = "backup"\nclusters = "stuck"\ntimeout = 10\n'
+    )
+
+    jobs = office.data("run", "--verbose")["jobs"]
+
+    assert [[error["code"] for error in one["answer"]["errors"]] for one in jobs] == [
+        [],
+        [],
+        [],
+        ["job.timeout"],
+    ]
+    assert jobs[2]["answer"]["data"]["verdict"] == "verified"
+    # on a busy machine, the time may be over before the first hook
+    assert office.logged() in (["here", "here", "closed"], ["here", "here"])
+    assert not any(
+        PASSWORD in one.read_text() for one in (office.folder / "state").rglob("*") if one.is_file()
+    )
+
+
+@pytest.mark.parametrize("victim", ["run", "child", "both"])
+def test_after_backup_runs_once_whichever_process_is_killed(victim: str, office: Office) -> None:
+    before = office.hook("$PPID $$", "exec sleep 600")
+    stuck = office.directory(
+        "stuck", more=f"before_backup = {before}\nafter_backup = {office.hook('closed')}"
+    )
+    office.configured(f'{stuck}[jobs.backup]\ntimeout = 600\nschedule = "never"\n')
+    with office.start("run", "--quiet", stdout=subprocess.PIPE) as run:
+        until(office.logged, run)
+        child, hook = map(int, office.logged()[0].split())
+        if victim == "both":
+            run.send_signal(signal.SIGSTOP)
+        if victim != "run":
+            os.kill(child, signal.SIGKILL)
+            os.kill(hook, signal.SIGKILL)
+        if victim != "child":
+            run.kill()
+        out, _ = run.communicate()
+
+    assert ("its process was ended by SIGKILL" in out) == (victim == "child")
+    assert office.logged()[1:] == ([] if victim == "both" else ["closed"])
+    assert office("run", "--due").returncode == 0
+    assert office.logged()[1:] == ["closed"]
+
+
+def test_serve_runs_what_is_due_with_metrics_and_a_message_and_stops_cleanly(
+    office: Office, mailbox: Mailbox
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    stuck = (
+        f"before_backup = {office.hook('stopped', 'exec sleep 600')}\nafter_backup = {office.hook('started')}"
+    )
+    office.configured(
+        f'notify = ["{mailbox.url}"]\n{office.directory("good")}{office.directory("away", via="false")}'
+        f'{office.directory("stuck", more=stuck)}[jobs.backup]\nschedule = "0 0 1 1 *"\n'
+    )
+
+    def metrics() -> str:
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with direct.open(f"http://127.0.0.1:{port}/metrics") as answer:
+            return str(answer.read().decode())
+
+    with office.start("serve", "--local", f"--metrics-port={port}") as serve:
+        try:
+            until(lambda: office.ended() == 2 and office.logged(), serve)
+            until(lambda: 'hasteward_tasks_running{kind="backup"} 1.0' in metrics(), serve)
+            shown = metrics().splitlines()
+        finally:
+            serve.terminate()
+
+    assert (serve.returncode, office.logged()) == (0, ["stopped", "started"])
+    for cluster, status in (("good", "success"), ("away", "failure")):
+        labels = (
+            f'cluster="{cluster}",engine="standalone",namespace="office",repository="store",status="{status}"'
+        )
+        assert f"hasteward_backup_total{{{labels}}} 1.0" in shown
+    ((subject, _),) = mailbox.received
+    assert "backup: away, repository store failed" in subject
+    assert [(one["cluster"], one["exitCode"] is None) for one in office.data("get", "jobs")["jobs"]] == [
+        ("good", False),
+        ("away", False),
+        ("stuck", True),
+    ]
