@@ -24,6 +24,8 @@ NAMES = (
     "mysql",
     "vault",
     "openbao",
+    "victoria",
+    "vmbackup",
     "standalone(?!_mode)",  # click has a parameter of that name
 )
 
@@ -33,7 +35,7 @@ NAMES = (
 ALONE = """
 import importlib, importlib.util, pkgutil, sys
 sys.path[:0] = sys.argv[1:]
-for name in ("cnpg", "galera", "vault", "standalone", "lab"):
+for name in ("cnpg", "galera", "vault", "standalone", "victoriametrics", "lab"):
     assert importlib.util.find_spec(f"hasteward_{name}") is None, f"{name} is not supposed to be here"
 import hasteward
 for module in pkgutil.walk_packages(hasteward.__path__, "hasteward."):

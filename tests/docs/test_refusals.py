@@ -80,7 +80,8 @@ def test_every_gate_and_every_distribution_is_in_the_table(rows: list[dict[str, 
 
     # The extra one, naming an unknown member, is a usage error rather than a refusal.
     assert set(Rule) <= gates
-    assert {row["where"] for row in rows} == {"core", "cnpg", "galera", "sql", "standalone", "vault"}
+    engines = {path.parent.name for path in ROOT.glob("engines/*/pyproject.toml")}
+    assert {row["where"] for row in rows} == {"core", *engines}
 
 
 def test_every_refusal_reads_the_same_for_people_and_for_machines(

@@ -333,7 +333,7 @@ class EngineSpec(PluginSpec):
     @hookspec
     def native(self, context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
         """Have the database's own operator make a backup, as the cluster's resource configures it, and wait
-        for it.
+        for it. Without an operator, the database's own backup program takes its place.
 
         MUST refuse a cluster that has no backup configured, then call ``context.approve(plan)`` before it
         creates anything. MUST NOT return before the operator reports the backup as completed; if it failed,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.config import password
+from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
 
 if TYPE_CHECKING:
@@ -22,6 +23,10 @@ def require_all(command: Command, inputs: Inputs) -> None:
         one for one in ("engine", "namespace", "cluster") if command.about_cluster and command.needs_cluster
     ]
     if command.opens_repository(settings):
+        engine = inputs.execution.plugins.engines.get(settings.text("engine")) if names else None
+        if engine and engine.supports(Capability.NATIVE):
+            # if it makes only native backups, no repository would help
+            engine.require(Capability.DUMP)
         names.append("backups_path")
     missing = [name for name in names if not settings.text(name)]
     if command.repository_on_demand and set(missing) <= {"backups_path"}:

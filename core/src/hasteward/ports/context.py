@@ -274,7 +274,7 @@ class NativeOutcome:
 
     `name` is the object that requested the backup, `method` how the cluster is configured to make it, and
     `details` what the operator reports (location, covered period), never a secret. Times are as the operator
-    writes them.
+    writes them. Where a program takes the place of the operator, the detail ``reporter`` names it.
     """
 
     name: str

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 METHOD = Setting(
     "method",
     Kind.CHOICE,
-    "`dump`: save a dump to the repository; `native`: let the database's operator make a backup in its own"
-    " storage.",
+    "`dump`: save a dump to the repository; `native`: let the database's operator or own program make a"
+    " backup in its own storage.",
     short="-m",
     env=("HASTEWARD_BACKUP_METHOD",),
     default="dump",

@@ -42,14 +42,16 @@ def backup(data: BackupData, paint: Paint) -> Iterable[str]:
 
 def _native(data: BackupData, made: NativeData, paint: Paint) -> Iterable[str]:
     """The backup that the operator has made, with the details that it reports."""
-    yield f"{paint.good('Backup ' + made.name)} is completed (reported by the operator, not verified)"
+    details = dict(made.details)
+    reporter = details.pop("reporter", "the operator")
+    yield f"{paint.good('Backup ' + made.name)} is completed (reported by {reporter}, not verified)"
     yield from facts(
         [
             ("method", made.method),
             ("member", data.member),
             ("from", made.started),
             ("to", made.stopped),
-            *made.details.items(),
+            *details.items(),
             ("took", seconds(data.seconds)),
         ]
     )

@@ -11,11 +11,16 @@ from hasteward.testing.conformance.base import Conformance, everything
 from hasteward.testing.reporter import Approval
 from hasteward.testing.world import World
 
-Key = tuple[str, str, str]
+Key = tuple[str, ...]
 
 
 class NativeConformance(Conformance):
     """The hook `native`. In `world()`, an operator must carry out the backups that are requested."""
+
+    def native_backups(self, world: World) -> set[Key]:
+        """What may be a backup, each ending in its name. Override it if backups are not API objects."""
+        # the Lease stays after every run
+        return {key for key in world.kubernetes.objects if key[0] != LEASES.title}
 
     def _run(self, engine: Engine, world: World) -> NativeResult:
         return native_backup(engine, world.context(), world.cluster)
@@ -24,13 +29,13 @@ class NativeConformance(Conformance):
         """There is one new object, with the returned name, and nothing was written to the repository."""
         engine = self.addressed(Capability.NATIVE)
         world = self.world()
-        before = set(world.kubernetes.objects)
+        before = self.native_backups(world)
 
         outcome = self._run(engine, world).outcome
 
         assert not outcome.planned_only
         assert outcome.method
-        assert [name for _, _, name in _new_objects(world, before)] == [outcome.name]
+        assert [key[-1] for key in self.native_backups(world) - before] == [outcome.name]
         assert world.repository.listed == []
 
     def test_a_dry_run_of_a_native_backup_asks_for_nothing_and_shows_the_plan(self) -> None:
@@ -54,11 +59,11 @@ class NativeConformance(Conformance):
         requested twice, later errors name the object, and the next run succeeds.
         """
         engine = self.addressed(Capability.NATIVE)
-        before = set(self.world().kubernetes.objects)
+        before = self.native_backups(self.world())
         wrong: list[str] = []
         for each in everything(self.world, lambda world: self._run(engine, world), self.stride):
             wrong += [each.wrong_end] if each.wrong_end else []
-            asked = [name for _, _, name in _new_objects(each.world, before)]
+            asked = [key[-1] for key in self.native_backups(each.world) - before]
             if len(asked) > 1 or (each.error is None and not asked):
                 wrong.append(f"{each.fault}: asked for {asked}")
             match each.error:
@@ -72,8 +77,3 @@ class NativeConformance(Conformance):
                 wrong.append(f"{each.fault}: the next run did not work")
 
         assert wrong == []
-
-
-def _new_objects(world: World, before: set[Key]) -> list[Key]:
-    """The new objects, without the Lease, which stays after every run."""
-    return sorted(key for key in world.kubernetes.objects if key not in before and key[0] != LEASES.title)

@@ -1,0 +1,1 @@
+"""Everything that asks the cluster, or runs a program there."""

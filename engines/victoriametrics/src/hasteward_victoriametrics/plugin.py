@@ -1,0 +1,84 @@
+"""Registers the engine. Modules are imported inside the hooks, so that `--help` starts fast."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward import Capability, CommandSpec, EngineInfo, EngineSpec, Right, Unsupported, hookimpl
+from hasteward_victoriametrics.resources import NAME, OPTIONS
+
+if TYPE_CHECKING:
+    from hasteward import Check, ClusterRef, EngineContext, FoundCluster, NativeOutcome, OptionSpec, Reading
+
+_RIGHTS = (Right("list", "", "pods"), Right("get", "", "pods", "exec"), Right("create", "", "pods", "exec"))
+_ALONE = Unsupported("a VictoriaMetrics server has no other member to compare it with")
+
+
+class VictoriaMetricsEngine(EngineSpec):
+    """The engine for VictoriaMetrics. Its own programs store and read the backups, without restic."""
+
+    @hookimpl
+    def info(self) -> EngineInfo:
+        """Name, capabilities and permissions of the engine."""
+        return EngineInfo(
+            name=NAME,
+            title="VictoriaMetrics, through vmbackup",
+            capabilities={
+                **dict.fromkeys((Capability.TRIAGE, Capability.PLAN, Capability.HEAL), _ALONE),
+                Capability.DUMP: Unsupported(
+                    "it uses no repository; use backup --method native, and vmrestore"
+                ),
+                Capability.RESTORE: Unsupported("vmrestore reads its backups; use hasteward vmrestore"),
+            },
+            rights={
+                **dict.fromkeys((Capability.NATIVE, Capability.CHECKS), _RIGHTS),
+                Capability.DISCOVER: (Right("list", "apps", "statefulsets"),),
+            },
+            via=True,
+            ignores=frozenset({"heal_timeout", "delete_timeout"}),
+        )
+
+    @hookimpl
+    def options(self) -> tuple[OptionSpec, ...]:
+        """Where the server and its backups are."""
+        return OPTIONS
+
+    @hookimpl
+    def commands(self) -> tuple[CommandSpec, ...]:
+        """The restore, which reads no restic repository."""
+        return (
+            CommandSpec(
+                "vmrestore",
+                "Restore a backup of VictoriaMetrics into an empty directory.",
+                "hasteward_victoriametrics.restore:restore",
+                context=True,
+                details="vmrestore deletes what a backup lacks, so a directory with data is refused. The same"
+                " command continues an interrupted restore.",
+                observed=True,
+            ),
+        )
+
+    @hookimpl
+    def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
+        """Every StatefulSet with the engine's label."""
+        from hasteward_victoriametrics.collect.clusters import discover
+
+        return discover(context, namespace)
+
+    @hookimpl
+    def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
+        """Check that the programs of a backup are installed."""
+        from hasteward_victoriametrics.collect.clusters import place_of
+        from hasteward_victoriametrics.collect.programs import installed
+
+        return (installed(context, place_of(context, cluster, "vmbackup"), "vmbackup"),)
+
+    @hookimpl
+    def native(self, context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
+        """Have vmbackup copy a snapshot into a new destination."""
+        from hasteward_victoriametrics.native import backup
+
+        return backup(context, cluster)
+
+
+plugin = VictoriaMetricsEngine()
