@@ -45,7 +45,7 @@ class Summary:
 def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
     """Summarize an answer. `clean` removes secrets from a text."""
     error = made.errors[0] if made.errors else None
-    facts = made.data.summarize() if isinstance(made.data, Result) else {}
+    facts = dict(made.data.summarize()) if isinstance(made.data, Result) else {}
     if "token" in facts:
         # whoever confirms a plan must see them
         facts["warnings"] = [one.message for one in made.warnings]

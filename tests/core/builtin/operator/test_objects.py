@@ -53,6 +53,7 @@ class Site(FastOperator):
         self.servers.on_run = self._program
         secret = {"metadata": {"name": "restic", "namespace": NAMESPACE}}
         self.api.add(SECRETS, secret | {"data": {"password": base64.b64encode(b"sesame").decode()}})
+        self.wait(3)
         self.servers.live = GOOD
         self.snapshot = self.done(BACKUPS, "first")["snapshot"]
         self.servers.live = BAD
@@ -212,13 +213,15 @@ def test_a_failed_backup_is_not_repeated_and_its_job_stays_as_long_as_its_object
         site.api.get(JOBS, NAMESPACE, status["job"])
 
 
-def test_an_object_waits_for_its_cluster_and_for_its_policy(site: Site) -> None:
+def test_an_object_waits_for_its_cluster_its_policy_and_a_new_repository(site: Site) -> None:
     assert reason(site.done(BACKUPS, "early", "prod", cluster="shop")) == ("Pending", "NoCluster")
     site.toy.add(OTHER)
     assert reason(site.state("early", BACKUPS, "prod")) == ("Pending", "NoRepository")
     site.annotate_neighbour(policy="default", mode="disabled")
     assert reason(site.state("early", BACKUPS, "prod")) == ("Pending", "Disabled")
-    site.annotate_neighbour(mode=None, suspend="true")
+    site.annotate_neighbour(mode=None, suspend="true", repositories="new")
+    assert site.state("early", BACKUPS, "prod")["message"] == "BackupRepository new has not been opened yet"
+    site.repository("new")
     assert reason(site.state("early", BACKUPS, "prod")) == ("Succeeded", "Succeeded")
 
 

@@ -106,7 +106,7 @@ class Controller:
             *self._repositories.due(now),
         ):
             self._ledger.put(task)
-        self._objects.review(self._clusters, self._queue, now)
+        self._objects.review(self._clusters, self._repositories, self._queue, now)
         self._triages.start(now)
         for task in self._queue.start(now):
             self._start(task, now)

@@ -165,7 +165,7 @@ class JobRunner:
             for status in (pod.get("status") or {}).get("containerStatuses") or []
             if status.get("name", CONTAINER) == CONTAINER and "terminated" in status.get("state", {})
         ]
-        last = max(states, key=lambda one: str(one.get("finishedAt") or ""), default={})
+        last: Json = max(states, key=lambda one: str(one.get("finishedAt") or ""), default={})
         refusal = parse(str(last.get("message")))
         if refusal and refusal.error == TAKEN:
             # it only says that an earlier run has begun the restore; that run knows how it ended

@@ -15,6 +15,7 @@ from hasteward.builtin.operator.objects.phases import State, Tasks
 from hasteward.builtin.operator.objects.reach import FOREIGN, Known
 from hasteward.builtin.operator.outcomes import EventText
 from hasteward.builtin.operator.queue import Queue
+from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.tasks import Kind, Outcome, Runner, Task
 from hasteward.builtin.policies.kinds import BACKUPS, OBJECTS, RESTORES, status_of
 from hasteward.domain.errors import HastewardError
@@ -54,7 +55,7 @@ class Objects:
         self._marked.add(key)
 
     def clusters_changed(self) -> None:
-        """What an object may use can have changed, for example because a source has withdrawn its consent."""
+        """Clusters, policies or repositories have changed; perhaps a source has withdrawn its consent."""
         self._marked |= self._unfinished
 
     def seen(self, tasks: Tasks) -> None:
@@ -66,15 +67,16 @@ class Objects:
                 self._tasks[key][task] = outcome or self._tasks[key].get(task)
                 self._marked.add(key)
 
-    def review(self, known: Known, queue: Queue, now: datetime) -> None:
+    def review(self, known: Known, repositories: Repositories, queue: Queue, now: datetime) -> None:
         """Let each marked object take its next step."""
         if not self._listed:
             self._list()
+        decide = partial(phases.state_of, known=known, repositories=repositories.status)
         keys, self._marked = self._marked, set()
         for key in sorted(keys, key=lambda one: (one.namespace, one.name, one.resource.plural)):
             wanted = None
             try:
-                wanted = self._review(key, self._read(key), known, now)
+                wanted = self._review(key, self._read(key), decide, now)
             except HastewardError as error:
                 # the cache reports the object when it can read it again
                 self._announcer.problem(error.message)
@@ -101,7 +103,9 @@ class Objects:
         except ApiNotFound:
             return None
 
-    def _review(self, key: ObjectKey, body: Json | None, known: Known, now: datetime) -> Task | None:
+    def _review(
+        self, key: ObjectKey, body: Json | None, decide: partial[State], now: datetime
+    ) -> Task | None:
         """Returns the task that the object waits for."""
         self._unfinished.discard(key)
         self._finished[key.namespace].pop(key, None)
@@ -112,7 +116,7 @@ class Objects:
             self._limit(key, body)
             return None
         self._unfinished.add(key)
-        state = phases.state_of(key.resource, body, tasks, known)
+        state = decide(key.resource, body, tasks)
         if state.reason == FOREIGN.reason:
             return None
         before = {name: value for name, value in (body.get("status") or {}).items() if name != "run"}

@@ -10,7 +10,7 @@ life, and no edit counts once it has started.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -51,14 +51,17 @@ def is_finished(body: Json) -> bool:
     return status.get("phase") in _FINAL and bool(status.get("startTime") or not _is_edited(body))
 
 
-def state_of(resource: Resource, body: Json, tasks: Tasks, known: Known) -> State:
-    """The state of an object that is not finished. `tasks` are those that were started for it."""
+def state_of(
+    resource: Resource, body: Json, tasks: Tasks, known: Known, repositories: Callable[[str], Json]
+) -> State:
+    """The state of an object that is not finished. `tasks` are those that were started for it.
+    `repositories` returns the status of a BackupRepository.
+    """
     if runs := {task: outcome for task, outcome in tasks.items() if task.kind is not Kind.PLAN}:
         return _started(body, runs)
     meta = body["metadata"]
-    model = DatabaseBackupSpec if resource == BACKUPS else DatabaseRestoreSpec
     try:
-        spec: DatabaseBackupSpec | DatabaseRestoreSpec = read(model, OBJECTS[resource], body, "spec")
+        spec = _spec(resource, body)
     except InvalidInput as error:
         return State(Phase.FAILED, "Invalid", error.message)
     found = reach(spec, meta["namespace"], known)
@@ -67,7 +70,7 @@ def state_of(resource: Resource, body: Json, tasks: Tasks, known: Known) -> Stat
     created, owner = datetime.fromisoformat(meta["creationTimestamp"]), f"{meta['name']}/{meta['uid']}"
     task = Task(Kind.BACKUP, created, found.cluster, found.repository, owner=owner)
     if isinstance(spec, DatabaseBackupSpec):
-        return _queued(task if task.repository else replace(task, kind=Kind.NATIVE), {})
+        return _backup(task, repositories(task.repository))
     return _restore(
         body, spec, replace(task, kind=Kind.RESTORE, values=spec.values() | {"object": owner}), tasks
     )
@@ -89,6 +92,24 @@ def status_of(resource: Resource, body: Json, state: State, now: datetime) -> Js
         condition(body, name, state.reason, message, now, true=true) for name, true in holds.items()
     ]
     return status | state.fields | {"conditions": conditions}
+
+
+def _spec(resource: Resource, body: Json) -> DatabaseBackupSpec | DatabaseRestoreSpec:
+    if resource == BACKUPS:
+        return read(DatabaseBackupSpec, OBJECTS[resource], body, "spec")
+    return read(DatabaseRestoreSpec, OBJECTS[resource], body, "spec")
+
+
+def _backup(task: Task, repository: Json) -> State:
+    if not task.repository:
+        return _queued(replace(task, kind=Kind.NATIVE), {})
+    if repository.get("ready") or "snapshotCount" in repository:
+        return _queued(task, {})
+    # right after an installation, the repository is still being created
+    why = f": {repository['lastError']}" if repository.get("lastError") else ""
+    return State(
+        Phase.PENDING, "NoRepository", f"BackupRepository {task.repository} has not been opened yet{why}"
+    )
 
 
 def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> State:
