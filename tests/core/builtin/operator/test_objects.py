@@ -58,6 +58,10 @@ class Site(FastOperator):
         self.snapshot = self.done(BACKUPS, "first")["snapshot"]
         self.servers.live = BAD
 
+    def repository(self, name: str, **restic: Any) -> None:
+        """Without a claim, which the pods here could not mount."""
+        super().repository(name, volumeClaim=None, **restic)
+
     def create(self, resource: Resource, name: str, namespace: str = "db", **spec: Any) -> None:
         meta = {"name": name, "namespace": namespace, "creationTimestamp": stamp(self.clock.now())}
         self.api.add(resource, {"metadata": meta | {"generation": 1}, "spec": {"cluster": "box"} | spec})
