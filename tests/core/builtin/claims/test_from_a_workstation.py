@@ -195,6 +195,20 @@ def test_killed_before_the_confirmation_nothing_is_changed(lab: Lab, tool: Haste
     assert "not confirmed; nothing was changed" in log
 
 
+@pytest.mark.long
+def test_a_worker_that_is_killed_is_reported_and_not_started_again(
+    lab: Lab, tool: Hasteward, changed: None
+) -> None:
+    terminal = Terminal(tool, "restore", *PG).until('Type "yes"')
+    workers = ("pods", "-n", "hasteward", "-l", "app.kubernetes.io/component=worker")
+    kubectl(lab, "delete", *workers)
+
+    assert terminal.type("yes").until("next: kubectl logs").status() == 1
+    lab.wait(lambda: "conditions" in jobs(lab)[0].get("status", {}), 200)
+    assert (word(lab), kubectl(lab, "get", *workers, "-o", "name")) == ("changed", "")
+    kubectl(lab, "delete", "jobs", "--all", "-n", "hasteward")
+
+
 def test_an_export_arrives_on_the_workstation(tool: Hasteward, backup: list[dict[str, Any]]) -> None:
     data = json.loads(tool.told("export", *PG, "-o", "pg.sql.gz", "--output", "json")[0])["data"]
 
@@ -237,15 +251,17 @@ def test_an_export_that_is_damaged_on_its_way_leaves_no_file(
         ("stats", "pg"),
         ("check", "no damage"),
         ("prune --keep-last 1 --dry-run", "pg"),
-        ("diff latest latest -c pg -n db", "pg"),
+        ("diff {snapshot} {snapshot}", "pg"),
         ("verify -c pg -n db --scratch-namespace hasteward-drills", "verified"),
-        ("repair -c pg -n db", "healthy"),
+        ("repair -c pg -n db", "nothing to repair"),
         ("doctor", "at /backups/near"),
-        ("key list", "current"),
+        ("key list", "in use"),
     ],
 )
-def test_every_command_works(tool: Hasteward, backup: object, command: str, shown: str) -> None:
-    assert shown in tool.told(*command.split())[0].lower()
+def test_every_command_works(tool: Hasteward, backup: list[Any], command: str, shown: str) -> None:
+    words = command.format(snapshot=backup[-1]["data"]["snapshot"]).split()
+
+    assert shown in tool.told(*words)[0].lower()
 
 
 @pytest.mark.long

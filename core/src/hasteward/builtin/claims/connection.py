@@ -13,9 +13,10 @@ from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Kubernet
 
 #: An exec outlives its client, but its input ends. Then the reader is killed, which the worker notices.
 _READ = 'until [ -p "$0" ]; do sleep .1; done; cat "$0" & cat >/dev/null; kill $!'
-_WRITE = 'head -n 1 >"$0"'
+_WRITE = '[ -p "$0" ] && head -n 1 >"$0"'
 _STALL_SECONDS = 120.0
 _SLICE_SECONDS = 0.5
+_ALIVE_SECONDS = 15.0
 #: the frames that may wait in memory
 _AHEAD = 16
 
@@ -27,15 +28,21 @@ class Connection:
         self._api, self._pod = api, pod
         self._frames: queue.Queue[tuple[Frame, bytes]] = queue.Queue(_AHEAD)
         self._closed = threading.Event()
+        #: a long line is written in pieces, and no other may come between them
+        self._sending = threading.Lock()
         self._ending = "the worker has ended"
         self._reader = threading.Thread(target=self._read, name="follow", daemon=True)
         self._reader.start()
+        threading.Thread(target=self._stay, name="alive", daemon=True).start()
 
     def send(self, line: bytes) -> None:
         """Send a message."""
         argv = ["sh", "-c", _WRITE, TO_WORKER]
         try:
-            with self._api.exec(self._pod, argv, stdin=True, stall_seconds=_STALL_SECONDS) as stream:
+            with (
+                self._sending,
+                self._api.exec(self._pod, argv, stdin=True, stall_seconds=_STALL_SECONDS) as stream,
+            ):
                 stream.send(line)
                 while isinstance(status := stream.receive(), Output):
                     pass
@@ -57,6 +64,11 @@ class Connection:
     def close(self) -> None:
         """End the exec, at its next frame."""
         self._closed.set()
+
+    def _stay(self) -> None:
+        while not self._closed.wait(_ALIVE_SECONDS) and self._reader.is_alive():
+            with contextlib.suppress(ConnectionError):
+                self.send(b"\n")
 
     def _read(self) -> None:
         argv = ["sh", "-c", _READ, FROM_WORKER]

@@ -1,7 +1,8 @@
 """What a follower and its worker tell each other, through two FIFOs in the worker's pod.
 
 Each message to the worker is a line, written by an exec of its own. One exec reads what the worker says, in
-frames: messages, the data of an export, and an empty one each second in which there is nothing to say.
+frames: messages, and the data of an export. Both also send empty ones, to show that they are alive: an exec
+does not always end with its connection.
 """
 
 from __future__ import annotations

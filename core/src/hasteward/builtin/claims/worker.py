@@ -8,6 +8,7 @@ import os
 import queue
 import signal
 import threading
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -37,8 +38,8 @@ if TYPE_CHECKING:
     from hasteward.app.lines import Line
     from hasteward.app.output_file import Writer
 
-#: how long the follower may take to connect, and to read the last frames
-_PATIENCE_SECONDS = 120.0
+#: how long the follower may take to connect, or be silent
+_PATIENCE_SECONDS = 90.0
 _ALIVE_SECONDS = 1.0
 _PROGRESS_SECONDS = 0.2
 #: the frames of data that may wait in memory
@@ -103,7 +104,8 @@ class _Link:
         self._frames: queue.SimpleQueue[tuple[Frame, bytes]] = queue.SimpleQueue()
         self._received: queue.SimpleQueue[Any] = queue.SimpleQueue()
         self._room = threading.Semaphore(_AHEAD)
-        self._connected, self._gone = threading.Event(), threading.Event()
+        self._connected, self._closed = threading.Event(), threading.Event()
+        self._heard = time.monotonic()
         try:
             for name in (TO_WORKER, FROM_WORKER):
                 os.mkfifo(name, 0o600)
@@ -117,32 +119,37 @@ class _Link:
         if not self._connected.wait(_PATIENCE_SECONDS):
             raise DependencyError("no workstation has connected; nothing was done", code="claim.lost")
 
+    def _is_gone(self) -> bool:
+        if time.monotonic() - self._heard > _PATIENCE_SECONDS:
+            self._closed.set()
+        return self._closed.is_set()
+
     def receive(self) -> Any:
         """The next message, or the error why it cannot be read; None once the follower has gone."""
         while True:
             # for short times only, because a signal just before a wait is handled after it
             with contextlib.suppress(queue.Empty):
                 return self._received.get(timeout=_ALIVE_SECONDS)
-            if self._gone.is_set():
+            if self._is_gone():
                 return None
 
     def say(self, message: object) -> None:
         """Send a message. Without a follower it is dropped, and the run goes on."""
-        if not self._gone.is_set():
+        if not self._is_gone():
             self._frames.put((Frame.MESSAGE, encoded(message)))
 
     def write(self, data: memoryview) -> None:
         """Send data of the output file, no faster than it is read."""
         while not self._room.acquire(timeout=_ALIVE_SECONDS):
-            if self._gone.is_set():
+            if self._is_gone():
                 raise RunFailed("the workstation has stopped reading", code="output.closed")
         self._frames.put((Frame.DATA, bytes(data)))
 
     def close(self) -> None:
         """Wait until the follower has read everything: the end of this process ends its exec."""
         self._frames.put((Frame.END, b""))
-        if self._connected.is_set():
-            self._gone.wait(_PATIENCE_SECONDS)
+        while self._connected.is_set() and not self._is_gone():
+            self._closed.wait(_ALIVE_SECONDS)
         for name in (TO_WORKER, FROM_WORKER):
             Path(name).unlink(missing_ok=True)
 
@@ -150,17 +157,19 @@ class _Link:
         # also open for writing, or it would end with the first exec
         with open(os.open(TO_WORKER, os.O_RDWR), "rb") as lines:  # noqa: PTH123  a descriptor
             for line in lines:
+                self._heard = time.monotonic()
                 try:
-                    message = decoded(line, request=True)
+                    message = decoded(line, request=True) if line.strip() else None
                 except HastewardError as error:
                     message = error
                 if isinstance(message, Stop):
                     signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
-                else:
+                elif message:
                     self._received.put(message)
 
     def _write(self) -> None:
         with contextlib.suppress(BrokenPipeError), Path(FROM_WORKER).open("wb") as out:
+            self._heard = time.monotonic()
             self._connected.set()
             kind, body = Frame.ALIVE, b""
             while True:
@@ -171,7 +180,7 @@ class _Link:
                 kind, body = Frame.ALIVE, b""
                 with contextlib.suppress(queue.Empty):
                     kind, body = self._frames.get(timeout=_ALIVE_SECONDS)
-        self._gone.set()
+        self._closed.set()
 
 
 class _Forwarding(Recorder):
