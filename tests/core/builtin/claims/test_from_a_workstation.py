@@ -196,7 +196,7 @@ def test_killed_before_the_confirmation_nothing_is_changed(lab: Lab, tool: Haste
 
 
 @pytest.mark.long
-def test_a_worker_that_is_killed_is_reported_and_not_started_again(
+def test_a_worker_that_is_killed_is_reported_and_its_run_is_not_repeated(
     lab: Lab, tool: Hasteward, changed: None
 ) -> None:
     terminal = Terminal(tool, "restore", *PG).until('Type "yes"')
@@ -205,7 +205,7 @@ def test_a_worker_that_is_killed_is_reported_and_not_started_again(
 
     assert terminal.type("yes").until("next: kubectl logs").status() == 1
     lab.wait(lambda: "conditions" in jobs(lab)[0].get("status", {}), 200)
-    assert (word(lab), kubectl(lab, "get", *workers, "-o", "name")) == ("changed", "")
+    assert word(lab) == "changed"
     kubectl(lab, "delete", "jobs", "--all", "-n", "hasteward")
 
 

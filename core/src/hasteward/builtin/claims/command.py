@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.claims.worker import WorkerData
@@ -22,7 +23,14 @@ def _text(data: WorkerData, _paint: Paint) -> Iterable[str]:
 
 def _work(_inputs: Inputs) -> Work:
     from hasteward.builtin.claims.worker import WorkerRequest
+    from hasteward.cli.summary import VARIABLE
 
+    if VARIABLE not in os.environ:
+        raise InvalidInput(
+            "this is the command of a Job, and does nothing elsewhere",
+            hint="give the command that you mean --backups-path kubernetes:NAME",
+            code="claim.no_job",
+        )
     return Work(WorkerRequest(), _text)
 
 
@@ -31,7 +39,10 @@ COMMAND = Command(
     "You do not start it yourself: a command whose repository is on a PersistentVolumeClaim creates such a"
     " Job, and follows it. If that command is killed, the worker finishes what was confirmed, prints the"
     " result, and ends with its exit status.",
-    exit_codes={ExitCode.DEPENDENCY: "no workstation has connected"},
+    exit_codes={
+        ExitCode.INVALID: "it was not started by such a Job",
+        ExitCode.DEPENDENCY: "no workstation has connected",
+    },
     data="hasteward.builtin.claims.worker:WorkerData",
     examples=("hasteward worker",),
 )
