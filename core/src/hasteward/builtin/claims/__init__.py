@@ -23,6 +23,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "worker",
             "Carry out a workstation's command in a Job that mounts a claim.",
             f"{__name__}.command:COMMAND",
+            section="Unattended",
         ),
     )
 

@@ -44,5 +44,5 @@ COMMAND = Command(
         ExitCode.DEPENDENCY: "no workstation has connected",
     },
     data="hasteward.builtin.claims.worker:WorkerData",
-    examples=("hasteward worker",),
+    examples=("hasteward worker", "hasteward worker --log-format json"),
 )
