@@ -194,6 +194,21 @@ def test_an_operator_leaves_the_objects_of_another_installation_and_their_databa
     assert kinds("other") == ["stats-third"]
 
 
+def test_a_repository_of_the_chart_is_first_opened_when_its_own_job_has_had_time_to_create_it() -> None:
+    race = Race(0)
+    meta = {"labels": {"app.kubernetes.io/managed-by": "Helm"}, "creationTimestamp": START.isoformat()}
+    near = race.api.get(REPOSITORIES, "", "near")
+    race.api.add(REPOSITORIES, near | {"metadata": near["metadata"] | meta})
+
+    def opened() -> bool:
+        race.step(0)
+        return any(line.startswith("create jobs stats-near") for line in race.api.writes)
+
+    assert not opened()
+    race.clock.sleep(60)
+    assert opened()
+
+
 class Chaos(Race):
     """A `Race` after an hour in which the clock, the API server and the objects were disturbed."""
 

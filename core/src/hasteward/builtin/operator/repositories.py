@@ -17,6 +17,7 @@ from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
 
 _STATS_INTERVAL = timedelta(days=1)
+_INIT_TIME = timedelta(minutes=1)
 
 
 class Repositories:
@@ -80,7 +81,7 @@ class Repositories:
             if before is None or before["metadata"].get("generation") != body["metadata"].get("generation"):
                 observed = (body.get("status") or {}).get("observedGeneration")
                 last = self._last.get(name) if observed == body["metadata"].get("generation") else None
-                self._timers.set(name, last + _STATS_INTERVAL if last else now)
+                self._timers.set(name, last + _STATS_INTERVAL if last else _first_stats(body, now))
             if before is None:
                 self._measure(name, body.get("status") or {})
             if self._own.get(name, {}).keys() - (body.get("status") or {}).keys():
@@ -167,6 +168,14 @@ class Repositories:
                 size=status.get("totalSize"),
                 deduplicated=status.get("deduplicatedSize"),
             )
+
+
+def _first_stats(body: Json, now: datetime) -> datetime:
+    """The chart creates a repository just after its object. A failed Job would stay, like a fault."""
+    meta = body["metadata"]
+    if (meta.get("labels") or {}).get("app.kubernetes.io/managed-by") != "Helm":
+        return now
+    return min(max(now, datetime.fromisoformat(meta["creationTimestamp"]) + _INIT_TIME), now + _INIT_TIME)
 
 
 def _checked(status: Json) -> datetime | None:
