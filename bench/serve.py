@@ -26,7 +26,7 @@ COLUMNS = (
     "processes that wait for a core",
 )
 #: the operator asks for these however many databases there are
-_OWN = ("watch ", "list back", "list boxes", "list jobs")
+_OWN = ("watch ", "list back", "list database", "list boxes", "list jobs")
 
 
 def row(found: Cost) -> str:

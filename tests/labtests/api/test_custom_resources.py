@@ -15,7 +15,7 @@ CRDS = Path(__file__).parents[3] / "deploy" / "crds"
 
 def test_kubectl_applies_them_on_the_server_and_shows_them(kubectl: Any) -> None:
     apply = ("apply", "--server-side", "-f", "-")
-    assert kubectl("apply", "--server-side", "-k", str(CRDS)).count("serverside-applied") == 3
+    assert kubectl("apply", "--server-side", "-k", str(CRDS)).count("serverside-applied") == 5
     try:
         for item in GOOD:
             assert kubectl(*apply, stdin=item).endswith("serverside-applied\n")

@@ -89,11 +89,13 @@ def story(lab: Lab, tool: Tool) -> Story:
 
 #: Permissions that triage tries under every role but can do without.
 TRIED = {"get pods/exec", "create pods/exec", "get pods/log", "get configmaps"}
-#: Only needed for a full primary and for a promotion, which the engine's tests run under this role.
+#: Only needed for a full primary, a promotion and a DatabaseRestore, which other tests run under this role.
 RARE = {
     "create persistentvolumeclaims",
     "delete persistentvolumeclaims",
     "patch clusters/status.postgresql.cnpg.io",
+    "get databaserestores.clinic.hasteward.prplanit.com",
+    "patch databaserestores/status.clinic.hasteward.prplanit.com",
 }
 
 

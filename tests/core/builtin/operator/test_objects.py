@@ -236,6 +236,7 @@ def test_a_restore_shows_its_plan_runs_by_the_printed_command_and_can_be_undone(
     planned = site.done(RESTORES, "back")
     assert (planned["phase"], true(planned), site.servers.live) == ("AwaitingConfirmation", ["Planned"], BAD)
     assert (planned["plan"]["replaces"], planned["snapshot"]) == (["database box (1 MiB)"], site.snapshot)
+    assert planned["message"].startswith("It replaces database box. Read status.plan")
     site.done(BACKUPS, "newer")
 
     site.edit("back", **json.loads(shlex.split(planned["message"].partition("kubectl")[2])[-1])["spec"])

@@ -100,7 +100,7 @@ def _is_published(job: Object) -> bool:
 def _definitions() -> list[Object]:
     """Our custom resources, and the one that declares a database of the crowd."""
     folder = bootstrap.manifests().parent / "crds"
-    ours = [yaml.safe_load(path.read_text(encoding="utf-8")) for path in sorted(folder.glob("*y.yaml"))]
+    ours = [yaml.safe_load(path.read_text(encoding="utf-8")) for path in sorted(folder.glob("[bd]*.yaml"))]
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     version = {"name": "v1", "served": True, "storage": True, "schema": schema}
     names = {"kind": "Box", "plural": "boxes", "singular": "box"}

@@ -24,6 +24,7 @@ from hasteward.builtin.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward.builtin.policies.objects import read
 from hasteward.builtin.restore.owned import TAKEN
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
 
 Tasks = Mapping[Task, Outcome | None]
@@ -154,10 +155,11 @@ def _plan_of(task: Task, outcome: Outcome) -> Json:
 def _request(body: Json, spec: DatabaseRestoreSpec, planned: Json) -> str:
     meta, plan = body["metadata"], planned["plan"]
     wrong = "spec.confirm is not the token of this plan. " if spec.confirm else ""
-    replaces = f"It replaces {'; '.join(plan['replaces'])}. " if plan.get("replaces") else ""
+    subjects = some_of([text.partition(" (")[0] for text in plan.get("replaces") or ()])
+    replaces = f"It replaces {subjects}. " if subjects else ""
     change = f"""'{{"spec":{{"confirm":"{planned["token"]}"}}}}'"""
     command = f"kubectl patch databaserestore {meta['name']} -n {meta['namespace']} --type merge -p {change}"
-    return f"{wrong}{replaces[:500]}Read status.plan, then confirm it: {command}"
+    return f"{wrong}{replaces}Read status.plan, then confirm it: {command}"
 
 
 def _started(body: Json, runs: Tasks) -> State:
