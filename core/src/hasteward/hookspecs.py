@@ -320,7 +320,8 @@ class EngineSpec(PluginSpec):
         MUST check every gate and then call ``context.approve(plan)`` before it changes anything. The live
         data MUST be replaced in one atomic step, after the digests of all sections were compared in the pod.
         If the process is killed at any point, either the old or the new data MUST be live, and the next
-        restore removes what is left over.
+        restore removes what is left over. In the plan's `gives_up`, what differs from one run to the next (a
+        size, the name of the kept data) follows an opening parenthesis; ``--confirm`` is bound to the rest.
         """
         raise NotImplementedError
 

@@ -48,7 +48,8 @@ def test_without_keeping_nothing_is_kept_and_the_plan_says_so(stage: Stage, stor
 
     assert run(stage, store, keep_old=False).outcome.kept == ()
     assert stage.world.kept == {}
-    assert stage.approval.plans[0].gives_up == ("all data of bao-0, up to entry 50; NOT kept",)
+    assert stage.approval.plans[0].gives_up == ("all data of bao-0 (up to entry 50; NOT kept)",)
+    assert stage.approval.plans[0].replaced == ("all data of bao-0",), "a token must outlive the next write"
 
 
 def test_a_dry_run_shows_the_plan_and_touches_nothing(stage: Stage, store: FakeRepository) -> None:

@@ -85,7 +85,7 @@ def restore_plan(cluster: ClusterRef, words: RestoreFacts) -> Plan:
             f" (Raft entry {words.index}, taken {words.taken})"
         ),
         steps=tuple(steps),
-        gives_up=(f"all data of {words.leader}, up to {live}; {fate}",),
+        gives_up=(f"all data of {words.leader} (up to {live}; {fate})",),
         notes=(*(f"FORCED past: {difference}" for difference in words.differences), *words.notes),
     )
 

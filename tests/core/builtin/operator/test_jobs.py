@@ -20,6 +20,7 @@ from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.policies.kinds import REPOSITORIES
 from hasteward.builtin.policies.objects import policy_spec
 from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, cluster_policy
+from hasteward.builtin.restore.owned import TAKEN
 from hasteward.cli.description import Description
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, InvalidInput
@@ -378,6 +379,21 @@ def test_the_outcome_comes_from_the_summary_or_the_status_of_the_job(
 
     begun, ended = datetime.fromisoformat(STARTED), datetime.fromisoformat(ENDED)
     assert runner.tasks() == {BACKUP: Outcome(begun=begun, ended=ended, **expected)}
+
+
+@pytest.mark.parametrize(("taken_by", "error"), [("r", "store.away"), ("0f", TAKEN)])
+def test_the_run_that_has_taken_a_restore_says_how_it_ended_if_it_can(
+    api: FakeKubernetes, runner: JobRunner, taken_by: str, error: str
+) -> None:
+    runner.start(BACKUP, FOUND, POLICY)
+    first = {"finishedAt": STARTED, "message": summary_text(BACKUP, ExitCode.DEPENDENCY, error="store.away")}
+    meta = {"name": "first", "namespace": "steward", "labels": {"job-name": BACKUP.name}}
+    status = {"containerStatuses": [{"name": "hasteward", "state": {"terminated": first}}]}
+    api.add(PODS, {"metadata": meta, "status": status})
+    refusal = summary_text(BACKUP, ExitCode.REFUSED, error=TAKEN, message=f"{taken_by} has taken it")
+    end(api, BACKUP, "Failed", message=refusal.replace('"run":"r"', '"run":"second"'))
+
+    assert [one and one.error for one in runner.tasks().values()] == [error]
 
 
 def test_a_published_outcome_is_known_without_the_pod_and_after_a_restart(
