@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from typing import Any
 
 import pytest
 from toy_cli import CLUSTER, STORE, Cli, Done
 
+from hasteward.app.front import Finished, run
+from hasteward.cli.description import Description
 from hasteward.testing import VirtualClock
 from hasteward.testing.toy.servers import END
 
@@ -88,3 +91,18 @@ def test_the_token_of_an_undo_does_not_undo_a_later_restore(box: Box) -> None:
 @pytest.mark.parametrize("text", ["", "yes"])
 def test_a_text_that_is_no_token_confirms_nothing(box: Box, text: str) -> None:
     assert (box("restore", f"--confirm={text}", "--yes").code, box.servers.live) == (3, LATER)
+
+
+def test_a_description_plans_confirms_and_names_a_run_as_the_command_line_does(box: Box) -> None:
+    def carried_out(command: str, *words: str, **values: Any) -> Finished:
+        place = {"engine": "toy", "namespace": "db", "cluster": "box", "backups_path": STORE[1]}
+        work = Description(command, place | {"restic_password": "x"} | values, arguments={"run": words})
+        return run(work, world=box.cli.world, confirmation=work.confirmation)
+
+    plan = carried_out("restore", dry_run=True).result().plan
+    assert box.servers.live == LATER
+    restored = carried_out("restore", confirm=plan.token).answer().run_id
+
+    assert box.servers.live == ROWS
+    assert carried_out("undo", "0" * 16, dry_run=True).result().run == ""
+    assert carried_out("undo", restored, yes=True).result().run == restored
