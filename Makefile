@@ -57,6 +57,7 @@ type: setup  ## mypy, strict
 
 bench: setup  ## ratios against the raw tools, and time to healthy; no test (BENCH_ARGS=--write keeps the pages)
 	@python bench/run.py $(BENCH_ARGS)
+	@python bench/peers_postgresql.py $(BENCH_ARGS)
 	@python bench/heal.py $(BENCH_ARGS)
 	@python bench/galera.py $(BENCH_ARGS)
 	@python bench/many.py

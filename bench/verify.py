@@ -32,7 +32,7 @@ QUIET = "-c listen_addresses= -c fsync=off -c wal_level=minimal -c max_wal_sende
 
 
 @contextmanager
-def server(programs: str) -> Iterator[str]:
+def server(programs: str, settings: str = QUIET) -> Iterator[str]:
     """An empty server; the folder of its socket."""
     drop = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if os.getuid() == 0 else []
     made = subprocess.run(
@@ -41,7 +41,7 @@ def server(programs: str) -> Iterator[str]:
     folder = made.stdout.strip()
     control = [*drop, f"{programs}/pg_ctl", "-D", f"{folder}/data"]
     run([*drop, f"{programs}/initdb", "-D", f"{folder}/data", "-U", "postgres", "-A", "trust", "--no-sync"])
-    run([*control, "-w", "-l", f"{folder}/log", "-o", f"-k {folder} {QUIET}", "start"])
+    run([*control, "-w", "-l", f"{folder}/log", "-o", f"-k {folder} {settings}", "start"])
     try:
         yield folder
     finally:

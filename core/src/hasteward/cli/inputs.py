@@ -174,12 +174,13 @@ class Inputs:
             if one.setting.engine and one.setting.secret and one.value:
                 self.execution.recorder.hide(str(one.value))
         seconds = {key: chosen.seconds(setting) for key, setting in _TUNING if setting in chosen}
+        sessions = chosen.integer("restore_sessions") if "restore_sessions" in chosen else None
         return ClusterRequest(
             ClusterRef(name, namespace, chosen.required("cluster")),
             self.access,
             self.via,
             chosen.options(),
-            Tuning(**seconds, parallel=(chosen.integer("parallel") or 0) if "parallel" in chosen else 0),
+            Tuning(**seconds, parallel=sessions or 0),
             self.flags(),
             self.time_zone,
         )

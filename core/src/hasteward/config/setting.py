@@ -41,11 +41,13 @@ class Setting:
     is_path: bool = False
     #: the plugin that defines the option, if that is no engine
     plugin: str = ""
+    #: the flag, if that is not the name: a name has one meaning in the whole file, a flag only in its command
+    spelled: str = ""
 
     @property
     def flag(self) -> str:
         """``--long-name``, "" if there is none."""
-        return "--" + self.name.replace("_", "-") if self.has_flag else ""
+        return (self.spelled or "--" + self.name.replace("_", "-")) if self.has_flag else ""
 
     @property
     def ways(self) -> str:

@@ -130,6 +130,7 @@ class SectionWriter:
         feed: str = "",
         closing: _Closing | None = None,
         title: _Title | None = None,
+        watch: Callable[[bytes | memoryview], None] | None = None,
     ) -> str:
         """Write the output of a command in `pod` as a section. Its last bytes must contain `end_marker`,
         which a complete dump of this format ends with.
@@ -137,8 +138,14 @@ class SectionWriter:
         Returns what the command wrote to stderr. `feed` is text for its standard input, for example a
         password. `closing` is called with the last 512 bytes and returns how many of them a restore leaves
         out (see `Section.closing`). `title` returns a name for the heading lines of an SQL dump, so that
-        damage can be reported by table.
+        damage can be reported by table. `watch` is shown the bytes, unless no manifest will be stored.
         """
+
+        def write(data: bytes | memoryview) -> None:
+            self._sink.write(data)
+            if watch and not self._sink.reads:
+                watch(data)
+
         what = f"the dump of {kind} {name}".rstrip()
         offset = self._sink.position
         self._sink.begin(kind, name)
@@ -152,7 +159,7 @@ class SectionWriter:
             self._context,
             pod,
             argv,
-            self._sink.write,
+            write,
             what=what,
             algorithm=self._algorithm,
             memory_limit=memory_limit,

@@ -139,6 +139,7 @@ class Workers:
             except BaseException as late:  # noqa: BLE001  also a signal; raised below
                 error = late
             else:
+                self.advance(max(0, self._work - self._worked))
                 return
         self._fail(error)
         self._end_all()

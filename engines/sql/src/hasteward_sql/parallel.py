@@ -41,12 +41,10 @@ def machine_of(answer: Captured | HastewardError) -> Machine:
     found = {name: [int(word) for word in words if word.isdigit()] for name, *words in lines}
     cores = found.get("cores", [])
     memory = [kib * 1024 for kib in found.get("MemAvailable:", [])]
-    match found:
-        case {"cpu.max": [quota, period]}:
-            cores.append(math.ceil(quota / period))
-    match found:
-        case {"memory.max": [limit], "memory.current": [used]}:
-            memory.append(max(0, limit - used + sum(found.get("inactive_file", []))))
+    if share := found.get("cpu.max"):
+        cores.append(math.ceil(share[0] / share[-1]))
+    if (limit := found.get("memory.max")) and (used := found.get("memory.current")):
+        memory.append(max(0, limit[0] - used[0] + sum(found.get("inactive_file", []))))
     return Machine(min(cores, default=None), min(memory, default=None))
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import io
 import os
 import pwd
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -23,6 +25,7 @@ from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
 from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
+from hasteward_sql.postgresql.facts import spans
 
 #: Test data with every kind of PostgreSQL object; the cnpg tests use it too.
 CONTENT = Path(__file__).with_name("content.sql")
@@ -185,6 +188,17 @@ class Postgres:
         """End it and remove its folder."""
         self.program("pg_ctl", "-D", self.data, "-m", "immediate", "stop")
         shutil.rmtree(self.folder, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def finely_cut(block: int = spans.BLOCK) -> Iterator[None]:
+    """Load even a small database by stages, each index in its own session. Rows go in blocks of this size;
+    those of a table with several lose their order.
+    """
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(spans, "BLOCK", block)
+        patch.setattr(spans, "SESSION", 0)
+        yield
 
 
 def conninfo(database: str) -> str:

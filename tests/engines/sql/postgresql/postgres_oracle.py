@@ -26,6 +26,7 @@ from postgres_kit import Postgres, conninfo, restore_from
 
 from hasteward import RestoreOptions
 from hasteward.domain.events import Warned
+from hasteward.ports.context import Tuning
 
 #: an alias that no table may have as its name
 _ROW = "hasteward_row"
@@ -57,6 +58,8 @@ class Oracle:
     servers: list[Postgres] = field(default_factory=list)
     #: the warnings of our last backup
     warnings: tuple[str, ...] = ()
+    #: as ``--parallel``
+    parallel: int = 0
 
     def server(self, system: str = "another") -> Postgres:
         """A new empty server; two with the same `system` share a system identifier."""
@@ -78,6 +81,7 @@ class Oracle:
             standalone_kit.local(self.folder / "locks"),
             standalone_kit.HostRef(server.prefix),
             {"db_type": "postgres", "secret_file": str(secret)},
+            tuning=Tuning(stall_seconds=60, lock_seconds=2, parallel=self.parallel),
         )
 
     def compare(self, text: str, **options: Any) -> str:

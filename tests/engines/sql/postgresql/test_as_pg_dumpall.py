@@ -40,5 +40,8 @@ def script(folder: Path) -> str:
 
 
 @pytest.mark.timeout(900)
-def test_a_restore_matches_pg_dumpall(oracle: Any) -> None:
-    assert oracle.compare(script(INPUTS)) == ""
+@pytest.mark.parametrize("parallel", [4, pytest.param(1, marks=pytest.mark.long)])
+def test_a_restore_matches_pg_dumpall(oracle: Any, parallel: int) -> None:
+    oracle.parallel = parallel
+    with postgres_kit.finely_cut():
+        assert oracle.compare(script(INPUTS)) == ""

@@ -44,18 +44,19 @@ def drop(named: str) -> str:
 
 
 @pytest.mark.parametrize(
-    ("major", "part"),
+    ("major", "part", "parallel"),
     [
-        pytest.param("15", 10, id="a tenth"),
-        *(pytest.param(major, 1, id=major, marks=pytest.mark.long) for major in ("15", "17", "18")),
+        pytest.param("15", 10, 4, id="a tenth"),
+        pytest.param("15", 1, 1, id="15 through one session", marks=pytest.mark.long),
+        *(pytest.param(major, 1, 4, id=major, marks=pytest.mark.long) for major in ("15", "17", "18")),
     ],
 )
 def test_the_regression_database_comes_back_whole_and_only_what_is_named_needs_a_superuser(
-    major: str, part: int
+    major: str, part: int, parallel: int
 ) -> None:
     programs, suite = programs_of(major), regress_kit.suite_of(major)
     files = regress_kit.schedule(suite)
-    oracle = Oracle(programs)
+    oracle = Oracle(programs, parallel=parallel)
     try:
         source = oracle.server("source")
         regress_kit.run(source, suite, files[: len(files) // part])

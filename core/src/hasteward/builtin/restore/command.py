@@ -43,12 +43,13 @@ AS_SUPERUSER = Setting(
     in_file=False,
 )
 PARALLEL = Setting(
-    "parallel",
+    "restore_sessions",
     Kind.INTEGER,
     "Sessions that load the backup of an SQL server side by side. By default, or with 0, as many as the"
     " server's cores, memory and free connections allow; half of that while it is in use.",
-    env=("HASTEWARD_PARALLEL",),
+    env=("HASTEWARD_RESTORE_SESSIONS",),
     metavar="N",
+    spelled="--parallel",
 )
 OBJECT = Setting(
     "object",

@@ -197,7 +197,7 @@ class PostgresScratch:
             names = defined.names | restored.definitions[item.name].names
             if doubtful := [name for name in names if was.get(name) != now.get(name)]:
                 # the name that it had during the load is free again
-                loader.define(replace(item, name=item.new_name, live=None), bytes(defined.script))
+                loader.database(replace(item, name=item.new_name, live=None)).define(bytes(defined.script))
                 meant = self._dumped(self._target, item).things()
                 same.update(name for name in doubtful if meant.get(name) == now.get(name))
         return same

@@ -16,7 +16,7 @@ from hasteward import (
 )
 from hasteward_sql.formatting import human, unseen_space
 from hasteward_sql.postgresql.collect.capacity import volumes
-from hasteward_sql.postgresql.collect.server import Server, connect
+from hasteward_sql.postgresql.collect.server import Server, state_of
 from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.gates import space_needed
 from hasteward_sql.postgresql.restore.target import Destination, Item, Texts, UnchangedCheck
@@ -92,10 +92,10 @@ def _unchanged_check(before: Server) -> UnchangedCheck:
     """Repeats the checks right before the swap. Raises RunFailed if the server has changed."""
 
     def check(context: EngineContext) -> None:
-        now = connect(context, before.login)
-        if now.in_recovery:
+        in_recovery, system_id = state_of(context, before.login)
+        if in_recovery:
             what = "it is now a standby"
-        elif now.system_id != before.system_id:
+        elif system_id != before.system_id:
             what = "it now has another system identifier"
         else:
             return

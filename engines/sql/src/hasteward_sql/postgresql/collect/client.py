@@ -244,10 +244,13 @@ def run_each(context: EngineContext, *asked: Query[Any] | None) -> None:
 
 def ask(context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0) -> Captured:
     """Run one read-only statement. Raises RunFailed if psql fails."""
-    return _query(context, login, sql, database, seconds).run(context)
+    return text_query(context, login, sql, database=database, seconds=seconds).run(context)
 
 
-def _query(context: EngineContext, login: Login, sql: str, database: str, seconds: int) -> Query[Captured]:
+def text_query(
+    context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0
+) -> Query[Captured]:
+    """Like `ask`, but returns a `Query` that can run in parallel with others."""
     first = _set_in_session(login, seconds)
     argv = [*psql(context, login, database, *_read_only(seconds)), *(["-c", first] if first else [])]
     argv += ["-c", sql.strip()]
@@ -300,7 +303,7 @@ def json_query(
         return json_queries(context, login, [(database, [sql])], seconds=seconds).map(
             lambda found: found[0][0]
         )
-    return _query(context, login, sql, database, seconds).map(lambda answer: decode(answer, login))
+    return text_query(context, login, sql, seconds=seconds).map(lambda answer: decode(answer, login))
 
 
 def query_all(

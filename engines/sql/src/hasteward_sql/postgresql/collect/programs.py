@@ -11,8 +11,16 @@ from hasteward_sql.postgresql.facts.release import Release
 OLDEST = 14
 #: Prints a folder and the versions of its psql and pg_dump on each line. The first folder is "", for the
 #: PATH; the others, where Debian, Red Hat, Alpine and `make install` put them, only if $1 is set.
-_LIST = r"""[ -z "$1" ] ||
+#: Debian's wrapper on the PATH takes four times as long as psql. If a host is named, it chooses no cluster
+#: and just runs the newest version, so that folder takes its place.
+_LIST = r"""w() { case $(readlink -f "$(command -v "$1")") in */pg_wrapper) ;; *) false ;; esac; }
+if [ -n "$1" ]; then
   set -- /usr/lib/postgresql/*/bin/ /usr/pgsql-*/bin/ /usr/libexec/postgresql*/ /usr/local/pgsql/bin/
+elif [ -n "$2$PGHOST" ] && w psql && w pg_dump; then
+  d=$(ls -v /usr/lib/postgresql/*/bin/psql | tail -n 1); set -- "${d%psql}"
+else
+  set -- ""
+fi 2>/dev/null
 for d do
   v=$("${d}psql" --version) && printf '%s\t%s\t%s\n' "${d%/}" "$v" "$("${d}pg_dump" --version)"
 done 2>/dev/null
@@ -51,7 +59,7 @@ def choose_programs(context: EngineContext, login: Login, major: int = 0) -> tup
 
 
 def _installed(context: EngineContext, login: Login, which: str) -> list[tuple[str, Release, int]]:
-    answer = capture(context, login.place, ["sh", "-c", _LIST, "sh", which])
+    answer = capture(context, login.place, ["sh", "-c", _LIST, "sh", which, login.host or login.address.host])
     found = []
     for line in answer.stdout.decode("utf-8", "replace").splitlines():
         folder, psql, pg_dump = line.split("\t")

@@ -82,6 +82,12 @@ def connect(context: EngineContext, login: Login) -> Server:
     )
 
 
+def state_of(context: EngineContext, login: Login) -> tuple[bool, str]:
+    """Whether the server behind a connected `login` is in recovery now, and its system identifier."""
+    facts = query(context, login, _SQL)
+    return bool(facts["recovery"]), str(facts["system"])
+
+
 def _log_in(context: EngineContext, login: Login) -> tuple[Login, Any]:
     """The login that works, and the answer to `_SQL`."""
     try:

@@ -41,6 +41,7 @@ from hasteward_sql.postgresql.facts.inventory import title
 from hasteward_sql.postgresql.facts.ownership import Ownership, rights_sql
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
 from hasteward_sql.postgresql.facts.release import Release
+from hasteward_sql.postgresql.facts.spans import SpanRecorder
 from hasteward_sql.postgresql.facts.without_rows import WithoutRows
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX
 
@@ -52,6 +53,8 @@ _LIMITED = 'ulimit -v "$1" && shift && exec "$@"'
 _WITHOUT_ROWS = (
     'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-table-data=$t"; done; exec "$@"'
 )
+#: for the spans of all databases together, because a manifest is read into memory
+_SPAN_BYTES = 3 * 1024 * 1024
 _PUBLIC = ("SCHEMA", "public")
 #: since PostgreSQL 15 the schema "public" belongs to pg_database_owner
 _DATABASE_OWNER_FROM = 15
@@ -98,6 +101,7 @@ class DatabaseWriter:
         self._options = options
         self._without_rows = without_rows
         self._any_bytes: set[str] = set()
+        self._room = _SPAN_BYTES
         self.gone: list[str] = []
 
     def write(self, databases: Sequence[Mapping[str, Any]], first: Query[Before]) -> dict[str, Any]:
@@ -139,7 +143,7 @@ class DatabaseWriter:
             before = before_query(context, source.login, name, major).run(context)
             created = self._create_query(name)
             run_each(context, created)
-        self._content(name, str(row["encoding_name"]), created)
+        spans = self._content(name, str(row["encoding_name"]), created)
         asked = after_query(context, source.login, name, major, following=following)
         positions = self._positions_query(name)
         created = self._create_query(following)
@@ -161,6 +165,9 @@ class DatabaseWriter:
             context.reporter.emit(Warned("dump.counts", text))
         entry = database_entry(row, after if counts == after else None, ownership)
         entry["sizes"] = sizes
+        if spans and (size := len(ascii(spans))) <= self._room:
+            entry["spans"] = spans
+            self._room -= size
         if emptied := self._without_rows.get(name):
             entry["emptied"] = printable(emptied.tables)
             entry["not_valid"] = printable([[*key.table, key.name] for key in emptied.keys])
@@ -246,8 +253,9 @@ class DatabaseWriter:
             argv = ["sh", "-c", _LIMITED, "sh", str(source.memory_limit // 1024), *argv]
         return Query(Question(source.login.place, argv, source.login.feed), parse)
 
-    def _content(self, name: str, encoding: str, created: Query[bytes] | None) -> None:
-        source, writer = self._source, self._writer
+    def _content(self, name: str, encoding: str, created: Query[bytes] | None) -> list[str]:
+        """Returns the spans of the content."""
+        source, writer, recorder = self._source, self._writer, SpanRecorder()
         if created is None:
             writer.text("create", name, connect_sql(name))
         else:
@@ -268,7 +276,9 @@ class DatabaseWriter:
             feed=feed + source.login.feed,
             closing=closing_length,
             title=title,
+            watch=recorder.write,
         )
+        return list(map(str, recorder.spans()))
 
     def _positions_query(self, name: str) -> Query[list[Position]] | None:
         if not self._source.in_recovery or self._source.primary is None:

@@ -21,7 +21,9 @@ Edit = Callable[[bytes], bytes]
 NAME: Final = rb'(?:"(?:[^"]|"")*"|[^\s".,();]+)'
 QUALIFIED: Final = NAME + rb"\." + NAME
 _QUOTE = re.compile(rb"""['"]|\$(?:[A-Za-z_]\w*)?\$""")
-_END = b"\n\\.\n"
+#: the line after the last row
+END_OF_ROWS: Final = b"\\.\n"
+_END = b"\n" + END_OF_ROWS
 
 
 class Part(Enum):
@@ -30,25 +32,77 @@ class Part(Enum):
     #: also an empty line, or a command of psql
     COMMENT = auto()
     STATEMENT = auto()
-    #: some bytes of the rows after a COPY; the last piece ends with the end marker
+    #: some bytes of the rows after a COPY; the end marker belongs to them
     ROWS = auto()
+
+
+class Splitter:
+    """Takes a dump chunk by chunk. `pending` counts the bytes of a line or statement that has not ended."""
+
+    def __init__(self) -> None:
+        self.pending = 0
+        self._line: list[bytes] = []
+        self._statement: list[bytes] = []
+        self._quote = b""
+        #: within rows: the last bytes so far, with which the end marker may have begun
+        self._before = b""
+
+    def feed(self, chunk: bytes | memoryview) -> Iterator[tuple[Part, bytes]]:
+        """The pieces that are complete with `chunk`."""
+        data, at = bytes(chunk), 0
+        while at < len(data):
+            if self._before:
+                end = self._end_of_rows(data, at)
+                yield Part.ROWS, data[at:end]
+            else:
+                end = data.find(b"\n", at) + 1 or len(data)
+                self._line.append(data[at:end])
+                self.pending += end - at
+                if self._line[-1].endswith(b"\n"):
+                    yield from self._take_line()
+            at = end
+
+    def end(self) -> Iterator[tuple[Part, bytes]]:
+        """What is left of a dump that does not end with a whole statement. Raises Unproven within rows."""
+        if self._before:
+            raise Unproven("the dump ends within the rows of a table", code="proof.short")
+        if self._line:
+            yield from self._take_line()
+        if self._statement:
+            yield Part.STATEMENT, b"".join(self._statement)
+
+    def _take_line(self) -> Iterator[tuple[Part, bytes]]:
+        line, self._line = b"".join(self._line), []
+        if not self._statement and line.startswith((b"--", b"\\", b"\n")):
+            self.pending = 0
+            yield Part.COMMENT, line
+            return
+        self._statement.append(line)
+        self._quote = _still_open(line, self._quote)
+        if not self._quote and line.endswith(b";\n"):
+            statement, self._statement, self.pending = b"".join(self._statement), [], 0
+            if statement.startswith(b"COPY ") and statement.endswith(b" FROM stdin;\n"):
+                self._before = b"\n"
+            yield Part.STATEMENT, statement
+
+    def _end_of_rows(self, data: bytes, at: int) -> int:
+        """Where the rows end in `data`; its length if they go on."""
+        before, self._before, kept = self._before, b"", len(_END) - 1
+        if (found := (before + data[at : at + kept]).find(_END)) >= 0:
+            return at + found + len(_END) - len(before)
+        # the search for a single byte is many times faster
+        if (slash := data.find(b"\\", at)) >= 0 and (found := data.find(_END, max(at, slash - 1))) >= 0:
+            return found + len(_END)
+        self._before = (before + data[max(at, len(data) - kept) :])[-kept:]
+        return len(data)
 
 
 def parts(chunks: Chunks) -> Iterator[tuple[Part, bytes]]:
     """The pieces in order; joined, they are the input."""
-    source = _Input(chunks)
-    while line := source.line():
-        if line.startswith((b"--", b"\\", b"\n")):
-            yield Part.COMMENT, line
-            continue
-        lines, quote = [line], _still_open(line, b"")
-        while (quote or not line.endswith(b";\n")) and (line := source.line()):
-            lines.append(line)
-            quote = _still_open(line, quote)
-        statement = b"".join(lines)
-        yield Part.STATEMENT, statement
-        if statement.startswith(b"COPY ") and statement.endswith(b" FROM stdin;\n"):
-            yield from ((Part.ROWS, piece) for piece in source.rows())
+    splitter = Splitter()
+    for chunk in chunks:
+        yield from splitter.feed(chunk)
+    yield from splitter.end()
 
 
 def edited(chunks: Chunks, edit: Edit) -> Iterator[bytes]:
@@ -73,38 +127,3 @@ def _still_open(line: bytes, quote: bytes) -> bytes:
         if (end := line.find(quote, at)) < 0:
             return quote
         quote, at = b"", end + len(quote)
-
-
-class _Input:
-    """Reads lines or rows. One byte before the position is kept: the end marker begins with a line break."""
-
-    def __init__(self, chunks: Chunks) -> None:
-        self._chunks = iter(chunks)
-        self._data, self._at = b"", 0
-
-    def line(self) -> bytes:
-        pieces = []
-        while (end := self._data.find(b"\n", self._at)) < 0:
-            pieces.append(self._take(len(self._data)))
-            if not self._more():
-                return b"".join(pieces)
-        return b"".join([*pieces, self._take(end + 1)])
-
-    def rows(self) -> Iterator[bytes]:
-        while (end := self._data.find(_END, self._at - 1)) < 0:
-            if piece := self._take(max(self._at, len(self._data) - len(_END))):
-                yield piece
-            if not self._more():
-                raise Unproven("the dump ends within the rows of a table", code="proof.short")
-        yield self._take(end + len(_END))
-
-    def _take(self, until: int) -> bytes:
-        piece, self._at = self._data[self._at : until], until
-        return piece
-
-    def _more(self) -> bool:
-        if (chunk := next(self._chunks, None)) is None:
-            return False
-        kept = min(self._at, 1)
-        self._data, self._at = self._data[self._at - kept :] + chunk, kept
-        return True

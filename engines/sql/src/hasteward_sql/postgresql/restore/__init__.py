@@ -100,7 +100,7 @@ def prepare(
 
     The server is queried first, while the manifest is still being fetched.
     """
-    found = survey(context, destination.login)
+    found = survey(context, destination.login, loading=True)
     manifest = source.manifest
     wanted = check_source(manifest, select_databases(context, destination.login, manifest, found, options))
     if not destination.login.superuser:
@@ -147,6 +147,7 @@ def prepare(
         analyse=not found.autovacuum,
         source_major=source_major(manifest),
         additions=found.additions,
+        sessions=found.sessions,
         plan=Plan("", ()),
     )
     if not destination.login.superuser:

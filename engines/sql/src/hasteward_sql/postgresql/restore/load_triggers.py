@@ -308,6 +308,8 @@ WRAPPERS_BACK = (
     f"SELECT back FROM {SCHEMA}.wrappers \\gexec\n"
     f"UPDATE pg_foreign_data_wrapper SET fdwacl = acl FROM {SCHEMA}.wrappers WHERE oid = id;\n"
 )
+#: gives a new session the search path with which rows are copied
+WIDEN = f"SELECT {SCHEMA}.widen();"
 #: run as the loading role: do all rows pass the CHECKs?
 RUN_CHECKS = f"DO {literal(_CHECK_ROWS)};\n"
 #: the number of views to refresh and of tables that `RUN_CHECKS` checks, and the violations that it has found
@@ -339,7 +341,7 @@ def refresh(views: Iterable[str] = (), *, analyse: bool = False) -> str:
     """Statements for the loading role: refresh every recorded view in the order of the dump, continuing after
     errors; or only those named.
     """
-    lines = [f"SELECT {SCHEMA}.widen();"]
+    lines = [WIDEN]
     if views := list(views):
         return "\n".join([*lines, *(f"REFRESH MATERIALIZED VIEW {name};" for name in views), ""])
     done = ["format('REFRESH MATERIALIZED VIEW %I.%I', space, name)"]

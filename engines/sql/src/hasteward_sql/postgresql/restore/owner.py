@@ -16,8 +16,6 @@ from hasteward import (
     Refused,
     RestoreOptions,
     RestoreSource,
-    Section,
-    SectionBytes,
     StepDone,
 )
 from hasteward_sql.formatting import some
@@ -27,6 +25,7 @@ from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.server_settings import settings_sql
 from hasteward_sql.postgresql.facts.statements import NAME, Edit, Part, parts, unquoted
+from hasteward_sql.postgresql.restore.database import DatabaseLoader
 from hasteward_sql.postgresql.restore.load import Loader
 from hasteward_sql.postgresql.restore.maintain import with_maintain
 from hasteward_sql.postgresql.restore.sql import create_database, prepare_database, properties
@@ -229,36 +228,44 @@ def rights_script(section: bytes, foreign: Collection[str]) -> str:
     return "".join([*lines[:begin], _OPEN_SCHEMAS, *lines[begin:end], _CLOSE_SCHEMAS, *lines[end:]])
 
 
-class OwnerLoader(Loader):
-    """Loads as the login itself. It can create no event trigger, so the content runs as in plain psql."""
+class _OwnedDatabase(DatabaseLoader):
+    """Loaded as the login itself. It can create no event trigger, so the content runs as in plain psql."""
 
-    def _one_role(self, section: Section, stored: SectionBytes) -> None:
-        script = _ATTRIBUTES.sub(rb"WITH\1", b"".join(map(bytes, stored)))
-        self._roles.append(section.name)
-        self._replay(self._destination.login, "", script, f"the load of role {section.name}")
+    resumed = b""
 
-    def _create(self, item: Item, *, rows: bool = True) -> None:  # noqa: ARG002  only a scratch server has no rows
-        login = self._destination.login
-        self._databases.append(item)
+    def create(self, *, rows: bool = True) -> None:  # noqa: ARG002  only a scratch server has no rows
+        item, login = self.item, self._destination.login
         script = create_database(item, self._context.run.id, self._destination.server.major, login.user)
-        self.script(script + prepare_database(login, item), f"creating {item.name}")
+        self.begun = True
+        with self._alone():
+            self._script(script + prepare_database(login, item), f"creating {item.name}")
 
-    def _edit(self, item: Item) -> Edit:
+    @property
+    def edit(self) -> Edit:
         # an extension that a managed service has created for us is not ours to comment on
-        edit = super()._edit(item) or bytes
+        edit = super().edit or bytes
         return lambda statement: b"" if statement.startswith(b"COMMENT ON EXTENSION ") else edit(statement)
 
-    def _restore_rights(self, item: Item, section: Section, stored: SectionBytes) -> None:
-        target, login, name = self._target, self._destination.login, item.loaded_as
-        self._switch_off(item)
+    def finish(self, rights: bytes) -> None:
+        item, target, login, name = self.item, self._target, self._destination.login, self.item.loaded_as
+        self._switch_off()
         if target.analyse:
-            self._load_script("ANALYZE;\n", f"analyzing {name}", name)
-        script = rights_script(b"".join(map(bytes, stored)), target.foreign)
+            self._load_script("ANALYZE;\n", f"analyzing {name}")
+        script = rights_script(rights, target.foreign)
         script += with_maintain(target.source_major, self._destination.server.major)
-        self.script(script, f"the load of rights {section.name}", database=name)
-        self._check_counts(item)
+        self._script(script, f"the load of rights {item.dumped_as}", database=name)
+        self._check_counts()
         # from here on we cannot connect to it either
         script = f"ALTER DATABASE {identifier(name)} CONNECTION LIMIT 0;\n"
         script += f"ALTER DATABASE {identifier(name)} OWNER TO {identifier(item.entry['owner'])};\n"
-        self.script(script + properties(item, login), f"the owner, rights and settings of {item.name}")
+        self._script(script + properties(item, login), f"the owner, rights and settings of {item.name}")
         self._context.reporter.emit(StepDone("restore", f"database {item.name}: loaded, digest verified"))
+
+
+class OwnerLoader(Loader):
+    """Loads as a login that is no superuser."""
+
+    database_loader = _OwnedDatabase
+
+    def _role_script(self, stored: bytes) -> bytes:
+        return _ATTRIBUTES.sub(rb"WITH\1", stored)

@@ -16,10 +16,13 @@ from __future__ import annotations
 
 import re
 import secrets
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
-from hasteward import FED_DESCRIPTOR, Section, SectionBytes, Unproven
+from hasteward import FED_DESCRIPTOR, EngineContext, Section, SectionBytes, Unproven
+from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, psql
 from hasteward_sql.postgresql.facts.statements import Edit, edited
+from hasteward_sql.postgresql.restore.target import Destination
 
 _EDGE = 2048
 _COMMENTS = rb"(?:--[^\n]*\n|\n)*"
@@ -52,10 +55,29 @@ def restriction(*, restricted: bool) -> list[str]:
     return ["-c", f"\\restrict {secrets.token_hex(16)}"] if restricted else []
 
 
-def replaying(psql: list[str], *, skipped: int, fed: bool) -> list[str]:
-    """The `psql` command for the stream of a section: skips lines, and reads a password if it is `fed`."""
+def replaying(client: list[str], *, skipped: int, fed: bool) -> list[str]:
+    """`client`, a psql, for the stream of a section: skips lines, and reads a password if it is `fed`."""
     given = FED_DESCRIPTOR if fed else "/dev/null"
-    return ["sh", "-c", _SCRIPT, "replay", given, str(skipped), *psql]
+    return ["sh", "-c", _SCRIPT, "replay", given, str(skipped), *client]
+
+
+def replay_command(
+    context: EngineContext,
+    destination: Destination,
+    login: Login,
+    database: str,
+    options: Sequence[str],
+    *,
+    settings: Sequence[str] = LOAD_SETTINGS,
+    skipped: int = 0,
+    whole: bool = False,
+) -> list[str]:
+    """The command that runs SQL of the dump, and says the SQLSTATE of an error."""
+    login = replace(login, major=destination.server.major)
+    argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
+    argv += ["--single-transaction"] if whole else []
+    argv += restriction(restricted=restricts(destination.client.number))
+    return replaying(argv, skipped=skipped, fed=bool(login.feed))
 
 
 def unwrapped(dump: bytes) -> bytes:

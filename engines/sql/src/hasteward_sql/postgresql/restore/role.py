@@ -15,12 +15,14 @@ import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
-from hasteward_sql.postgresql.collect.client import Login
+from hasteward import Algorithm, EngineContext, RunFailed
+from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, run_script
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES
 from hasteward_sql.postgresql.facts.marks import load_mark
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
 from hasteward_sql.postgresql.restore.load_triggers import install, remove
-from hasteward_sql.postgresql.restore.target import Item
+from hasteward_sql.postgresql.restore.target import Destination, Item
 
 _ITERATIONS = 4096
 
@@ -36,15 +38,18 @@ def scram(password: str, salt: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class LoadRole:
-    """The role of one run. Only this process knows the password."""
+    """The role of one database in one run. Only this process knows the password."""
 
     name: str
     password: str = field(repr=False)
 
     @classmethod
-    def of(cls, job: str) -> LoadRole:
-        """The role for a run."""
-        return cls(f"{LOAD_ROLE_PREFIX}{job}", secrets.token_hex(24))
+    def of(cls, job: str, number: int = 1) -> LoadRole:
+        """The role for the database with this number. Databases that are loaded at the same time cannot
+        share one: it is lent the rights of their owners, and its databases are handed over together.
+        """
+        suffix = f"_{number}" if number > 1 else ""
+        return cls(f"{LOAD_ROLE_PREFIX}{job}{suffix}", secrets.token_hex(24))
 
     def create(self, run: str) -> str:
         """Create the role with our mark. It bypasses row security, as pg_dump does."""
@@ -78,6 +83,27 @@ class LoadRole:
             "COMMIT;",
         ]
         return "\n".join([*lines, ""])
+
+
+def log_in(
+    context: EngineContext, destination: Destination, algorithm: Algorithm, role: LoadRole, database: str = ""
+) -> Login:
+    """The login of the loading role, through the first host that lets it in."""
+    problem, texts = "", destination.texts
+    for host in destination.login_hosts:
+        login, what = role.login(destination.login, host), f"the log-in of {role.name}"
+        try:
+            asked = (context, login, ANY_BYTES)
+            run_script(*asked, what=what, algorithm=algorithm, database=database, settings=LOAD_SETTINGS)
+        except RunFailed as error:
+            problem = error.message
+        else:
+            return login
+    raise RunFailed(
+        f"{texts.server} rejects the login of the unprivileged role that loads the dump: {problem}",
+        hint=f"{texts.login}; or --as-superuser, which runs all code in the dump as superuser",
+        code="restore.login",
+    )
 
 
 def drop_role(name: str) -> str:

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from hasteward import EngineContext
+from hasteward import Captured, EngineContext, HastewardError
+from hasteward_sql.parallel import Machine, machine_of, machine_question, sessions, sort_memory
 from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D
-from hasteward_sql.postgresql.collect.client import Login, ask, decode
+from hasteward_sql.postgresql.collect.client import Login, Query, decode, run_each, text_query
 from hasteward_sql.postgresql.collect.waits import STANDBYS, missing_standby
 from hasteward_sql.postgresql.facts.marks import KEPT_OF_D, marked_loading, read_kept, read_mark
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.sql import ENDABLE
-from hasteward_sql.postgresql.restore.target import Leftovers, LiveDatabase, Survey
+from hasteward_sql.postgresql.restore.target import Leftovers, LiveDatabase, Sessions, Survey
 
 _SQL = """
 SELECT json_build_object(
@@ -50,6 +51,17 @@ SELECT json_build_object(
  'settings', (SELECT coalesce(json_object_agg(CASE setrole WHEN 10 THEN pg_get_userbyid(10) ELSE '' END,
     setconfig), '{}') FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole IN (0, 10)),
  'standbys', $standbys,
+ 'room', json_build_object('socket', inet_server_addr() IS NULL,
+    'sort', pg_size_bytes(current_setting('maintenance_work_mem')),
+    'buffers', pg_size_bytes(current_setting('shared_buffers')),
+    'connections', least((SELECT sum(setting::int * CASE name WHEN 'max_connections' THEN 1 ELSE -1 END)
+        FROM pg_settings WHERE name ~ '^(max|(superuser_)?reserved)_connections$')
+      - (SELECT count(datid) - 1 FROM pg_stat_activity),
+      (SELECT rolconnlimit - (SELECT count(*) - 1 FROM pg_stat_activity WHERE usename = user)
+        FROM pg_roles WHERE rolname = user AND rolconnlimit >= 0 AND NOT rolsuper)),
+    'busy', EXISTS (SELECT FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND datid IS NOT NULL
+      AND usesysid IS NOT NULL AND coalesce(backend_type, 'client backend') = 'client backend'
+      AND (datname <> 'postgres' OR usesysid <> 10))),
  'parameters', (SELECT json_agg(name) FROM pg_settings),
  'autovacuum', current_setting('autovacuum') = 'on' AND current_setting('track_counts') = 'on',
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
@@ -62,9 +74,12 @@ _SQL = _SQL.replace("$bytes", BYTES_OF_D).replace("$endable", ENDABLE)
 _UNLISTED = frozenset({"role", "session_authorization", "seed"})
 
 
-def survey(context: EngineContext, login: Login) -> Survey:
-    """The state of the server, in one query."""
-    answer = ask(context, login, _SQL, seconds=60)
+def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Survey:
+    """The state of the server, in one query. Before `loading` databases, its machine is looked at too."""
+    asked = text_query(context, login, _SQL, seconds=60)
+    machine = Query(machine_question(login.place), machine_of) if loading else None
+    run_each(context, asked, machine)
+    answer = asked.result()
     document = decode(answer, login)
     committed = document["committed"]
     live = (_database(row, committed) for row in document["databases"])
@@ -82,7 +97,25 @@ def survey(context: EngineContext, login: Login) -> Survey:
         settings=document["settings"],
         parameters=frozenset(document["parameters"]) | _UNLISTED,
         waiting=missing_standby(document.get("standbys")),
+        sessions=_sessions(context, document["room"], machine.answer if machine else None),
     )
+
+
+def _sessions(
+    context: EngineContext, room: Mapping[str, Any], answer: Captured | HastewardError | None
+) -> Sessions:
+    """Behind TCP, the server may be on another machine. Behind a socket it may have limits that we cannot
+    see, so a session gets no more memory than the server's own buffers have.
+    """
+    machine = machine_of(answer) if answer and room["socket"] else Machine()
+    asked, busy, sort = context.tuning.parallel, room["busy"], room["sort"]
+    count = sessions(asked, machine, connections=room["connections"], busy=busy, sort_bytes=sort)
+    memory = min(sort_memory(machine, count), room["buffers"])
+    settings = [f"maintenance_work_mem={memory // 1024}"] if memory > sort else []
+    if busy and count > 1:
+        # each session would bring helpers, and take the cores that were left for the others
+        settings.append("max_parallel_maintenance_workers=0")
+    return Sessions(count, tuple(settings))
 
 
 def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:

@@ -32,6 +32,7 @@ from hasteward_sql.postgresql.facts.marks import AddedTable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table import Table, find_table
 from hasteward_sql.postgresql.names import NEW_PREFIX
+from hasteward_sql.postgresql.restore.cleanup import drop_all
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_name,
@@ -40,9 +41,9 @@ from hasteward_sql.postgresql.restore.gates import (
     check_version,
     name_taken,
 )
-from hasteward_sql.postgresql.restore.load import drop_all, log_in, replay_command
 from hasteward_sql.postgresql.restore.plan import leftover_steps, restore_title
-from hasteward_sql.postgresql.restore.role import LoadRole, drop_role
+from hasteward_sql.postgresql.restore.replay import replay_command
+from hasteward_sql.postgresql.restore.role import LoadRole, drop_role, log_in
 from hasteward_sql.postgresql.restore.sql import record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.swap import run_as_superuser, standbys_caught_up

@@ -10,7 +10,7 @@ from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
 from hasteward_sql.postgresql.facts.marks import AddedTable
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import OLD_PREFIX
-from hasteward_sql.postgresql.restore.load import drop_all
+from hasteward_sql.postgresql.restore.cleanup import drop_all
 from hasteward_sql.postgresql.restore.sql import record
 from hasteward_sql.postgresql.restore.swap import run_as_superuser
 from hasteward_sql.postgresql.restore.target import Destination, Leftovers, Survey

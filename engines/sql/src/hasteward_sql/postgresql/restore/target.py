@@ -92,6 +92,14 @@ class LiveDatabase:
 
 
 @dataclass(frozen=True, slots=True)
+class Sessions:
+    """How many sessions load side by side, and the `settings` that each has of its own."""
+
+    count: int = 1
+    settings: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Survey:
     """The state of the server.
 
@@ -116,6 +124,7 @@ class Survey:
     parameters: frozenset[str] = frozenset()
     #: why every commit waits; "" if none does
     waiting: str = ""
+    sessions: Sessions = field(default_factory=Sessions)
 
     @property
     def additions(self) -> Additions:
@@ -214,6 +223,7 @@ class Target:
     source_major: int = 0
     additions: Additions = field(default_factory=Additions)
     foreign: frozenset[str] = frozenset()
+    sessions: Sessions = field(default_factory=Sessions)
 
 
 @dataclass(frozen=True, slots=True)

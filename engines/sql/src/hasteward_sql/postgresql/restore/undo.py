@@ -31,8 +31,8 @@ from hasteward_sql.postgresql.restore import (
     session_database,
     timescale,
 )
+from hasteward_sql.postgresql.restore.cleanup import drop_all
 from hasteward_sql.postgresql.restore.gates import check_bound, check_commits
-from hasteward_sql.postgresql.restore.load import drop_all
 from hasteward_sql.postgresql.restore.plan import activity_notes
 from hasteward_sql.postgresql.restore.sql import swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey

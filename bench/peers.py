@@ -1,0 +1,115 @@
+"""What the comparisons with the databases' own tools share: shapes of data, turns, and the critical path."""
+
+from __future__ import annotations
+
+import argparse
+import heapq
+import os
+import statistics
+import tempfile
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+from measure import RATIO, keep, machine, run
+
+#: one large table with five indexes, a few middling ones, foreign keys; then the others, as they are named
+SHAPES = ("large", "50 databases", "2,000 tables", "3 MB")
+PLACES = ("host", "lab")
+OURS = "hasteward"
+CORES = (4, 16)
+HEADS = ("", "against", "its time", OURS, RATIO)
+Row = tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Asked:
+    """What the command line has asked for. `megabytes` is the size of the large shape."""
+
+    megabytes: int
+    rounds: int
+    shapes: Sequence[str]
+    places: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Repositories:
+    """A folder for the repositories of one comparison."""
+
+    folder: Path
+
+    def at(self, name: str) -> dict[str, str]:
+        """The environment for the repository `name`, for restic and for us."""
+        location = str(self.folder / name)
+        return {
+            "RESTIC_PASSWORD": "correct horse",
+            "RESTIC_REPOSITORY": location,
+            "HASTEWARD_BACKUPS_PATH": location,
+            "XDG_STATE_HOME": str(self.folder),
+            "RESTIC_CACHE_DIR": f"{self.folder}/cache",
+        }
+
+    def fresh(self, name: str) -> dict[str, str]:
+        """The same, after it was made anew. All have one key, because restic adapts a new one to the load."""
+        empty = self.folder / "empty"
+        if not empty.exists():
+            run(["restic", "init", "-q"], **self.at("empty"))
+        run(["rm", "-rf", str(self.folder / name), f"{self.folder}/cache"])
+        run(["cp", "-a", str(empty), str(self.folder / name)])
+        return self.at(name)
+
+
+@contextmanager
+def repositories() -> Iterator[Repositories]:
+    """They are removed at the end."""
+    with tempfile.TemporaryDirectory(prefix="hasteward-bench-") as folder:
+        yield Repositories(Path(folder))
+
+
+def in_turn(
+    what: str, ways: Mapping[str, Callable[[], float]], rounds: int, before: Callable[[], object]
+) -> Iterator[Row]:
+    """A row for each way but ours, from the medians. Each round starts with another way; `before` each run
+    is not measured.
+    """
+    names = list(ways)
+    taken: dict[str, list[float]] = {name: [] for name in names}
+    for turn in range(rounds):
+        first = turn % len(names)
+        for name in names[first:] + names[:first]:
+            before()
+            taken[name].append(ways[name]())
+    ours = statistics.median(taken.pop(OURS))
+    for name, times in taken.items():
+        theirs = statistics.median(times)
+        yield what, name, f"{theirs:.2f} s", f"{ours:.2f} s", f"{theirs / ours:.2f}"
+
+
+def side_by_side(seconds: Iterable[float], cores: int) -> float:
+    """How long independent pieces take on so many cores, longest first."""
+    ends = [0.0] * cores
+    for piece in sorted(seconds, reverse=True):
+        heapq.heapreplace(ends, ends[0] + piece)
+    return max(ends)
+
+
+def main(what: str, script: str, measured: Callable[[Asked], Iterable[str]], *, megabytes: int) -> None:
+    """Measure as the command line asks, and with ``--write`` keep the lines as the script's part."""
+    parser = argparse.ArgumentParser(description=what)
+    parser.add_argument("--megabytes", type=int, default=megabytes, help="size of the large shape")
+    parser.add_argument("--rounds", type=int, default=3, help="runs of each way")
+    parser.add_argument("--shape", action="append", choices=SHAPES, help="only this one; may be repeated")
+    parser.add_argument("--place", action="append", choices=PLACES, help="only there")
+    parser.add_argument("--write", action="store_true", help="update the page of performance")
+    chosen = parser.parse_args()
+    asked = Asked(chosen.megabytes, chosen.rounds, chosen.shape or SHAPES, chosen.place or PLACES)
+    head = (
+        f"Measured {datetime.now(UTC).date()} on {machine()}; runs of each way: {asked.rounds};"
+        f" load average before them: {os.getloadavg()[0]:.1f}."
+    )
+    print(head, flush=True)
+    lines = [head, *measured(asked)]
+    if chosen.write:
+        keep(script, lines)
