@@ -17,6 +17,8 @@ import pytest
 import standalone_kit
 from inventory import accounts, differences, objects
 
+from hasteward_sql.mysql import spans
+
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
 ORDINARY = Path(__file__).with_name("ordinary")
 INPUTS = sorted(path.stem for path in ORDINARY.glob("*.sql"))
@@ -73,6 +75,14 @@ def by_the_raw_tool(source: Any, target: Any) -> dict[str, str]:
     return objects(target)
 
 
+def cut_everywhere(steward: Any) -> None:
+    """Back up with every table counting as large, and restore through four sessions from now on."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(spans, "LARGE", 1)
+        steward.backup()
+    steward.tuning = replace(steward.tuning, parallel=4)
+
+
 class Copies:
     """One source, copied three ways: by the raw tools, by hasteward into an empty server, and over
     live data.
@@ -90,7 +100,7 @@ class Copies:
                 standalone_kit.HostRef(self.source.prefix),
                 {"db_type": "mariadb", "secret_file": str(secret)},
             )
-            steward.backup()
+            cut_everywhere(steward)
             self.said = list(steward.reporter.warnings())
             self.verified = steward.verify()
             replace(steward, via=standalone_kit.HostRef(self.empty.prefix)).restore()
@@ -100,6 +110,7 @@ class Copies:
             if "programs" in INPUTS:
                 self.source.sql("DROP TABLE programs.numbered; DROP SEQUENCE programs.numbers")
             spoilt = objects(self.source)
+            steward.tuning = replace(steward.tuning, parallel=1)
             steward.restore()
             self.over_live, self.users_after = objects(self.source), accounts(self.source)
             steward.undo()

@@ -16,7 +16,7 @@ import sweeps
 from inventory import differences, objects
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 from suite import script
-from test_ordinary_schemas import by_the_raw_tool, new_servers, stop
+from test_ordinary_schemas import by_the_raw_tool, cut_everywhere, new_servers, stop
 from test_schema_copies import restored
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
@@ -76,10 +76,11 @@ def test_the_objects_of_mariadbs_own_suite_come_back(files: list[Path], steward:
         assert len(before) >= ENOUGH / part / 2
         by_raw = differences(before, by_the_raw_tool(source, raw))
         ours = replace(steward, via=standalone_kit.HostRef(source.prefix))
-        ours.backup()
+        cut_everywhere(ours)
         verified = ours.verify()
         assert (verified.result, verified.differences) == ("verified", ())
         replace(ours, via=standalone_kit.HostRef(empty.prefix)).restore()
+        ours.tuning = replace(ours.tuning, parallel=1)
         ours.restore()
         for server in (empty, source):
             by_us = differences(before, objects(server))

@@ -91,6 +91,8 @@ kill "$k"
 wait "$k"
 exit "$r"
 """
+#: The same for an `upload` of the query: $1 is the script above, $2 the descriptor of the option file.
+_UPLOADED = 's=$1 d=$2 t=$3 q=$(cat); shift 3; exec sh -c "$s" sh "$t" "$q" "$@" <&"$d"'
 #: heartbeats per stall timeout
 _HEARTBEATS = 4
 
@@ -301,10 +303,12 @@ class Server:
         short: bool = False,
         known: str = "",
         force: bool = False,
+        silent: bool = False,
     ) -> StreamProof:
         """Pipe SQL into the client. It stops at the first error unless `force` is set.
 
-        `short` and `known` are as in `upload`.
+        `short` and `known` are as in `upload`. A few statements that are `silent` may run for any time, as
+        long as the server still answers other connections.
         """
         # without --comments the client removes those in the bodies of stored programs
         options = [*self.asking(For.WRITING), "--batch", "--binary-mode", "--comments"]
@@ -312,7 +316,10 @@ class Server:
             options.append("--force")
         if schema:
             options.append(f"--database={schema}")
-        argv = self.words(self.client, options, password_file=FED_DESCRIPTOR)
+        argv = self.words(self.client, options, password_file="/dev/stdin" if silent else FED_DESCRIPTOR)
+        if silent:
+            fed = FED_DESCRIPTOR.rpartition("/")[2] if self.feed else "0"
+            argv = ["sh", "-c", _UPLOADED, "sh", WITH_HEARTBEAT, fed, _pause(context), *argv]
         try:
             return upload(
                 context,
@@ -336,18 +343,21 @@ class Server:
         self.load(context, [encoded("".join(f"{each};\n" for each in statements))], what=what, short=True)
 
 
+def _pause(context: EngineContext) -> str:
+    return str(max(1, int(context.tuning.stall_seconds / _HEARTBEATS)))
+
+
 def plain_each(context: EngineContext, servers: Sequence[Server], sql: str) -> list[str]:
     """Run `Server.plain` on many servers in parallel; the first error is raised.
 
     A statement may run silently for any time, as long as its server still answers other connections.
     """
-    pause = max(1, int(context.tuning.stall_seconds / _HEARTBEATS))
     questions = []
     for server in servers:
         file = "/dev/stdin"
         options = [*server.asking(), "--batch", "--skip-column-names"]
         words = server.words(server.client, options, password_file=file)
-        argv = ["sh", "-c", WITH_HEARTBEAT, "sh", str(pause), sql, *words]
+        argv = ["sh", "-c", WITH_HEARTBEAT, "sh", _pause(context), sql, *words]
         questions.append(Question(server.place, argv, server.feed))
     answers = capture_each(context, questions)
     outputs = []

@@ -65,6 +65,7 @@ from hasteward_sql.mysql.quoting import identifier, quoted
 from hasteward_sql.mysql.rights import check_rights, check_routines, shown_rights
 from hasteward_sql.mysql.selection import select
 from hasteward_sql.mysql.setup import read_setup
+from hasteward_sql.mysql.spans import SpanRecorder
 from hasteward_sql.mysql.state import interrupted_run, kept_and_loading
 from hasteward_sql.mysql.tablespaces import read_tablespaces
 from hasteward_sql.mysql.views import read_views, views_sql
@@ -133,9 +134,10 @@ def _dump(
     servers = read_servers(context, server)
     for name, create in servers.items():
         writer.text("server", name, create.encode())
+    spans = {}
     for schema in schemas:
         argv = tables_argv(server, schema, history=schema.name in whole, empty=empty.get(schema.name, ()))
-        _write_schema(context, server, writer, schema, accounts=accounts, argv=argv)
+        spans[schema.name] = _write_schema(context, server, writer, schema, accounts=accounts, argv=argv)
     for account in accounts:
         writer.text("grants", account.name, _statements(account.grants))
     after, crossings = read_all(context, server)
@@ -146,6 +148,7 @@ def _dump(
     catalog["setup"] = read_setup(context, server)
     _name_rounded(context, server, schemas, catalog)
     for schema in schemas:
+        catalog["schemas"][schema.name] |= spans[schema.name]
         if after.get(schema.name, schema).counts != schema.counts:
             text = (
                 f"objects of schema {schema.name} were created or dropped during its dump; their counts are"
@@ -333,14 +336,25 @@ def _write_schema(
     *,
     accounts: list[Account],
     argv: list[str],
-) -> None:
-    name = schema.name
+) -> dict[str, Any]:
+    """Returns its spans, for the catalog."""
+    name, recorder = schema.name, SpanRecorder()
     writer.text("schema", name, create_sql(schema))
-    writer.stream("tables", name, server.place, argv, end_marker=END_MARKER, feed=server.feed, title=title)
+    writer.stream(
+        "tables",
+        name,
+        server.place,
+        argv,
+        end_marker=END_MARKER,
+        feed=server.feed,
+        title=title,
+        watch=recorder.write,
+    )
     names = [(account.user, account.host) for account in accounts]
     programs, views = read_definitions(context, server, schema, accounts=names)
     writer.text("programs", name, programs)
     writer.text("views", name, views)
+    return recorder.entry()
 
 
 def read_definitions(

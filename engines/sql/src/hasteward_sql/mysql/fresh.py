@@ -14,6 +14,7 @@ from hasteward_sql.mysql.activate import clear_sql
 from hasteward_sql.mysql.catalog import MARK, Schema, is_ours, read_marks, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.room import end_statements
 from hasteward_sql.mysql.state import Stage, mark, mark_table, record_sql
 
 _UNCHECKED = "SET SESSION foreign_key_checks = 0"
@@ -80,5 +81,6 @@ def end_loading(context: EngineContext, server: Server, schema: Schema) -> str:
     if marks.get("stage") == Stage.WHOLE.value.encode():
         server.run(context, *_unmark([schema.name]), what=f"making {schema.name} live")
         return f"schema {schema.name} is live; an interrupted run had restored it"
+    end_statements(context, server, [schema.name])
     server.run(context, *remove_sql(schema, marks), what="removing what an interrupted run left")
     return f"removed {schema.name}, which an interrupted run was loading"

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
-from functools import partial
+import contextlib
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial, reduce
 from typing import Any
 
 from hasteward import (
     EngineContext,
+    Manifest,
     RestoreSource,
     RunFailed,
     Section,
@@ -16,9 +18,10 @@ from hasteward import (
     StepDone,
     Unproven,
     Warned,
+    Workers,
 )
 from hasteward_sql.mysql.accounts import make_accounts, open_journal
-from hasteward_sql.mysql.catalog import Schema, read_marks, read_schemas
+from hasteward_sql.mysql.catalog import Crossing, Schema, read_marks, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server, release
 from hasteward_sql.mysql.compatibility import (
     needs_new_row_end,
@@ -31,17 +34,20 @@ from hasteward_sql.mysql.foreign import missing_servers
 from hasteward_sql.mysql.fresh import create_marked, remove_sql
 from hasteward_sql.mysql.gates import check_movable, local_names
 from hasteward_sql.mysql.keys import OWN, crossings_of, drop_waiting_keys, redirect_keys
-from hasteward_sql.mysql.parts import detached, in_schema, only_table, with_definitions
+from hasteward_sql.mysql.parts import Chunks, detached, in_schema, only_table, with_definitions
+from hasteward_sql.mysql.pieces import Pieces, index_work
 from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.preamble import SelectsSchemaError, checked_head
 from hasteward_sql.mysql.quoting import account, identifier, qualified
 from hasteward_sql.mysql.recompute import recompute
 from hasteward_sql.mysql.rewrite import Rewrite
+from hasteward_sql.mysql.room import Room, end_statements, read_room
+from hasteward_sql.mysql.spans import Span
 from hasteward_sql.mysql.state import mark, mark_table
 from hasteward_sql.mysql.swap import Names
 
-#: errors of the client for a packet that is too large; 2006 can also mean that the server was stopped
-_TOO_LARGE = ("ERROR 1153", "ERROR 2006")
+#: bytes of the files in which indexes are sorted, for each byte of rows in the dump
+_SORTED = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,10 +95,16 @@ def load(
     try:
         _read(context, server, source, items, accounts=accounts, loading=loading)
     except (RunFailed, SelectsSchemaError) as error:
-        if loading.plain or not _needs_plain(error):
+        if not isinstance(error, SelectsSchemaError) and not rejects_sandbox(error):
             raise
+        remove_loaded(context, server, items)
         loading.plain = True
         _read(context, server, source, items, accounts=accounts, loading=loading)
+    for item in items:
+        if leaving := _leaving(source, item):
+            names = item.names
+            body = drop_waiting_keys(context, server, names.new, names.live, leaving)
+            server.run(context, mark(names.new, OWN, body), what=f"keeping the keys of {names.live}")
     found = read_schemas(context, server)
     check_movable(context, server, [found[item.names.new] for item in items if not item.names.fresh])
     loading.checks = [_compare(context, server, item, found[item.names.new]) for item in items]
@@ -101,8 +113,14 @@ def load(
     return loading
 
 
-def _needs_plain(error: RunFailed | SelectsSchemaError) -> bool:
-    return isinstance(error, SelectsSchemaError) or rejects_sandbox(error)
+def remove_loaded(context: EngineContext, server: Server, items: Sequence[Item]) -> None:
+    """Remove what was loaded beside the live schemas or into new ones."""
+    found = read_schemas(context, server)
+    there = [(found[item.names.new], item.names.fresh) for item in items if item.names.new in found]
+    if loaded := [schema for schema, fresh in there if schema.loading or not fresh]:
+        end_statements(context, server, [schema.name for schema in loaded])
+        away = [sql for one in loaded for sql in remove_sql(one, read_marks(context, server, one.name))]
+        server.run(context, *away, what="removing what was loaded")
 
 
 def _read(
@@ -123,28 +141,108 @@ def _read(
     keys += [f"server:{name}" for name in missing_servers(context, server, servers)]
     creates: dict[str, str] = {}
     there = read_schemas(context, server)
-    for section, chunks in source.read(keys):
-        context.check_lease()
-        if section.kind == "account":
-            creates[section.name] = _text(chunks).decode()
-            continue
-        if section.kind == "server":
-            server.load(context, [_text(chunks)], what=f"server {section.name}", short=True)
-            continue
-        loading.made |= make_accounts(context, server, creates)
-        creates = {}
-        item = by_name[section.name]
-        if section.kind == "tables":
-            _create_schema(context, server, item, there=item.names.live in there)
-            with placeholder_sequences(context, server, None if item.names.fresh else item.live, item.entry):
-                _load_tables(context, server, source, item, section=section, chunks=chunks, loading=loading)
-            continue
-        texts = loading.definitions.setdefault(item.names.live, {})
-        texts[section.kind] = _rewritten(context, item, _text(chunks), loading)
-        if section.kind == "views" and not item.names.fresh:
-            rows = [mark(item.names.new, part, body) for part, body in texts.items()]
-            server.run(context, *rows, what=f"keeping the programs and views of {item.names.live}")
-            del loading.definitions[item.names.live]
+    with _loader(context, server, source, items, plain=loading.plain) as loader:
+        for section, chunks in source.read(keys):
+            context.check_lease()
+            if section.kind == "account":
+                creates[section.name] = _text(chunks).decode()
+                continue
+            if section.kind == "server":
+                server.load(context, [_text(chunks)], what=f"server {section.name}", short=True)
+                continue
+            loading.made |= make_accounts(context, server, creates)
+            creates = {}
+            item = by_name[section.name]
+            if section.kind == "tables":
+                loader.tables(item, section, chunks, there=item.names.live in there)
+                continue
+            texts = loading.definitions.setdefault(item.names.live, {})
+            texts[section.kind] = _rewritten(context, item, _text(chunks), loading)
+            if section.kind == "views" and not item.names.fresh:
+                rows = [mark(item.names.new, part, body) for part, body in texts.items()]
+                what = f"keeping the programs and views of {item.names.live}"
+                loader.begun[-1].then(partial(server.run, context, *rows, what=what))
+                del loading.definitions[item.names.live]
+
+
+@dataclass(slots=True)
+class _Loader:
+    """Starts the pieces of one schema after the other. `spans` are those to use, by schema."""
+
+    context: EngineContext
+    server: Server
+    source: RestoreSource
+    workers: Workers
+    spans: Mapping[str, Sequence[Span]]
+    plain: bool
+    begun: list[Pieces] = field(default_factory=list)
+    #: the last schema that is loaded while no other is
+    alone: Pieces | None = None
+
+    def tables(self, item: Item, section: Section, chunks: SectionBytes, *, there: bool) -> None:
+        """Create the schema, and load its tables and rows."""
+        context, server, manifest = self.context, self.server, self.source.manifest
+        # tables of other schemas may use its sequences, and MERGE tables name others
+        merges = any(str(engine).upper() == "MRG_MYISAM" for engine in item.entry["tables"].values())
+        alone = _is_linked(manifest, item) or merges or item.entry.get("sequences")
+        before = self.begun if alone else [self.alone] if self.alone else []
+        steps = _adapters(server, self.source, item, plain=self.plain)
+        adapt = partial(reduce, lambda given, step: step(given), steps)
+        after = [piece for one in before for piece in one.last]
+        pieces = Pieces(context, server, self.workers, item.names.live, item.names.new, adapt, after)
+        self.begun.append(pieces)
+        self.alone = pieces if alone else self.alone
+        pieces.then(partial(_create_schema, context, server, item, there=there))
+        if spans := self.spans[item.name]:
+            pieces.cut(chunks, item.entry["head"], spans)
+        elif server.algorithm == section.algorithm and not steps:
+            pieces.whole(checked_head(chunks.fed(), mend=False), known=section.fed_digest)
+        else:
+            pieces.whole(checked_head(chunks, mend=self.plain), known="")
+
+
+@contextlib.contextmanager
+def _loader(
+    context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item], *, plain: bool
+) -> Iterator[_Loader]:
+    """At the end of the block, all pieces have ended well."""
+    worth = len(items) > 1 or any(item.entry.get("spans") and not item.table for item in items)
+    room = read_room(context, server) if worth and context.tuning.parallel != 1 else Room()
+    spans = _spans(server, source.manifest, items, room)
+    keys = {f"tables:{item.name}" for item in items}
+    size = sum(one.length for one in source.manifest.sections if one.key in keys)
+    work = size + sum(index_work(span) for each in spans.values() for span in each)
+    stop = partial(end_statements, context, server, [item.names.new for item in items])
+    with contextlib.ExitStack() as stack:
+        for item in items:
+            live = None if item.names.fresh else item.live
+            stack.enter_context(placeholder_sequences(context, server, live, item.entry))
+        with Workers(context, room.sessions, stop=stop, work=work, about=size) as workers:
+            yield _Loader(context, server, source, workers, spans, plain)
+
+
+def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room) -> dict[str, list[Span]]:
+    """The spans that are worth cutting, with the indexes that are built after the rows.
+
+    In Galera none are: the whole cluster would take no write for as long as one is built.
+    """
+    found: dict[str, list[Span]] = {}
+    space = None if server.galera else room.sort_space
+    for item in items:
+        found[item.name] = []
+        for span in (Span(*numbers) for numbers in (() if item.table else item.entry.get("spans", ()))):
+            needed = span.size * _SORTED
+            if span.indexes and space is not None and needed <= space and not _is_linked(manifest, item):
+                found[item.name].append(span)
+                space -= needed
+            elif room.sessions > 1:
+                found[item.name].append(replace(span, indexes=0))
+    return found
+
+
+def _is_linked(manifest: Manifest, item: Item) -> bool:
+    """Whether foreign keys lead into or out of this schema."""
+    return any(item.name in {one["schema"], one["target"]} for one in manifest.catalog.get("crossings", ()))
 
 
 def _text(chunks: SectionBytes) -> bytes:
@@ -184,50 +282,26 @@ def _create_schema(context: EngineContext, server: Server, item: Item, *, there:
     )
 
 
-def _load_tables(
-    context: EngineContext,
-    server: Server,
-    source: RestoreSource,
-    item: Item,
-    *,
-    section: Section,
-    chunks: SectionBytes,
-    loading: Loading,
-) -> None:
-    """Load tables and rows. Foreign keys into other schemas are added after the swap."""
-    names, what = item.names, f"the tables of {item.names.live}"
-    leaving = [] if names.fresh or item.table else crossings_of(source.manifest, item.name)
-    history = item.entry.get("versioned") and needs_new_row_end(
-        release(source.manifest.server_version), server.release
-    )
-    change = _change(server, item)
-    as_stored = server.algorithm == section.algorithm and not (leaving or loading.plain or history or change)
-    try:
-        given = checked_head(chunks.fed() if as_stored else chunks, mend=loading.plain)
-        given = only_table(given, item.table) if item.table else given
-        given = with_definitions(given, change) if change else given
-        given = redirect_keys(given, {one.target for one in leaving}) if leaving else given
-        given = strip_first_sandbox(given) if loading.plain else given
-        given = with_new_row_end(given) if history else given
-        server.load(
-            context, given, what=what, schema=names.new, known=section.fed_digest if as_stored else ""
-        )
-    except (RunFailed, SelectsSchemaError) as error:
-        if not loading.plain and _needs_plain(error):
-            found = read_schemas(context, server)[names.new]
-            away = remove_sql(found, read_marks(context, server, names.new))
-            server.run(context, *away, what=f"restarting the load of {names.live}")
-        if isinstance(error, RunFailed) and any(each in error.message for each in _TOO_LARGE):
-            raise RunFailed(
-                f"{what}: the server closed the connection, probably because a row of the dump is larger"
-                " than its max_allowed_packet",
-                hint="SET GLOBAL max_allowed_packet = 1073741824   (in the server; then restore again)",
-                code="restore.packet",
-            ) from error
-        raise
-    if leaving:
-        body = drop_waiting_keys(context, server, names.new, names.live, leaving)
-        server.run(context, mark(names.new, OWN, body), what=f"keeping the keys of {names.live}")
+def _leaving(source: RestoreSource, item: Item) -> list[Crossing]:
+    """Foreign keys into other schemas that are added after the swap."""
+    return [] if item.names.fresh or item.table else crossings_of(source.manifest, item.name)
+
+
+def _adapters(
+    server: Server, source: RestoreSource, item: Item, *, plain: bool
+) -> list[Callable[[Chunks], Chunks]]:
+    """What changes the dump on its way to the server, in this order."""
+    steps: list[Callable[[Chunks], Chunks]] = [strip_first_sandbox] if plain else []
+    if item.table:
+        steps.append(partial(only_table, table=item.table))
+    if change := _change(server, item):
+        steps.append(partial(with_definitions, change=change))
+    if leaving := _leaving(source, item):
+        steps.append(partial(redirect_keys, targets={one.target for one in leaving}))
+    was = release(source.manifest.server_version)
+    if item.entry.get("versioned") and needs_new_row_end(was, server.release):
+        steps.append(with_new_row_end)
+    return steps
 
 
 def _change(server: Server, item: Item) -> Callable[[bytes], bytes] | None:

@@ -38,13 +38,12 @@ from hasteward_sql.mysql.catalog import (
     Schema,
     is_ours,
     read_all_marks,
-    read_marks,
     read_schemas,
 )
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.copies import NAME_CHARACTERS, check_new_name, copy_notes, rewrite_of, twins_of
 from hasteward_sql.mysql.dumper import check_ignored
-from hasteward_sql.mysql.fresh import make_live, remove_sql
+from hasteward_sql.mysql.fresh import make_live
 from hasteward_sql.mysql.gates import (
     check_functions,
     check_movable,
@@ -58,7 +57,7 @@ from hasteward_sql.mysql.gates import (
 )
 from hasteward_sql.mysql.group import Group, check_replicated
 from hasteward_sql.mysql.limits import check_restore
-from hasteward_sql.mysql.load import Item, Loading, load
+from hasteward_sql.mysql.load import Item, Loading, load, remove_loaded
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.rewrite import User
 from hasteward_sql.mysql.swap import Names, finish, finish_interrupted, swap
@@ -285,19 +284,12 @@ def _plan(
 
 
 def _discard(context: EngineContext, server: Server, target: Target) -> None:
-    """Remove what was loaded beside the live schemas or into new ones."""
+    """Remove the schemas and accounts that this run has made."""
     try:
-        found = read_schemas(context, server)
-        statements: list[str] = []
-        for item in target.items:
-            schema = found.get(item.names.new)
-            if schema is not None and (schema.loading or not item.names.fresh):
-                statements += remove_sql(schema, read_marks(context, server, schema.name))
+        remove_loaded(context, server, target.items)
         if target.accounts:
-            statements += drop_sql(target.accounts)
-            statements.append(f"DROP DATABASE IF EXISTS {identifier(journal_name(context))}")
-        if statements:
-            server.run(context, *statements, what="removing what was loaded")
+            journal = f"DROP DATABASE IF EXISTS {identifier(journal_name(context))}"
+            server.run(context, *drop_sql(target.accounts), journal, what="removing the new accounts")
     except HastewardError as error:
         context.reporter.emit(Warned("restore.left", f"{error.message}; the next restore removes it"))
 

@@ -30,6 +30,7 @@ from hasteward_sql.mysql.fresh import end_loading
 from hasteward_sql.mysql.keys import INCOMING, OWN, Key, add_keys, involving, read_keys, serialized
 from hasteward_sql.mysql.placeholders import drop_placeholders_sql
 from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.room import end_statements
 from hasteward_sql.mysql.routines import RIGHTS, grant_again, read_rights
 from hasteward_sql.mysql.state import (
     Remedy,
@@ -310,6 +311,7 @@ def _drop_waiting(context: EngineContext, server: Server) -> list[str]:
         if MARK in schema.tables or not schema.tables:
             accounts = drop_sql(pending(read_marks(context, server, name)))
             context.check_lease()
+            end_statements(context, server, [name])
             drop = f"DROP DATABASE {identifier(name)}"
             server.run(context, *accounts, drop, what="removing what an interrupted run left")
             messages.append(f"removed {name}, which an interrupted run was loading")
