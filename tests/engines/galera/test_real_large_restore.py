@@ -25,7 +25,7 @@ def fill(site: Site, megabytes: int) -> None:
     site.sql("db-0", "CREATE DATABASE big CHARACTER SET utf8mb4")
     rows = megabytes * 1_000_000 // ROW_BYTES // len(TABLES)
     for table in TABLES:
-        site.sql("db-0", f"CREATE TABLE {table} (n BIGINT PRIMARY KEY, a CHAR(34), b VARCHAR(400))")
+        site.sql("db-0", f"CREATE TABLE {table} (n BIGINT PRIMARY KEY, a CHAR(34), b VARCHAR(400), KEY (a))")
         for first in range(1, rows, PART):
             last = min(rows, first + PART - 1)
             row = "seq, CONCAT('\N{HOT BEVERAGE}', MD5(seq)), CONCAT(MD5(-seq), REPEAT(MD5(seq MOD 997), 10))"
@@ -64,7 +64,7 @@ def test_a_large_database_comes_back_on_every_member_while_somebody_writes(site:
         site.sql("db-2", "DROP TABLE big.a; DELETE FROM big.b WHERE n > 100; DELETE FROM shop.item")
         site.sql("db-2", "DROP PROCEDURE shop.p; DROP EVENT shop.e; DROP USER clerk@'%'")
         words = [word for name in ("big", "shop", "other") for word in ("--database", name)]
-        site.hasteward("restore", "--yes", *words)
+        site.hasteward("restore", "--yes", "--parallel", "4", *words)
 
     assert backup["size"] > MEGABYTES * 900_000
     assert content(site) == saved

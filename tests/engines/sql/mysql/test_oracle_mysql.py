@@ -13,6 +13,8 @@ import standalone_kit
 import sweeps
 from death_kit import GOOD, LAST_CALLS, die_everywhere
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
+from test_ordinary_schemas import cut_everywhere
+from test_side_by_side import pieces
 
 from hasteward.domain.errors import Refused, RunFailed, Untried
 from hasteward.domain.events import Warned
@@ -115,6 +117,23 @@ def test_everything_comes_back_on_mysql(mysql: MySQL, steward: Any) -> None:
     mysql.run("mysql", "--binary-mode", text=stored)
     assert mysql.content("shop") == before
     assert steward.verify(programs=str(PROGRAMS)).differences == ()
+
+
+def test_four_sessions_restore_a_mysql_as_it_was(mysql: MySQL, steward: Any) -> None:
+    mysql.sql(
+        "CREATE DATABASE many; USE many; CREATE TABLE parent (n INT PRIMARY KEY, k INT, KEY (k) INVISIBLE);"
+        "CREATE TABLE child (n INT AUTO_INCREMENT PRIMARY KEY, p INT, q INT, said TEXT,"
+        " KEY (said(9), p DESC),"
+        " CHECK (said <> ''), FOREIGN KEY (p) REFERENCES parent (n) ON DELETE RESTRICT ON UPDATE CASCADE,"
+        " FOREIGN KEY (q) REFERENCES parent (n) ON DELETE SET NULL); INSERT INTO parent"
+        " WITH RECURSIVE s AS (SELECT 1 AS i UNION ALL SELECT i + 1 FROM s WHERE i < 900) SELECT i, i FROM s;"
+        "INSERT INTO child SELECT n, n, n, REPEAT(';\\n--\\n', 600) FROM parent"
+    )
+    before = mysql.content("many")
+    cut_everywhere(steward)
+    steward.restore()
+    assert mysql.content("many") == before
+    assert {"rows of many.child", "indexes of many.child", "indexes of many.parent"} <= pieces(steward)
 
 
 def test_no_backup_is_made_with_a_program_whose_dump_mysql_does_not_take(mysql: MySQL, steward: Any) -> None:

@@ -14,7 +14,7 @@ from hasteward_sql.mysql.catalog import Schema, read_schemas
 from hasteward_sql.mysql.charsets import in_own_charsets
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped
-from hasteward_sql.mysql.dump import schema_options_sql
+from hasteward_sql.mysql.dump import NO_PROGRAMS, NO_VIEWS, schema_options_sql
 from hasteward_sql.mysql.invalid_views import revive
 from hasteward_sql.mysql.quoting import identifier, qualified
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
@@ -97,7 +97,7 @@ def activate(
     Returns False if a view refers to something that does not exist yet, perhaps in a schema that is restored
     later: then the schema is left without views, and `complete` creates them.
     """
-    found = {} if new else read_schemas(context, server)
+    found = {} if new else read_schemas(context, server, schema, like)
     live = found.get(schema, Schema(schema, "", ""))
     begin = clear_sql(live)
     if like in found and (kind := schema_options_sql(found[like], was=live)) != schema_options_sql(
@@ -108,6 +108,8 @@ def activate(
     stored = _allowed(server, unwrapped(strip_sandbox(marks.get("programs", b""))))
     programs = [clear, in_own_charsets(stored, names_parsed=server.flavour is Flavour.MYSQL), b"\n"]
     views = _allowed(server, strip_sandbox(marks.get("views", b"")))
+    if not begin and (stored, views) == (NO_PROGRAMS, NO_VIEWS):
+        return True
     what = f"programs and views of {schema}"
     try:
         server.load(context, [*programs, views], what=what, schema=schema)

@@ -12,7 +12,7 @@ from typing import Any
 from hasteward import EngineContext
 from hasteward_sql.mysql.client import Flavour, Row, Server, shown
 from hasteward_sql.mysql.compatibility import without_default_role
-from hasteward_sql.mysql.quoting import account, batches, text_literal
+from hasteward_sql.mysql.quoting import account, batches, literal, text_literal
 
 #: schemas that a restore is loading, and schemas that it has replaced and kept
 NEW_PREFIX = "hasteward_new_"
@@ -169,11 +169,21 @@ _TABLES = (
     f"SELECT {shown(_TABLE)}, {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')}, {shown('TABLE_TYPE')},"
     f" {shown('ENGINE')}, {shown('IFNULL(DATA_LENGTH, 0) + IFNULL(INDEX_LENGTH, 0)')},"
     f" {shown('UPDATE_TIME')}, {_REMARK}"
-    " FROM information_schema.TABLES ORDER BY TABLE_SCHEMA, TABLE_NAME"
+    " FROM information_schema.TABLES"
 )
+
+
+def of_users(column: str) -> str:
+    """A condition that spares the server opening its own tables and views, which takes longer than most
+    commands. Bytes are compared, because a collation takes other names for the same.
+    """
+    return f"CAST({column} AS BINARY) NOT IN {SYSTEM}"
+
+
 _PROGRAMS = (
     f"SELECT {shown(_PROGRAM)}, {shown('s')}, {shown('k')}, {shown('n')} FROM ("
     "SELECT 'triggers' AS k, TRIGGER_SCHEMA AS s, TRIGGER_NAME AS n FROM information_schema.TRIGGERS"
+    f" WHERE {of_users('EVENT_OBJECT_SCHEMA')}"
     " UNION ALL SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME FROM information_schema.ROUTINES"
     " UNION ALL SELECT 'events', EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS"
     ") AS programs ORDER BY k, s, n"
@@ -183,16 +193,25 @@ _CROSSINGS = (
     f"SELECT {shown(_CROSSING)}, {shown('CONSTRAINT_SCHEMA')}, {shown('TABLE_NAME')},"
     f" {shown('CONSTRAINT_NAME')}, {shown('UNIQUE_CONSTRAINT_SCHEMA')}"
     " FROM information_schema.REFERENTIAL_CONSTRAINTS"
-    " WHERE CONSTRAINT_SCHEMA <> UNIQUE_CONSTRAINT_SCHEMA OR UNIQUE_CONSTRAINT_NAME IS NULL ORDER BY 2, 3, 4"
+    f" WHERE {of_users('CONSTRAINT_SCHEMA')}"
+    " AND (CONSTRAINT_SCHEMA <> UNIQUE_CONSTRAINT_SCHEMA OR UNIQUE_CONSTRAINT_NAME IS NULL) ORDER BY 2, 3, 4"
 )
 
 
-def read_schemas(context: EngineContext, server: Server) -> dict[str, Schema]:
-    """All schemas except the server's own; those created by a restore are included."""
-    return _schemas(server.rows(context, f"{_schemas_sql(server)}; {_TABLES}; {_PROGRAMS}"))
+def read_schemas(context: EngineContext, server: Server, *only: str) -> dict[str, Schema]:
+    """All schemas except the server's own, or `only` these; those created by a restore are included."""
+    return _schemas(server.rows(context, _catalog_sql(server, only)), only)
 
 
-def _schemas(rows: Iterable[Row]) -> dict[str, Schema]:
+def _catalog_sql(server: Server, only: Collection[str]) -> str:
+    named = f"CAST(TABLE_SCHEMA AS BINARY) IN ({', '.join(map(literal, only))})"
+    tables = (
+        f"{_TABLES} WHERE {named if only else of_users('TABLE_SCHEMA')} ORDER BY TABLE_SCHEMA, TABLE_NAME"
+    )
+    return f"{_schemas_sql(server)}; {tables}; {_PROGRAMS}"
+
+
+def _schemas(rows: Iterable[Row], only: Collection[str]) -> dict[str, Schema]:
     found: dict[str, dict[str, Any]] = {}
     for what, name, *row in rows:
         if what == "schema":
@@ -207,7 +226,7 @@ def _schemas(rows: Iterable[Row]) -> dict[str, Schema]:
                 }
         elif (facts := found.get(str(name))) is not None:
             (_add_table if what == "table" else _add_program)(facts, row)
-    return {name: _schema(name, facts) for name, facts in found.items()}
+    return {name: _schema(name, facts) for name, facts in found.items() if not only or name in only}
 
 
 def _schema(name: str, facts: Mapping[str, Any]) -> Schema:
@@ -269,11 +288,11 @@ def read_crossings(context: EngineContext, server: Server) -> list[Crossing]:
     return [Crossing(*map(str, row)) for _, *row in server.rows(context, _CROSSINGS)]
 
 
-def read_all(context: EngineContext, server: Server) -> tuple[dict[str, Schema], list[Crossing]]:
+def read_all(context: EngineContext, server: Server, *only: str) -> tuple[dict[str, Schema], list[Crossing]]:
     """Both `read_schemas` and `read_crossings`, in one query."""
-    rows = server.rows(context, f"{_schemas_sql(server)}; {_TABLES}; {_PROGRAMS}; {_CROSSINGS}")
+    rows = server.rows(context, f"{_catalog_sql(server, only)}; {_CROSSINGS}")
     crossings = [Crossing(*map(str, row)) for what, *row in rows if what == "crossing"]
-    return _schemas([row for row in rows if row[0] != "crossing"]), crossings
+    return _schemas([row for row in rows if row[0] != "crossing"], only), crossings
 
 
 def read_names(context: EngineContext, server: Server) -> list[tuple[str, str | None]]:

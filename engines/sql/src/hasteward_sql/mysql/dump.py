@@ -75,6 +75,7 @@ _NO_HOST_NAME = re.compile(r"localhost|[\d.]+|.*[%_:/].*")
 #: the format that `dump` writes
 FORMAT = "mysql-sections-1"
 END_MARKER = b"-- Dump completed"
+NO_PROGRAMS, NO_VIEWS = b"-- no programs\n", b"-- no views\n"
 _HEADER = b"""--
 -- MySQL or MariaDB schemas and accounts, written by hasteward; replays with the server's own client
 --
@@ -365,7 +366,7 @@ def read_definitions(
 
     `accounts` are users and hosts, if known: the definer of a view may have been dropped.
     """
-    programs, views = b"-- no programs\n", b"-- no views\n"
+    programs, views = NO_PROGRAMS, NO_VIEWS
     if schema.triggers or schema.routines or schema.events:
         programs = _small(context, server, programs_argv(server, schema), f"the programs of {schema.name}")
     if schema.views:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 
 from hasteward import EngineContext, Refused
-from hasteward_sql.mysql.catalog import Schema
+from hasteward_sql.mysql.catalog import Schema, of_users
 from hasteward_sql.mysql.client import Flavour, Server, shown
 
 #: With these a dump lacks something, selects or drops the live schema, or makes the server a replica.
@@ -21,7 +21,7 @@ _SWITCHED_OFF = re.compile(
 )
 _WHERE = re.compile(rb"^where +(?!\(No default value\))\S", re.MULTILINE)
 _IGNORED = re.compile(rb"^ignore-table([-_]data)?=(.*?) ?$", re.MULTILINE)
-_OWN = "TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+_OWN = of_users("TABLE_SCHEMA")
 
 
 def against_option_files(server: Server) -> list[str]:
@@ -80,7 +80,9 @@ def with_history(context: EngineContext, server: Server, schemas: Iterable[Schem
     if not names or b"dump-history" not in server.dumper_help:
         return set()
     counting = "DATA_TYPE = 'bigint' AND GENERATION_EXPRESSION = 'ROW START'"
-    sql = f"SELECT DISTINCT {shown('TABLE_SCHEMA')} FROM information_schema.COLUMNS WHERE {counting}"  # noqa: S608 - words of ours
+    sql = (
+        f"SELECT DISTINCT {shown('TABLE_SCHEMA')} FROM information_schema.COLUMNS WHERE {_OWN} AND {counting}"  # noqa: S608 - words of ours
+    )
     return names - {str(name) for (name,) in server.rows(context, sql)}
 
 

@@ -26,7 +26,7 @@ def create_marked(context: EngineContext, server: Server, name: str, kind: str, 
 
     If the schema was not `there`, it is created, which fails if someone else created it since.
     """
-    found = read_schemas(context, server).get(name) if there else None
+    found = read_schemas(context, server, name).get(name) if there else None
     if found is not None and not found.bare:
         raise Refused(
             f"schema {name} was empty or missing and now has content",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any
@@ -259,12 +260,10 @@ def check_space(
     return []
 
 
-def sessions(context: EngineContext, server: Server, schema: str) -> str:
-    """How many sessions use a schema now."""
-    found = server.plain(context, "SHOW PROCESSLIST").split("\n")
+def sessions(context: EngineContext, server: Server) -> Counter[str]:
+    """How many sessions use each schema now."""
     # the fourth column is the schema
-    count = sum(line.split("\t")[3:4] == [schema] for line in found)
-    return counted(count, "session")
+    return Counter(name for row in server.table(context, "SHOW PROCESSLIST") for name in row[3:4])
 
 
 def describe_live(schema: Schema, users: str) -> str:

@@ -48,6 +48,8 @@ from hasteward_sql.mysql.swap import Names
 
 #: bytes of the files in which indexes are sorted, for each byte of rows in the dump
 _SORTED = 3
+#: a table of another storage engine, such as MERGE or FEDERATED, may need one of another schema
+_SELF_CONTAINED = {"innodb", "myisam", "aria", "memory", "csv", "archive"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,6 +177,8 @@ class _Loader:
     workers: Workers
     spans: Mapping[str, Sequence[Span]]
     plain: bool
+    #: only in these schemas may sessions be ended
+    created: set[str]
     begun: list[Pieces] = field(default_factory=list)
     #: the last schema that is loaded while no other is
     alone: Pieces | None = None
@@ -182,9 +186,9 @@ class _Loader:
     def tables(self, item: Item, section: Section, chunks: SectionBytes, *, there: bool) -> None:
         """Create the schema, and load its tables and rows."""
         context, server, manifest = self.context, self.server, self.source.manifest
-        # tables of other schemas may use its sequences, and MERGE tables name others
-        merges = any(str(engine).upper() == "MRG_MYISAM" for engine in item.entry["tables"].values())
-        alone = _is_linked(manifest, item) or merges or item.entry.get("sequences")
+        apart = {str(engine).lower() for engine in item.entry["tables"].values()} <= _SELF_CONTAINED
+        # tables of other schemas may use its sequences
+        alone = _is_linked(manifest, item) or not apart or item.entry.get("sequences")
         before = self.begun if alone else [self.alone] if self.alone else []
         steps = _adapters(server, self.source, item, plain=self.plain)
         adapt = partial(reduce, lambda given, step: step(given), steps)
@@ -192,13 +196,17 @@ class _Loader:
         pieces = Pieces(context, server, self.workers, item.names.live, item.names.new, adapt, after)
         self.begun.append(pieces)
         self.alone = pieces if alone else self.alone
-        pieces.then(partial(_create_schema, context, server, item, there=there))
+        pieces.then(partial(self._create, item, there=there))
         if spans := self.spans[item.name]:
             pieces.cut(chunks, item.entry["head"], spans)
         elif server.algorithm == section.algorithm and not steps:
             pieces.whole(checked_head(chunks.fed(), mend=False), known=section.fed_digest)
         else:
             pieces.whole(checked_head(chunks, mend=self.plain), known="")
+
+    def _create(self, item: Item, *, there: bool) -> None:
+        _create_schema(self.context, self.server, item, there=there)
+        self.created.add(item.names.new)
 
 
 @contextlib.contextmanager
@@ -212,13 +220,14 @@ def _loader(
     keys = {f"tables:{item.name}" for item in items}
     size = sum(one.length for one in source.manifest.sections if one.key in keys)
     work = size + sum(index_work(span) for each in spans.values() for span in each)
-    stop = partial(end_statements, context, server, [item.names.new for item in items])
+    created: set[str] = set()
+    stop = partial(end_statements, context, server, created)
     with contextlib.ExitStack() as stack:
         for item in items:
             live = None if item.names.fresh else item.live
             stack.enter_context(placeholder_sequences(context, server, live, item.entry))
         with Workers(context, room.sessions, stop=stop, work=work, about=size) as workers:
-            yield _Loader(context, server, source, workers, spans, plain)
+            yield _Loader(context, server, source, workers, spans, plain, created)
 
 
 def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room) -> dict[str, list[Span]]:

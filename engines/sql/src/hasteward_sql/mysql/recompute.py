@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from hasteward import EngineContext, RunFailed, Warned
+from hasteward_sql.mysql.catalog import of_users
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.quoting import qualified, text_literal
 
@@ -22,7 +23,7 @@ def recompute(context: EngineContext, server: Server, schemas: Collection[str], 
     has = f"MAX({computed}) AND MAX(DATA_TYPE = 'timestamp' AND EXTRA NOT LIKE '%INVISIBLE%')"
     tables = (
         f"SELECT {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')} FROM information_schema.COLUMNS"  # noqa: S608 - words of ours
-        f" WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys') GROUP BY TABLE_SCHEMA, TABLE_NAME HAVING {has}"
+        f" WHERE {of_users('TABLE_SCHEMA')} GROUP BY TABLE_SCHEMA, TABLE_NAME HAVING {has}"
     )
     names = [(str(schema), str(name)) for schema, name in server.rows(context, tables) if schema in schemas]
     setting = f"SET SESSION time_zone = {text_literal(zone)}" if zone else "SET SESSION time_zone = DEFAULT"

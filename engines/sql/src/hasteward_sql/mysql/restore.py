@@ -7,6 +7,7 @@ restore first finishes or reverts the schema that was being swapped. For copies,
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -29,7 +30,7 @@ from hasteward import (
     end_orphans,
     some_of,
 )
-from hasteward_sql.formatting import human
+from hasteward_sql.formatting import counted, human
 from hasteward_sql.mysql.accounts import compare, drop_sql, grant, journal_name, may_create, pending, split
 from hasteward_sql.mysql.activate import activate
 from hasteward_sql.mysql.catalog import (
@@ -259,6 +260,7 @@ def _plan(
     if missing:
         steps.append(Step(f"create the accounts that are missing: {', '.join(missing)}", Reversal.REVERSIBLE))
     gives_up = []
+    using = sessions(context, server) if any(not one.names.fresh for one in items) else Counter[str]()
     for item in items:
         names = item.names
         size = human(int(item.entry.get("bytes") or 0))
@@ -273,7 +275,7 @@ def _plan(
         if names.fresh or item.table:
             continue
         steps.append(Step(f"swap the tables of {names.live} in one RENAME", Reversal.REVERSIBLE))
-        users = sessions(context, server, names.live)
+        users = counted(using[names.live], "session")
         kept = f"kept as {names.old}" if options.keep_old else "DROPPED after the swap"
         gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {kept})")
     if not options.keep_old and not options.rename:

@@ -110,7 +110,7 @@ def swap(context: EngineContext, server: Server, names: Names, *, of: str = "", 
     otherwise. Returns False if views refer to a schema that is not restored yet and this is not the `last`
     one; then `finish` completes the swap.
     """
-    found, crossings = read_all(context, server)
+    found, crossings = read_all(context, server, names.live)
     live = found[names.live]
     keys = read_keys(context, server, involving(crossings, names.live))
     programs, views = read_definitions(context, server, live)
@@ -167,7 +167,7 @@ def finish(
 
 def _exchange(context: EngineContext, server: Server, names: Names) -> None:
     for attempt in range(1, _TRIES + 1):
-        found, crossings = read_all(context, server)
+        found, crossings = read_all(context, server, names.live, names.new)
         keys = read_keys(context, server, involving(crossings, names.live))
         context.check_lease()
         statements = exchange_sql(

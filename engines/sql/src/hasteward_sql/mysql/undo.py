@@ -25,6 +25,7 @@ from hasteward import (
     end_orphans,
     last_restore,
 )
+from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.catalog import Schema, read_all_marks, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_ignored
@@ -123,7 +124,7 @@ def _plan(
         steps.append(Step(_step(one, old), Reversal.REVERSIBLE))
         live = found.get(one.live)
         if live is not None and not one.table:
-            users = sessions(context, server, one.live)
+            users = counted(sessions(context, server)[one.live], "session")
             gives_up.append(f"schema {one.live} ({describe_live(live, users)}; kept as {old})")
         elif live is not None and one.made and one.table in live.tables:
             gives_up.append(f"table {one.table} of {one.live} (kept in {old})")
