@@ -181,7 +181,8 @@ class Database:
             (rf"^SHOW CREATE VIEW {_TWO}", self._show_view),
             (r"^SHOW GLOBAL VARIABLES LIKE 'wsrep_on'", lambda _: galera),
             (r"^SHOW GLOBAL VARIABLES WHERE", lambda _: ["read_only\tOFF", *galera]),
-            (r"@@max_connections", lambda _: [_hex("151", "0", "0", "0", "127.0.0.1:5", "/tmp")]),
+            # in use, so that a restore takes one session, and its calls come in the same order each time
+            (r"@@max_connections", lambda _: [_hex("151", "0", "0", "1", "127.0.0.1:5", "/tmp")]),
             (r"^SHOW GLOBAL STATUS LIKE 'Threads_connected'", lambda _: ["Threads_connected\t1"]),
             (r"information_schema\.PROCESSLIST", lambda _: []),
             (r"@@datadir", lambda _: [_hex(self.datadir)]),

@@ -146,5 +146,6 @@ class Pieces:
 
 
 def _put(feed: Feed, chunks: Chunks) -> None:
-    for chunk in filter(None, chunks):
-        feed.put(chunk)
+    for chunk in chunks:
+        if chunk:
+            feed.put(chunk)

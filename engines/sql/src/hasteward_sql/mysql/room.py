@@ -57,7 +57,8 @@ def _space(df: bytes, machine: Machine) -> int | None:
             return min(int(free) * 1024, machine.memory // 2) if machine.memory is not None else None
         case [_, _, _, free, *_] if free.isdigit():
             return int(free) * 1024
-    return None
+        case _:
+            return None
 
 
 def end_statements(context: EngineContext, server: Server, schemas: Collection[str]) -> None:
