@@ -114,7 +114,8 @@ class Workers:
         """So much more of the work is done, and so many more bytes have reached the server."""
         with self._changed:
             self._worked += work
-            self._sent += sent
+            # what each session is sent first would count many times
+            self._sent = min(self._sent + sent, self._about or self._sent + sent)
             now = self._context.clock.monotonic()
             if (
                 self._told is None

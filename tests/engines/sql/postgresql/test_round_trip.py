@@ -155,8 +155,8 @@ def test_one_database_is_restored_by_name_and_what_it_replaces_is_kept(app: Post
     (kept,) = result.outcome.kept
     assert (result.outcome.restored, kept.endswith("_app")) == (("app",), True)
     told = [one for one in keeper.reporter.events if isinstance(one, Progress) and one.phase == "restore"]
-    assert told
-    assert all(0 < one.done <= (one.about or 0) for one in told)
+    assert (told[0].share, told[-1].share) == (0, 1)
+    assert 0 < told[-1].done <= (told[-1].about or 0)
     assert app.psql("SELECT id FROM t", "app") == "1\n2"
     assert app.psql("SELECT id FROM t", kept) == ""
     assert app.psql("SELECT n FROM mine", "other") == "1\n2"
