@@ -63,6 +63,7 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 	@python bench/peers_mariadb.py $(BENCH_ARGS)
 	@python bench/many.py
 	@python bench/fleet.py $(BENCH_ARGS)
+	@python bench/small.py $(BENCH_ARGS)
 	@python bench/copies.py $(BENCH_ARGS)
 	@python bench/files.py $(BENCH_ARGS)
 	@python bench/verify.py $(BENCH_ARGS)

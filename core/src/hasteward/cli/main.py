@@ -73,6 +73,7 @@ def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
         raise with_broken_engines(_bad_usage(error, plugins), error, plugins) from error
     if isinstance(asked, int):
         return asked
+    gc.freeze()  # the modules stay, so no collection needs to look at them
     gc.enable()
     if isinstance(asked, parser.Contributed):
         return int(asked.function(list(asked.arguments)) or 0)

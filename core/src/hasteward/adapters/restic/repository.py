@@ -14,7 +14,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Literal, Protocol, cast
 
-from hasteward.adapters.restic.location import redact_location
+from hasteward.adapters.restic.location import backend_of, redact_location
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
 from hasteward.adapters.restic.program import Program
@@ -24,9 +24,13 @@ from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import with_credentials
 from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.domain.restic import ResticOptions
-from hasteward.domain.snapshot import Snapshot, SnapshotTags
+from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotTags
 from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
 from hasteward.ports.tree import Walk
+
+_OBJECT_STORES = frozenset({"s3", "gs", "azure", "b2", "swift"})
+#: for small files; restic's default is 5, and it keeps up to 100 open for reuse
+_CONNECTIONS = 64
 
 
 class Pending(Protocol):
@@ -90,6 +94,20 @@ class ResticRepository:
     def _where(self) -> str:
         return redact_location(self.launcher.location)
 
+    @property
+    def _for_small_files(self) -> Launcher:
+        """The launcher with more connections to an object store, unless the user has set their number.
+
+        With an empty cache, each snapshot and each index file takes a request. A restic that moves a dump
+        would need memory or disk for every connection; it finds the index in the cache, where the restic of
+        the manifest puts it meanwhile.
+        """
+        backend, options = backend_of(self.launcher.location), self.launcher.options
+        if backend not in _OBJECT_STORES:
+            return self.launcher
+        extended = (f"{backend}.connections={_CONNECTIONS}", *options.extended)
+        return replace(self.launcher, options=replace(options, extended=extended))
+
     def prefetch(self, question: Literal["open", "snapshots", "read_small"], *arguments: str) -> None:
         """Start a query in the background; see the port."""
         key = (question, *arguments)
@@ -103,10 +121,10 @@ class ResticRepository:
 
     def _ask(self, question: str, *arguments: str) -> Pending:
         if question == "read_small":
-            return SmallFile(self.launcher, *arguments)
+            return SmallFile(self._for_small_files, *arguments)
         if question == "snapshots":
             command = ["snapshots", "--json", "--no-lock"]
-            return Query(self.launcher, command, doing=f"listing the snapshots of {self._where}")
+            return Query(self._for_small_files, command, doing=f"listing the snapshots of {self._where}")
         command = ["cat", "config", "--json", "--no-lock"]
         return Query(self.launcher, command, doing=f"opening {self._where}")
 
@@ -172,7 +190,8 @@ class ResticRepository:
 
         Call it from the thread that continues until the end of the save.
         """
-        return saving(self.launcher, path, tags, time, stall_seconds=stall_seconds)
+        launcher = self._for_small_files if tags.type in BESIDE else self.launcher
+        return saving(launcher, path, tags, time, stall_seconds=stall_seconds)
 
     def save_tree(
         self,

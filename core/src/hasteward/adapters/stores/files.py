@@ -6,7 +6,6 @@ They stay in memory, and restic inherits their descriptors.
 from __future__ import annotations
 
 import os
-import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -50,6 +49,8 @@ class OpenFiles:
 
         variables, options = {}, []
         if AUTHORITY in files:
+            import ssl  # late, because restic cannot start before this module is imported
+
             # these variables replace the system's authorities, which the other repository of a copy may need
             system = ssl.get_default_verify_paths().cafile
             known = [Path(system).read_text(encoding="ascii", errors="ignore")] if system else []
