@@ -1,0 +1,93 @@
+"""What a request may ask for. The fields come from the declarations of the commands."""
+
+from __future__ import annotations
+
+import importlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Annotated, Any
+
+from pydantic import BaseModel, ConfigDict, Field, StringConstraints, create_model
+from pydantic.alias_generators import to_camel
+
+import hasteward as hw
+from hasteward_console.overview import Cluster
+
+#: The commands that change something, and all that a request can set of each. None of these is a path, a URL,
+#: a prefix or a program, and none overrides a safety check.
+ACTS: Mapping[str, tuple[str, ...]] = {
+    "backup": ("cluster", "repository"),
+    "verify": ("cluster", "repository", "snapshot"),
+    "restore": ("cluster", "repository", "snapshot", "from_cluster", "database", "table", "as"),
+    "undo": ("cluster", "run"),
+    "repair": ("cluster", "repository"),
+}
+#: the same for the commands that only read
+READS: Mapping[str, tuple[str, ...]] = {
+    "triage": ("cluster",),
+    "get backups": ("cluster", "repository"),
+    "diff": ("cluster", "repository"),
+    "stats": ("repository",),
+    "get locks": ("repository",),
+}
+_OWN = {
+    "cluster": "The key of a cluster, from `/api/v1/overview`.",
+    "repository": "The name of a repository, from `/api/v1/overview`. Default: the cluster's first.",
+    "from_cluster": "Restore a backup of the cluster with this key.",
+    "run": "The id of the run to undo. Default: the last restore.",
+}
+_FORMS = {"snapshot": r"^(latest|latest-verified|[0-9a-f]{8,64})$", "run": r"^[0-9a-f]{16}$"}
+_TEXT = r"^[^\x00-\x1f\x7f]+$"
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """An act whose names were looked up. `values` are by the names of the command's settings."""
+
+    command: str
+    cluster: Cluster
+    repository: str
+    values: Mapping[str, Any]
+
+
+def _imported(target: Any) -> Any:
+    if not isinstance(target, str):
+        return target
+    module, _, name = target.partition(":")
+    return getattr(importlib.import_module(module), name)
+
+
+class Declarations:
+    """The commands that the console offers, as their plugins declare them."""
+
+    def __init__(self, specs: Iterable[hw.CommandSpec]) -> None:
+        self.specs = {one.name: one for one in specs if one.name in ACTS or one.name in READS}
+        self._commands: dict[str, hw.Command] = {
+            name: _imported(spec.target) for name, spec in self.specs.items()
+        }
+        self.requests = {name: self._request(name, fields) for name, fields in {**ACTS, **READS}.items()}
+
+    def settings(self, command: str) -> dict[str, hw.Setting]:
+        """The settings of a command, by name."""
+        return {one.name: one for one in self._commands[command].settings}
+
+    def details(self, command: str) -> str:
+        """The text of its ``--help``."""
+        return f"{self.specs[command].help} {self._commands[command].details}"
+
+    def result(self, command: str) -> Any:
+        """The type of its `data`."""
+        return _imported(self._commands[command].data)
+
+    def _request(self, command: str, names: Iterable[str]) -> type[BaseModel]:
+        settings = self.settings(command)
+        fields: dict[str, Any] = {}
+        for name in names:
+            text: Any = Annotated[str, StringConstraints(pattern=_FORMS.get(name, _TEXT), max_length=512)]
+            if name in settings and settings[name].kind is hw.Kind.LIST:
+                text = Annotated[list[text], Field(max_length=100)]
+            described = _OWN.get(name) or settings[name].help
+            required = name == "cluster" or "cluster" not in names
+            fields[name] = (text, Field(... if required else None, description=described))
+        config = ConfigDict(extra="forbid", alias_generator=to_camel)
+        return create_model(f"{command.split()[-1].title()}Request", __config__=config, **fields)

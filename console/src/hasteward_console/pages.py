@@ -1,0 +1,173 @@
+"""The pages. None of them waits for a command, except those that ask for a plan."""
+
+import re
+from http import HTTPStatus
+from typing import Annotated, Any
+from urllib.parse import parse_qsl
+
+from fastapi import APIRouter, Query, Request, Response
+from fastapi.responses import RedirectResponse
+
+import hasteward as hw
+from hasteward_console import figures
+from hasteward_console.api import RunId
+from hasteward_console.guard import cookie_name
+from hasteward_console.logins import SESSION_SECONDS, Logins
+from hasteward_console.orders import Declarations
+from hasteward_console.overview import Cluster
+from hasteward_console.plans import Plans
+from hasteward_console.problem import Denied, unknown
+from hasteward_console.rendering import page
+from hasteward_console.site import Site
+
+_PAGE = 100
+_RUNS = 100
+#: a browser would take ``//host`` and ``/\host`` for another site
+_OWN_PATH = re.compile(r"/(?![/\\])[!-~]*")
+
+
+async def _form(request: Request) -> dict[str, str]:
+    """The fields that are not empty."""
+    return dict(parse_qsl((await request.body()).decode(errors="replace")))
+
+
+def _see(path: str) -> Response:
+    return RedirectResponse(path, HTTPStatus.SEE_OTHER)
+
+
+def login(logins: Logins) -> APIRouter:
+    """The routes that exchange a token for a session, and end it."""
+    routes = APIRouter(include_in_schema=False)
+
+    @routes.get("/login")
+    async def form(request: Request) -> Response:
+        return page(request, "login", target="/", wrong=False)
+
+    @routes.post("/login")
+    async def log_in(request: Request) -> Response:
+        fields = await _form(request)
+        target = given if _OWN_PATH.fullmatch(given := fields.get("target", "")) else "/"
+        if not (secret := logins.open(fields.get("token", "").strip())):
+            return page(request, "login", HTTPStatus.UNAUTHORIZED, target=target, wrong=True)
+        response, secure = _see(target), request.headers.get("origin", "").startswith("https:")
+        response.set_cookie(cookie_name(request), secret, SESSION_SECONDS, secure=secure, httponly=True)
+        return response
+
+    @routes.post("/logout")
+    async def log_out(request: Request) -> Response:
+        logins.close(request.cookies.get(cookie_name(request), ""))
+        response = _see("/login")
+        response.delete_cookie(cookie_name(request))
+        return response
+
+    return routes
+
+
+def views(site: Site, plans: Plans) -> APIRouter:
+    """The pages that only show something."""
+    routes = APIRouter(include_in_schema=False)
+
+    @routes.get("/")
+    async def overview(
+        request: Request, q: str = "", only: str = "", start: Annotated[int, Query(ge=0)] = 0
+    ) -> Response:
+        every = site.overview.clusters
+        groups = {
+            "trouble": [one for one in every if one.trouble],
+            "unverified": [one for one in every if one.unverified],
+        }
+        found = [one for one in groups.get(only, every) if q.lower() in f"{one.key} {one.full_name}".lower()]
+        commands = [site.processes.line(words) for words in site.surveys]
+        values = {"q": q, "only": only, "start": start, "step": _PAGE, "commands": commands}
+        return page(request, "overview", overview=site.overview, groups=groups, found=found, **values)
+
+    @routes.get("/cluster")
+    async def cluster(request: Request, name: str, shown: Annotated[int, Query(ge=0)] = 10) -> Response:
+        return page(request, "cluster", shown=shown, **_cluster(site, site.cluster(name)))
+
+    @routes.get("/repositories")
+    async def repositories(request: Request) -> Response:
+        def details(name: str) -> dict[str, Any]:
+            commands = (one for one in ("stats", "get locks") if one in site.reads)
+            return {one: site.peek(site.words(one, None, name)) for one in commands}
+
+        found = [(one, {} if one.state == "unread" else details(one.name)) for one in site.overview.repositories]
+        command = site.processes.line(("get", "repositories"))
+        return page(request, "repositories", overview=site.overview, found=found, command=command)
+
+    @routes.get("/runs")
+    async def runs(request: Request) -> Response:
+        return page(request, "runs", runs=await site.runs(_RUNS), command=site.runs_command())
+
+    @routes.get("/runs/{run}")
+    async def run(request: Request, run: RunId) -> Response:
+        record, lines, offset = await plans.so_far(run)
+        result = lines.pop() if lines and lines[-1]["type"] == "result" else None
+        values = {"lines": lines, "offset": offset, "result": result, "command": site.runs_command(run)}
+        return page(request, "run", run=record, cluster=_cluster_of(site, record), **values)
+
+    return routes
+
+
+def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
+    triage, listing = site.triage(cluster), site.backups(cluster)
+    chart = figures.chart(listing.backups)
+    values = {
+        # its health is now that of this triage
+        "cluster": site.cluster(cluster.key),
+        "acts": site.acts,
+        "commands": {one: site.processes.line(site.words(one, cluster)) for one in ("triage", "repair")},
+        "triage": triage,
+        "lanes": figures.lanes(triage.data) if triage and triage.data else [],
+        "listing": listing,
+        "chart": chart,
+    }
+    if chart and "diff" in site.reads and all(listing.answers):
+        older, newer = chart.points[0][2], chart.points[-1][2]
+        values["growth"] = site.peek((*site.words("diff", cluster, newer.repository), older.id[:8], newer.id[:8]))
+    return values
+
+
+def _cluster_of(site: Site, run: hw.RunRecord) -> Cluster | None:
+    """None if several tables could be meant."""
+    name = f"{run.engine}/{run.namespace}/{run.cluster}"
+    found = [one for one in site.overview.clusters if one.full_name == name]
+    return found[0] if len(found) == 1 else None
+
+
+def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
+    """The form of a restore, and the two steps of every act."""
+    routes = APIRouter(include_in_schema=False)
+
+    @routes.get("/restore")
+    async def restore(request: Request, source: str, snapshot: str = "latest", repository: str = "") -> Response:
+        cluster = site.cluster(source)
+        targets = [one for one in site.overview.clusters if one.reachable]
+        targets.sort(key=lambda one: (one.engine != cluster.engine, one.title))
+        values = {"snapshot": snapshot, "repository": repository, "settings": declarations.settings("restore")}
+        return page(request, "restore", source=cluster, targets=targets, **values)
+
+    @routes.post("/plans")
+    async def make(request: Request) -> Response:
+        fields: dict[str, Any] = dict(await _form(request))
+        if (command := fields.pop("command", "")) not in site.acts:
+            raise unknown("command", command)
+        if "database" in fields:
+            fields["database"] = [fields["database"]]
+        made = await plans.make(command, declarations.requests[command].model_validate(fields), request.state.user)
+        return _see(f"/plans/{made.id}")
+
+    @routes.get("/plans/{plan}")
+    async def show(request: Request, plan: str) -> Response:
+        return page(request, "plan", plan=plans.get(plan, request.state.user), problem=None)
+
+    @routes.post("/plans/{plan}")
+    async def confirm(request: Request, plan: str) -> Response:
+        found = plans.get(plan, request.state.user)
+        try:
+            run = await plans.confirm(plan, (await _form(request)).get("name", ""), request.state.user)
+        except Denied as denied:
+            return page(request, "plan", denied.status, plan=found, problem=denied.problem)
+        return _see(f"/runs/{run.id}")
+
+    return routes

@@ -1,0 +1,170 @@
+"""The two steps of an act: a plan, and the confirmation of exactly that plan."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from http import HTTPStatus
+
+from pydantic import BaseModel
+
+import hasteward as hw
+from hasteward_console.logins import User
+from hasteward_console.orders import Order
+from hasteward_console.problem import Denied, Problem, busy
+from hasteward_console.site import Draft, Site, require_reachable
+
+PLANS = 100
+RUNS = 4
+STREAMS = 32
+_VALID = timedelta(minutes=15)
+_POLL_SECONDS = 0.5
+_LINES = 2000
+
+
+@dataclass(frozen=True, slots=True)
+class Step(hw.Result):
+    """A step. `reversal` is read-only, reversible or forward-only; empty if it is not known."""
+
+    text: str
+    reversal: str
+
+
+@dataclass(frozen=True, slots=True)
+class Plan(hw.Result):
+    """What a run would do. Its author can confirm it once, until it `expires`.
+
+    `givesUp` will no longer be live afterwards. If `nameToType` is not empty, the confirmation has to repeat
+    it. `commandLine` does the same in a shell.
+    """
+
+    id: str
+    command: str
+    cluster: str
+    title: str
+    steps: tuple[Step, ...]
+    gives_up: tuple[str, ...]
+    notes: tuple[str, ...]
+    warnings: tuple[Problem, ...]
+    name_to_type: str
+    command_line: str
+    expires: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class _Open:
+    plan: Plan
+    order: Order
+    draft: Draft
+    author: User
+
+
+class Plans:
+    """The plans that wait for a confirmation, and the runs that were started from them."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._open: dict[str, _Open] = {}
+        self._running: dict[str, asyncio.Task[None]] = {}
+        self._drafting = 0
+        self._starting = asyncio.Lock()
+
+    async def make(self, command: str, request: BaseModel, user: User) -> Plan:
+        """Plan an act."""
+        order, now = self._order(command, request), datetime.now(UTC)
+        self._open = {key: one for key, one in self._open.items() if one.plan.expires > now}
+        if len(self._open) + self._drafting >= PLANS:
+            raise busy(f"{PLANS} plans wait for a confirmation already")
+        self._drafting += 1
+        try:
+            draft = await self._site.draft(order, _who(user))
+        finally:
+            self._drafting -= 1
+        made = draft.plan
+        # a repair overwrites members also if no commit is lost by that
+        replaces = made["givesUp"] or command == "repair"
+        plan = Plan(
+            id=secrets.token_hex(16),
+            command=command,
+            cluster=order.cluster.key,
+            title=made["title"],
+            steps=tuple(Step(one["text"], one["reversal"]) for one in made["steps"]),
+            gives_up=tuple(made["givesUp"]),
+            notes=tuple(made["notes"]),
+            warnings=draft.warnings,
+            name_to_type=order.cluster.title if replaces else "",
+            command_line=draft.command_line,
+            expires=now + _VALID,
+        )
+        self._open[plan.id] = _Open(plan, order, draft, user)
+        return plan
+
+    def _order(self, command: str, request: BaseModel) -> Order:
+        values = request.model_dump(exclude_none=True)
+        cluster, repository = self._site.cluster(values.pop("cluster")), values.pop("repository", "")
+        require_reachable(cluster)
+        self._site.require_repository(repository)
+        source = self._site.cluster(values.pop("from_cluster", cluster.key))
+        if source.key != cluster.key:
+            values["from_cluster"] = source.full_name
+            repository = repository or next(iter(source.protection.repositories), "")
+        return Order(command, cluster, repository, values)
+
+    def get(self, plan: str, user: User) -> Plan:
+        """A plan of this user that is still valid."""
+        found = self._open.get(plan)
+        if found is None or found.author != user or found.plan.expires <= datetime.now(UTC):
+            message = "this plan was carried out already, has expired, or is not yours"
+            raise Denied(HTTPStatus.NOT_FOUND, "console.no_plan", message, "look at the runs, or plan again")
+        return found.plan
+
+    async def confirm(self, plan: str, name: str, user: User) -> hw.RunRecord:
+        """Start the run of a plan. A second confirmation starts nothing."""
+        async with self._starting:
+            if (wanted := self.get(plan, user).name_to_type) and name != wanted:
+                message = f"this replaces live data, so it needs the name of the cluster: {wanted}"
+                raise Denied(HTTPStatus.CONFLICT, "console.name", message)
+            if len(self._running) >= RUNS:
+                raise busy(f"{RUNS} runs that the console has started are not finished yet")
+            found = self._open.pop(plan)
+            run = await self._site.start(found.order, found.draft, _who(user))
+            self._running[run.id] = asyncio.create_task(self._await_end(run.id))
+            return run
+
+    async def _await_end(self, run: str) -> None:
+        try:
+            while (await self.run(run)).state == "running":  # noqa: ASYNC110  another process ends it
+                await asyncio.sleep(4 * _POLL_SECONDS)
+        except (Denied, hw.HastewardError):
+            self._running.pop(run, None)
+
+    async def run(self, run: str) -> hw.RunRecord:
+        """A run. Whoever learns that it has ended is shown nothing from before it."""
+        record = await self._site.run(run)
+        if record.state != "running" and self._running.pop(run, None):
+            self._site.changed()
+        return record
+
+    async def so_far(self, run: str) -> tuple[hw.RunRecord, list[hw.Json], int]:
+        """A run, its last lines, and the offset of the next one."""
+        record = await self.run(run)
+        lines, offset = await self._site.lines(run, 0)
+        return record, lines[-_LINES:], offset
+
+    async def follow(self, run: str, offset: int) -> AsyncIterator[tuple[list[hw.Json], int]]:
+        """The new lines of a run with the next offset, until it has ended. They may be none."""
+        while True:
+            # in this order, so that no line is written between the last reading and the end
+            ended = (await self.run(run)).state != "running"
+            lines, offset = await self._site.lines(run, offset)
+            yield lines, offset
+            if ended and not lines:
+                return
+            await asyncio.sleep(0 if ended else _POLL_SECONDS)
+
+
+def _who(user: User) -> str:
+    return f"{user.name} (console)"

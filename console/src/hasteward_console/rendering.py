@@ -1,0 +1,71 @@
+"""Render pages. Everything that is put into a template is escaped."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import urlencode
+
+from jinja2 import Environment, PackageLoader, StrictUndefined
+from starlette.requests import Request
+from starlette.responses import HTMLResponse, Response
+
+import hasteward as hw
+from hasteward_console.overview import TROUBLES
+
+#: control characters, those that turn the direction of text, and halves of characters
+_UNPRINTABLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+
+
+def _printable(value: Any) -> Any:
+    # `type`: what a macro returns is a subclass that must not be escaped again
+    return type(value)(_UNPRINTABLE.sub("\ufffd", value)) if isinstance(value, str) else value
+
+
+def span(seconds: float) -> str:
+    """``45 s``, ``12 min``, ``30 h``, ``3 days``."""
+    for unit, length, least in (("days", 86400, 2), ("h", 3600, 2), ("min", 60, 1)):
+        if seconds >= least * length:
+            return f"{seconds // length:.0f} {unit}"
+    return f"{seconds:.0f} s"
+
+
+def relative(time: datetime) -> str:
+    """``3 h ago``, ``in 12 min``."""
+    seconds = (datetime.now(UTC) - time).total_seconds()
+    return f"{span(max(0, seconds))} ago" if seconds > -1 else f"in {span(-seconds)}"
+
+
+def utc(time: datetime | str, form: str = "%Y-%m-%d %H:%M UTC") -> str:
+    """Always UTC, as in the output of commands."""
+    return (datetime.fromisoformat(time) if isinstance(time, str) else time).astimezone(UTC).strftime(form)
+
+
+def link(path: str, **query: object) -> str:
+    """The address of a page, without the values that are empty."""
+    given = {name: value for name, value in query.items() if value}
+    return f"{path}?{urlencode(given, safe='/', errors='replace')}" if given else path
+
+
+_TEMPLATES = Environment(
+    loader=PackageLoader("hasteward_console"),
+    autoescape=True,
+    undefined=StrictUndefined,
+    finalize=_printable,
+    trim_blocks=True,
+    lstrip_blocks=True,
+    auto_reload=False,
+)
+_TEMPLATES.filters |= {"size": hw.size, "span": span, "relative": relative, "utc": utc}
+_TEMPLATES.globals |= {"link": link, "version": hw.__version__, "troubles": TROUBLES}
+
+
+def page(request: Request, name: str, status: int = HTTPStatus.OK, **values: Any) -> Response:
+    """A page for the user of this request."""
+    template = _TEMPLATES.get_template(f"{name}.html")
+    # whom a proxy has logged in, we cannot log out
+    session = any(name.startswith("hasteward") for name in request.cookies)
+    text = template.render(user=request.state.user, session=session, path=request.scope["path"], **values)
+    return HTMLResponse(text, status)

@@ -1,0 +1,92 @@
+// Every page works without this file. It saves reloading, and puts only text into the page.
+"use strict";
+
+const byId = (id) => document.getElementById(id);
+
+// The printed address has the token behind "#", which is sent to no server and so is in no log.
+function logIn() {
+  const form = byId("login");
+  if (!form || location.pathname !== "/login" || !location.hash) return;
+  form.token.value = location.hash.slice(1);
+  history.replaceState(null, "", "/login");
+  form.submit();
+}
+
+// Renew the parts that wait for a command every second, and the live ones every 20 seconds.
+function renewLater() {
+  const parts = [...document.querySelectorAll("main > [id]")];
+  const waiting = parts.filter((part) => part.querySelector("[data-waiting]"));
+  const live = parts.filter((part) => "live" in part.dataset);
+  if (waiting.length + live.length === 0) return;
+  setTimeout(() => renew(new Set([...waiting, ...live])).finally(renewLater), waiting.length ? 1000 : 20000);
+}
+
+async function renew(parts) {
+  if (document.hidden) return;
+  const answer = await fetch(location.href).catch(() => null);
+  if (answer?.status === 401) location.reload();
+  byId("offline").hidden = Boolean(answer?.ok);
+  if (!answer?.ok) return;
+  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  for (const part of parts) {
+    const fresh = page.getElementById(part.id);
+    const inUse = part.contains(document.activeElement) || getSelection().containsNode(part, true);
+    if (fresh && !inUse && !fresh.isEqualNode(part)) part.replaceWith(fresh);
+  }
+}
+
+function size(bytes) {
+  const power = Math.min(4, Math.floor(Math.log2(bytes || 1) / 10));
+  return `${(bytes / 1024 ** power).toFixed(power ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+function show(line) {
+  const bar = byId("progress");
+  if (line.type === "progress") {
+    byId("done").textContent = `${line.phase}: ${size(line.done)}${line.about ? ` of about ${size(line.about)}` : ""}`;
+    if (line.about) bar.value = Math.min(1, line.done / line.about);
+  } else if (line.type !== "result") {
+    const row = byId("log").appendChild(document.createElement("li"));
+    const texts = { time: line.ts.slice(11, 19), b: line.phase ?? line.type, span: line.message ?? line.plan.title };
+    for (const [tag, text] of Object.entries(texts)) row.appendChild(document.createElement(tag)).textContent = text;
+    row.className = line.type;
+    bar.removeAttribute("value");
+  }
+}
+
+function follow() {
+  const address = byId("log")?.dataset.stream;
+  if (!address) return;
+  const events = new EventSource(address);
+  events.onmessage = (event) => show(JSON.parse(event.data));
+  events.onopen = () => (byId("offline").hidden = true);
+  events.onerror = () => (byId("offline").hidden = false);
+  events.addEventListener("end", () => {
+    events.close();
+    location.reload();
+  });
+}
+
+document.addEventListener("click", ({ target }) => {
+  if (!target.matches("[data-copy]")) return;
+  const code = target.previousElementSibling;
+  // without HTTPS there is no clipboard, and the user copies the selection
+  if (!navigator.clipboard) return getSelection().selectAllChildren(code);
+  navigator.clipboard.writeText(code.textContent).then(() => (target.textContent = "Copied"));
+  setTimeout(() => (target.textContent = "Copy"), 2000);
+});
+
+// A plan takes seconds. The button says so, and a second click sends nothing.
+document.addEventListener("submit", (event) => {
+  const button = event.target.querySelector("button");
+  if (!event.target.dataset.busy) return;
+  if (button.ariaDisabled) return event.preventDefault();
+  const label = button.textContent;
+  Object.assign(button, { textContent: event.target.dataset.busy, ariaDisabled: "true" });
+  addEventListener("pagehide", () => Object.assign(button, { textContent: label, ariaDisabled: null }), { once: true });
+});
+
+addEventListener("hashchange", logIn);
+logIn();
+renewLater();
+follow();
