@@ -89,9 +89,11 @@ class Cluster(hw.Result):
 
     @property
     def unverified(self) -> bool:
-        """Whether it has backups, and none of the last 30 days was restored and compared."""
-        backups = self.protection
-        return bool(backups.last_proven) and not is_retired(self) and "verified" not in backups.days
+        """Whether none of its backups of 30 days was restored and compared."""
+        proven, verified = self.protection.last_proven, self.protection.last_verified
+        if proven is None or is_retired(self):
+            return False
+        return verified is None or (proven - verified).days >= DAYS
 
 
 @dataclass(frozen=True, slots=True)

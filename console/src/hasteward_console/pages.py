@@ -130,8 +130,8 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
 
 def _cluster_of(site: Site, run: hw.RunRecord) -> Cluster | None:
     """None if several tables could be meant."""
-    name = f"{run.engine}/{run.namespace}/{run.cluster}"
-    found = [one for one in site.overview.clusters if one.full_name == name]
+    named = (one for one in site.overview.clusters if (one.namespace, one.name) == (run.namespace, run.cluster))
+    found = [one for one in named if run.engine in {"", one.engine}]
     return found[0] if len(found) == 1 else None
 
 

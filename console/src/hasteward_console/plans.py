@@ -60,6 +60,7 @@ class _Open:
     order: Order
     draft: Draft
     author: User
+    expiry: asyncio.Task[None]
 
 
 class Plans:
@@ -74,8 +75,7 @@ class Plans:
 
     async def make(self, command: str, request: BaseModel, user: User) -> Plan:
         """Plan an act."""
-        order, now = self._order(command, request), datetime.now(UTC)
-        self._open = {key: one for key, one in self._open.items() if one.plan.expires > now}
+        order = self._order(command, request)
         if len(self._open) + self._drafting >= PLANS:
             raise busy(f"{PLANS} plans wait for a confirmation already")
         self._drafting += 1
@@ -97,10 +97,17 @@ class Plans:
             warnings=draft.warnings,
             name_to_type=order.cluster.title if replaces else "",
             command_line=draft.command_line,
-            expires=now + _VALID,
+            expires=datetime.now(UTC) + _VALID,
         )
-        self._open[plan.id] = _Open(plan, order, draft, user)
+        self._open[plan.id] = _Open(plan, order, draft, user, asyncio.create_task(self._expire(plan.id)))
         return plan
+
+    async def _expire(self, plan: str) -> None:
+        try:
+            await asyncio.sleep(_VALID.total_seconds())
+        finally:  # also when the console ends
+            if found := self._open.pop(plan, None):
+                await self._site.discard(found.draft)
 
     def _order(self, command: str, request: BaseModel) -> Order:
         values = request.model_dump(exclude_none=True)
@@ -130,6 +137,7 @@ class Plans:
             if len(self._running) >= RUNS:
                 raise busy(f"{RUNS} runs that the console has started are not finished yet")
             found = self._open.pop(plan)
+            found.expiry.cancel()
             run = await self._site.start(found.order, found.draft, _who(user))
             self._running[run.id] = asyncio.create_task(self._await_end(run.id))
             return run

@@ -139,6 +139,10 @@ class Site(ABC):
     async def draft(self, order: Order, asked_by: str) -> Draft:
         """Plan an act, and change no data. Raises Denied if it is refused."""
 
+    async def discard(self, draft: Draft) -> None:
+        """A plan has expired. Remove what was created for it."""
+        del draft
+
     @abstractmethod
     async def start(self, order: Order, draft: Draft, asked_by: str) -> hw.RunRecord:
         """Start the run of a plan. It does not end with the console."""
