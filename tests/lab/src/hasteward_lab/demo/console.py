@@ -1,0 +1,163 @@
+"""The demo of the console: a healthy cluster, one with a split brain, a directory, and weeks of backups."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import secrets
+import subprocess
+import sys
+import urllib.request
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from unittest import mock
+
+from hasteward.adapters.system import SystemClock
+from hasteward.app.world import World
+from hasteward.cli.main import main
+from hasteward_lab.demo.stage import Stage
+from hasteward_lab.lab import Lab
+from hasteward_lab.conformance.commandline import cheap_repository
+from hasteward_lab.scenarios import load, run
+from hasteward_lab.state import LabError
+
+FILES = ()
+_CONFIG = """\
+backups_path = "local"
+restic_password_file = "{folder}/password"
+
+[repositories.local]
+backups_path = "{folder}/backups"
+
+[clusters.shop]
+engine = "cnpg"
+namespace = "prod"
+kubeconfig = "{shop}"
+
+[clusters.billing]
+engine = "cnpg"
+namespace = "db"
+cluster = "pg"
+kubeconfig = "{billing}"
+
+[clusters.wiki]
+engine = "standalone"
+namespace = "office"
+via = ""
+db_type = "files"
+path = ["{folder}/wiki"]
+
+[jobs.backup]
+schedule = "{schedule}"
+"""
+_TABLES = """
+CREATE TABLE customers (id serial PRIMARY KEY, name text);
+CREATE TABLE orders (id serial PRIMARY KEY, total numeric, note text);
+CREATE TABLE audit_log (id serial PRIMARY KEY, entry text);
+"""
+_A_DAY = """
+INSERT INTO customers (name) SELECT 'customer ' || n FROM generate_series(1, 150) n;
+INSERT INTO orders (total, note) SELECT n % 97, md5(n::text) FROM generate_series(1, {rows}) n;
+INSERT INTO audit_log (entry) SELECT md5(n::text) FROM generate_series(1, 400) n;
+"""
+#: the backups of the directory have stopped so many days ago
+_LATE = 3
+
+
+@dataclass(frozen=True)
+class Fleet:
+    """The two labs, and the variables with which commands find them."""
+
+    shop: Lab
+    billing: Lab
+    environment: dict[str, str]
+
+
+class _Earlier(SystemClock):
+    def __init__(self, by: timedelta) -> None:
+        self._by = by
+
+    def now(self) -> datetime:
+        return super().now() - self._by
+
+
+def _as_of(ago: timedelta, *argv: str) -> None:
+    """Run a real command with a clock that is set back."""
+    printed = io.StringIO()
+    with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
+        status = main(argv, World(clock=lambda: _Earlier(ago)))
+    if status:
+        raise LabError(f"hasteward {' '.join(argv)} ended with {status}: {printed.getvalue()}")
+
+
+@contextlib.contextmanager
+def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -> Iterator[Fleet]:
+    """Start the labs. Backups are made so many `days` ago, and on those of `drills` also verified."""
+    scenario, begun = load.scenario("promoted-partitioned-replica"), datetime.now(UTC) - timedelta(hours=2)
+    with (
+        Lab.up(name, 2, "prod", "shop") as shop,
+        run.start(scenario, f"{name}-split", keep=False, say=lambda _: None) as billing,
+    ):
+        (folder / "wiki").mkdir()
+        (folder / "password").touch(mode=0o600)
+        (folder / "password").write_text(password := secrets.token_hex(16), encoding="ascii")
+        # the usual key would take most of the time
+        cheap_repository(folder / "backups", password)
+        schedule = f"{begun.minute} {begun.hour} * * *"
+        config = _CONFIG.format(folder=folder, shop=shop.kubeconfig, billing=billing.kubeconfig, schedule=schedule)
+        (folder / "config.toml").write_text(config, encoding="utf-8")
+        environment = {
+            "HASTEWARD_CONFIG": str(folder / "config.toml"),
+            "KUBECONFIG": str(shop.kubeconfig),
+            "XDG_STATE_HOME": str(folder / "state"),
+            "XDG_CACHE_HOME": str(folder / "cache"),
+            "TZ": "UTC",
+        }
+        for lab in (shop, billing):
+            lab.psql(lab.primary, _TABLES, "app")
+        with mock.patch.dict(os.environ, environment):
+            for day in days:
+                shop.psql(shop.primary, _A_DAY.format(rows=400 + 700 * (day % 7)), "app")
+                (folder / "wiki" / f"page-{day}.md").write_text(f"# Page {day}\n" * 50, encoding="utf-8")
+                for cluster in ("shop", "billing", "wiki") if day >= _LATE else ("shop", "billing"):
+                    _as_of(timedelta(day, hours=2), "backup", "-c", cluster, "--schedule", schedule)
+                if day in drills:
+                    _as_of(timedelta(day, hours=1), "verify", "-c", "shop")
+        run.reach(billing, scenario)
+        for member, commits in (("pg-1", 40), ("pg-2", 2)):
+            billing.psql(member, "INSERT INTO orders (total) VALUES (1);" * commits, "app")
+        yield Fleet(shop, billing, environment)
+
+
+#: three weeks, in which one night was missed
+WEEKS, DRILLS = [day for day in range(21, -1, -1) if day != 10], (15, 8, 1)  # noqa: PLR2004  that night
+
+
+def tell(stage: Stage, name: str) -> None:
+    """Run the demo, until Ctrl-C if there is a terminal."""
+    stage.say("Two PostgreSQL clusters and a directory, with three weeks of real backups. This takes a minute.")
+    with fleet(stage.folder, name, WEEKS, DRILLS) as made:
+        stage.export(made.environment)
+        stage.run("hasteward", "get", "status", "--fleet", expect=(20,))
+        argv = ["hasteward", "console", "--listen", "127.0.0.1:0"]
+        stage.show(" ".join(argv))
+        with subprocess.Popen(argv, env=stage.environment, stdout=subprocess.PIPE, text=True) as console:
+            try:
+                _present(stage, console)
+            finally:
+                console.terminate()
+
+
+def _present(stage: Stage, console: subprocess.Popen[str]) -> None:
+    if not (address := console.stdout.readline().strip() if console.stdout else ""):
+        raise LabError("the console has not started")
+    if not sys.stdin.isatty():
+        urllib.request.urlopen(address, timeout=60).close()  # noqa: S310  our own address
+        stage.say("The console answers. Run this in a terminal to look at it.")
+        return
+    stage.say(f"Open {address}\n# billing has a split brain. Try a restore of shop, and undo it. Ctrl-C ends it.")
+    with contextlib.suppress(KeyboardInterrupt):
+        console.wait()
