@@ -13,9 +13,9 @@ ENGINE ?= cnpg
 PYTEST_ARGS ?=
 PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 BENCH_ARGS ?=
-SOURCES := core/src $(wildcard engines/*/src) tests/lab/src $(wildcard tests/downstream/*/src) \
+SOURCES := core/src $(wildcard engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
 	tests/compatibility/hasteward-ledger/src tools/whole.py
-PYTHON := core engines tests tools $(wildcard bench)
+PYTHON := core engines console tests tools $(wildcard bench)
 SCRIPTS := $(filter-out %.py %__pycache__,$(wildcard tools/*))
 
 .PHONY: help setup demo test test-wide test-long lint type bench fmt clean
@@ -64,6 +64,7 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 	@python bench/files.py $(BENCH_ARGS)
 	@python bench/verify.py $(BENCH_ARGS)
 	@python bench/serve.py $(BENCH_ARGS)
+	@python bench/console.py $(BENCH_ARGS)
 
 fmt: setup  ## put every file into its one form, with the safe fixes
 	@ruff format $(PYTHON)

@@ -89,7 +89,7 @@ def router(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
 
 
 def _add_read(api: APIRouter, command: str, site: Site, declarations: Declarations) -> None:
-    name, model = command.split()[-1], declarations.requests[command]
+    name, model = command.rsplit(maxsplit=1)[-1], declarations.requests[command]
     answer = create_model(
         f"{name.title()}Answer", time=datetime, commandLine=str, data=declarations.result(command)
     )
@@ -114,7 +114,7 @@ def _add_plan(api: APIRouter, command: str, plans: Plans, declarations: Declarat
 
 
 def _add_runs(api: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
-    results: Any = Union[(*map(declarations.result, site.acts), dict[str, Any], None)]  # noqa: UP007  of a list
+    results: Any = Union[(*map(declarations.result, site.acts), dict[str, Any], None)]
     with_result = create_model("RunAnswer", run=hw.RunRecord, data=results)
     streams: set[Response] = set()
 

@@ -26,7 +26,7 @@ def application(site: Site, declarations: Declarations, logins: Logins, public_u
     app = FastAPI(
         title="hasteward",
         version=hw.__version__,
-        description="A change is two calls: `POST /plans/COMMAND` answers with a plan, `POST /runs` confirms it.",
+        description="A change is two calls: `POST /plans/COMMAND` plans it, and `POST /runs` confirms it.",
         openapi_url=f"{api.PREFIX}/openapi.json",
         # these two load scripts from another host
         docs_url=None,
@@ -42,7 +42,14 @@ def application(site: Site, declarations: Declarations, logins: Logins, public_u
     app.include_router(pages.acts(site, plans, declarations))
     for name in STATIC:
         _add_file(app, name)
-    for kind in (Denied, hw.HastewardError, HTTPException, RequestValidationError, ValidationError, Exception):
+    for kind in (
+        Denied,
+        hw.HastewardError,
+        HTTPException,
+        RequestValidationError,
+        ValidationError,
+        Exception,
+    ):
         app.add_exception_handler(kind, _refuse_error)
     return Guard(app, logins, public_url, _refuse)
 
@@ -52,7 +59,9 @@ def _add_file(app: FastAPI, name: str) -> None:
 
     @app.get(f"/static/{name}", include_in_schema=False)
     async def file() -> Response:
-        return Response(content, headers={"Cache-Control": "max-age=3600"}, media_type=_TYPES[name.split(".")[1]])
+        return Response(
+            content, headers={"Cache-Control": "max-age=3600"}, media_type=_TYPES[name.split(".")[1]]
+        )
 
 
 async def _refuse_error(request: Request, error: Exception) -> Response:
@@ -72,7 +81,9 @@ async def _refuse_error(request: Request, error: Exception) -> Response:
             return response
         case _:
             hint = "the console has printed the cause; please report it"
-            return _refuse(request, Denied(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", "internal error", hint))
+            return _refuse(
+                request, Denied(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", "internal error", hint)
+            )
 
 
 def _refuse(request: Request, denied: Denied) -> Response:

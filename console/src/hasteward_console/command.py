@@ -79,9 +79,9 @@ class Serve:
 
 COMMAND = hw.Command(
     lambda inputs: hw.Work(Serve(inputs), lambda _data, _paint: ()),
-    "Prints the address to open. Without --tokens-file and --proxy, the address contains a token that is valid"
-    " until the console ends. Clusters and repositories come from the configuration file, the environment and"
-    " Kubernetes, as for every command in the same shell. Runs that it has started go on when it ends.",
+    "Prints the address to open. Without --tokens-file and --proxy, the address contains a token that is"
+    " valid until the console ends. Clusters and repositories come from the configuration file, the variables"
+    " and Kubernetes, as for every command in the same shell. Runs that it has started go on when it ends.",
     settings=(*SETTINGS, _SHARED["namespace"], *_ACCESS),
     exit_codes={
         hw.ExitCode.INVALID: "a value is invalid, or nobody could log in",

@@ -44,7 +44,9 @@ def lanes(triage: hw.Json) -> list[Lane]:
         found.append(Lane("branch", (head, *behind), branch["text"], branch["commits"], fork))
     # without a verdict, a member that has no branch may just not have been read
     proven = triage["authority"] == "provable"
-    shared = [one for one in rest if proven or one["details"].get("follows") or one["member"] in triage["newest"]]
+    shared = [
+        one for one in rest if proven or one["details"].get("follows") or one["member"] in triage["newest"]
+    ]
     if shared:
         found.insert(0, Lane("shared", tuple(sorted(shared, key=lambda one: one["role"] != "primary"))))
     return found + [Lane("unknown", (one,)) for one in rest if one not in shared]
@@ -65,7 +67,11 @@ def chart(backups: Sequence[Backup]) -> Chart | None:
         return None
     top = max(one.size or 0 for one in shown) or 1
     points = (
-        (round(100 * ((one.time - shown[0].time) / span), 2), round(100 - 100 * (one.size or 0) / top, 2), one)
+        (
+            round(100 * ((one.time - shown[0].time) / span), 2),
+            round(100 - 100 * (one.size or 0) / top, 2),
+            one,
+        )
         for one in shown
     )
     return Chart(tuple(points), top)

@@ -112,9 +112,10 @@ class Guard:
     def _user(self, request: Request) -> User:
         token, proxy = _bearer(request), self.logins.proxy
         user = self.logins.by_token(token) if token else None
+        # also with a token that is not ours: the proxy may pass on one of its own
         if user is None and proxy and (name := self._proxied(request)):
-            # a proxy may pass on a bearer token of its own
-            if (user := proxy.user(name)) is None:
+            user = proxy.user(name)
+            if user is None:
                 hint = "ask for a role; the console grants it with --proxy-user"
                 raise Denied(HTTPStatus.FORBIDDEN, "console.role", f"{name} has no role here", hint)
         if user is None and token is None:

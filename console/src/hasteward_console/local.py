@@ -53,21 +53,14 @@ class Local(Site):
         await asyncio.gather(self._read_repositories(), *more)
 
     def _read_file(self) -> None:
-        named, problems = hw.named_clusters(self._inputs), []
-        due: dict[str, datetime] = {}
-        try:
-            for job in hw.scheduled_jobs(self._inputs):
-                if job.next is not None:
-                    due[job.cluster] = min(job.next, due.get(job.cluster, job.next))
-        except hw.HastewardError as error:
-            problems.append(Problem(error.code, error.message, error.hint))
-        problems += [
-            Problem(one.code, one.message, one.hint)
-            for one in named.values()
+        named = hw.named_clusters(self._inputs)
+        self._named = {name: one for name, one in named.items() if isinstance(one, hw.ClusterRequest)}
+        problems = [
+            Problem(one.code, f"cluster {name}: {one.message}", one.hint)
+            for name, one in named.items()
             if isinstance(one, hw.HastewardError)
         ]
-        self._named = {name: one for name, one in named.items() if isinstance(one, hw.ClusterRequest)}
-        self._due, self._readings["file"] = due, (datetime.now(UTC), problems)
+        self._readings["file"] = datetime.now(UTC), problems
 
     async def _read_kubernetes(self) -> None:
         answer = await self.processes.ask(self.surveys[0], SURVEY_PATIENCE)
@@ -77,7 +70,9 @@ class Local(Site):
         elif answer.problem.code == "kubeconfig.missing":
             problems = []
         for key, one in self._found.items():
-            state, reason = ("unread", answer.problem.message) if answer.problem else (one["state"], one["reason"])
+            state, reason = (
+                ("unread", answer.problem.message) if answer.problem else (one["state"], one["reason"])
+            )
             self._health[key] = Health(state, reason, answer.time)
         self._readings["kubernetes"] = answer.time, problems
         self._compose()
@@ -85,7 +80,9 @@ class Local(Site):
     async def _triage_named(self) -> None:
         for cluster in self.overview.clusters:
             if cluster.key in self._named and self._has_triage(cluster.key):
-                self._triaged(cluster, await self.processes.ask(self.words("triage", cluster), SURVEY_PATIENCE))
+                self._triaged(
+                    cluster, await self.processes.ask(self.words("triage", cluster), SURVEY_PATIENCE)
+                )
 
     def _has_triage(self, key: str) -> bool:
         return self._inputs.has_triage(self._named[key])
@@ -107,12 +104,16 @@ class Local(Site):
         problems = [answer.problem] if answer.problem else []
         fleet = {"repositories": [], "clusters": []} if answer.problem else answer.data["fleet"]
         tables = self._inputs.settings.file.tables.get("repositories", {})
-        names = {one["name"]: one["name"] if one["name"] in tables else DEFAULT for one in fleet["repositories"]}
+        names = {
+            one["name"]: one["name"] if one["name"] in tables else DEFAULT for one in fleet["repositories"]
+        }
         rows = defaultdict(list)
         for row in fleet["clusters"]:
             rows[full_name(row["cluster"])].append(row | {"repository": names.get(row["repository"], "")})
         self._stored = {key: (own[0]["cluster"], overview.protection(own)) for key, own in rows.items()}
-        self._repositories = tuple(overview.repository(one, names[one["name"]]) for one in fleet["repositories"])
+        self._repositories = tuple(
+            overview.repository(one, names[one["name"]]) for one in fleet["repositories"]
+        )
         self._readings["repositories"] = answer.time, problems + overview.troubles(self._repositories)
         self._compose()
 
@@ -138,7 +139,9 @@ class Local(Site):
         for key, one in self._found.items():
             if key not in same and key not in self._named:
                 yield self._cluster(key, overview.parts(one["cluster"]), Health(), reachable=True)
-        shown = {f"{one.cluster.engine}/{one.cluster.namespace}/{one.cluster.name}" for one in self._named.values()}
+        shown = {
+            f"{one.cluster.engine}/{one.cluster.namespace}/{one.cluster.name}" for one in self._named.values()
+        }
         elsewhere = Health("elsewhere" if "kubernetes" in self._readings else "pending")
         for key in self._stored.keys() - shown - self._found.keys() - self._named.keys():
             self._health.pop(key, None)
@@ -216,7 +219,9 @@ class Local(Site):
         if "snapshot" in settings:
             # `latest` may be another one by the time of the confirmation
             order = replace(order, values={**order.values, "snapshot": data["snapshot"]})
-        words = self.command(order) + (flag("confirm", data["plan"]["token"]) if "confirm" in settings else ())
+        words = self.command(order) + (
+            flag("confirm", data["plan"]["token"]) if "confirm" in settings else ()
+        )
         return Draft(data["plan"], self.processes.line(words), words, answer.warnings)
 
     async def start(self, order: Order, draft: Draft, asked_by: str) -> hw.RunRecord:

@@ -77,8 +77,8 @@ def _text(data: LocksData, _paint: hw.Paint) -> Iterable[str]:
 
 COMMAND = hw.Command(
     lambda inputs: hw.Work(ListLocks(inputs.repository()), _text),
-    "An exclusive lock blocks backups, and any lock blocks prune. A lock that was not renewed for 30 minutes is"
-    " stale; the next command that it blocks removes it.",
+    "An exclusive lock blocks backups, and any lock blocks prune. A lock that was not renewed for 30 minutes"
+    " is stale; the next command that it blocks removes it.",
     settings=hw.REPOSITORY,
     data=LocksData,
     examples=("hasteward get locks --backups-path /backups",),

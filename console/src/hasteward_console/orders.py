@@ -90,4 +90,4 @@ class Declarations:
             required = name == "cluster" or "cluster" not in names
             fields[name] = (text, Field(... if required else None, description=described))
         config = ConfigDict(extra="forbid", alias_generator=to_camel)
-        return create_model(f"{command.split()[-1].title()}Request", __config__=config, **fields)
+        return create_model(f"{command.rsplit(maxsplit=1)[-1].title()}Request", __config__=config, **fields)

@@ -152,7 +152,9 @@ def full_name(cluster: Mapping[str, str]) -> str:
 def unlisted(status: hw.Json) -> list[Problem]:
     """What an answer of ``get status`` lacks."""
     return [
-        Problem("status.unlisted", f"the clusters of {one['engine']} are not listed: {one['reason']}", one["next"])
+        Problem(
+            "status.unlisted", f"the clusters of {one['engine']} are not listed: {one['reason']}", one["next"]
+        )
         for one in status["unlisted"]
         if one["asked"]
     ]
@@ -169,7 +171,9 @@ def repository(row: hw.Json, name: str) -> Repository:
 def troubles(repositories: Iterable[Repository]) -> list[Problem]:
     """The repositories that need a person."""
     return [
-        Problem(f"repository.{one.state}", f"repository {one.name}: {one.reason or 'a check has found damage'}")
+        Problem(
+            f"repository.{one.state}", f"repository {one.name}: {one.reason or 'a check has found damage'}"
+        )
         for one in repositories
         if one.state in {"unread", "failed", "damaged"}
     ]

@@ -91,7 +91,9 @@ def views(site: Site, plans: Plans) -> APIRouter:
             commands = (one for one in ("stats", "get locks") if one in site.reads)
             return {one: site.peek(site.words(one, None, name)) for one in commands}
 
-        found = [(one, {} if one.state == "unread" else details(one.name)) for one in site.overview.repositories]
+        found = [
+            (one, {} if one.state == "unread" else details(one.name)) for one in site.overview.repositories
+        ]
         command = site.processes.line(("get", "repositories"))
         return page(request, "repositories", overview=site.overview, found=found, command=command)
 
@@ -124,13 +126,17 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
     }
     if chart and "diff" in site.reads and all(listing.answers):
         older, newer = chart.points[0][2], chart.points[-1][2]
-        values["growth"] = site.peek((*site.words("diff", cluster, newer.repository), older.id[:8], newer.id[:8]))
+        values["growth"] = site.peek(
+            (*site.words("diff", cluster, newer.repository), older.id[:8], newer.id[:8])
+        )
     return values
 
 
 def _cluster_of(site: Site, run: hw.RunRecord) -> Cluster | None:
     """None if several tables could be meant."""
-    named = (one for one in site.overview.clusters if (one.namespace, one.name) == (run.namespace, run.cluster))
+    named = (
+        one for one in site.overview.clusters if (one.namespace, one.name) == (run.namespace, run.cluster)
+    )
     found = [one for one in named if run.engine in {"", one.engine}]
     return found[0] if len(found) == 1 else None
 
@@ -140,11 +146,17 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
     routes = APIRouter(include_in_schema=False)
 
     @routes.get("/restore")
-    async def restore(request: Request, source: str, snapshot: str = "latest", repository: str = "") -> Response:
+    async def restore(
+        request: Request, source: str, snapshot: str = "latest", repository: str = ""
+    ) -> Response:
         cluster = site.cluster(source)
         targets = [one for one in site.overview.clusters if one.reachable]
         targets.sort(key=lambda one: (one.engine != cluster.engine, one.title))
-        values = {"snapshot": snapshot, "repository": repository, "settings": declarations.settings("restore")}
+        values = {
+            "snapshot": snapshot,
+            "repository": repository,
+            "settings": declarations.settings("restore"),
+        }
         return page(request, "restore", source=cluster, targets=targets, **values)
 
     @routes.post("/plans")
@@ -154,7 +166,9 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
             raise unknown("command", command)
         if "database" in fields:
             fields["database"] = [fields["database"]]
-        made = await plans.make(command, declarations.requests[command].model_validate(fields), request.state.user)
+        made = await plans.make(
+            command, declarations.requests[command].model_validate(fields), request.state.user
+        )
         return _see(f"/plans/{made.id}")
 
     @routes.get("/plans/{plan}")

@@ -97,7 +97,9 @@ class Processes:
         except (OSError, ValueError, KeyError):
             problem = Problem("console.no_answer", "the command has ended without an answer", line)
         else:
-            first = Problem(*(errors[0][key] for key in ("code", "message", "hint"))) if data is None else None
+            first = (
+                Problem(*(errors[0][key] for key in ("code", "message", "hint"))) if data is None else None
+            )
             told = tuple(Problem(one["code"], one["message"]) for one in warnings)
             return Answer(line, datetime.now(UTC), data, first, told)
         return Answer(line, datetime.now(UTC), problem=problem)

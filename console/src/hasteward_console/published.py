@@ -48,14 +48,20 @@ class Published(Site):
     async def survey(self, *, whole: bool) -> None:
         """Both commands only list objects."""
         del whole
-        status, stores = await asyncio.gather(*(self.processes.ask(one, SURVEY_PATIENCE) for one in self.surveys))
+        status, stores = await asyncio.gather(
+            *(self.processes.ask(one, SURVEY_PATIENCE) for one in self.surveys)
+        )
         problems = [one.problem for one in (status, stores) if one.problem]
         if status.problem:
             # the old figures stay, with their old time
-            self.overview = replace(self.overview, time=self.overview.time or status.time, problems=(status.problem,))
+            self.overview = replace(
+                self.overview, time=self.overview.time or status.time, problems=(status.problem,)
+            )
             return
         rows = stores.data["repositories"] if stores.data else ()
-        repositories = tuple(overview.repository(one, one["name"]) for one in rows if one["name"].startswith(_SCHEME))
+        repositories = tuple(
+            overview.repository(one, one["name"]) for one in rows if one["name"].startswith(_SCHEME)
+        )
         broken = defaultdict(list)
         for one in status.data["broken"]:
             broken[one["cluster"] and overview.full_name(one["cluster"])].append(one)
@@ -83,10 +89,15 @@ class Published(Site):
         if order.command == "backup":
             body = _body("backup", order, asked_by)
             await asyncio.to_thread(self._api.try_create, _RESOURCES["backup"], cluster.namespace, body)
-            steps = ("create a DatabaseBackup", "the operator backs up what the cluster's BackupPolicy selects")
+            steps = (
+                "create a DatabaseBackup",
+                "the operator backs up what the cluster's BackupPolicy selects",
+            )
             del body["metadata"]["annotations"]
             line = f"echo {shlex.quote(json.dumps(body))} | kubectl create -f -"
-            return Draft(_plan({"title": f"back up {cluster.namespace}/{cluster.name}", "steps": steps}), line, ())
+            return Draft(
+                _plan({"title": f"back up {cluster.namespace}/{cluster.name}", "steps": steps}), line, ()
+            )
         run = await self._create("restore", order, asked_by)
         _, namespace, name = run.split(".", 2)
         try:
@@ -95,7 +106,9 @@ class Published(Site):
             await self._delete(run)
             raise
         patch = json.dumps({"spec": {"confirm": status["token"]}})
-        line = shlex.join(["kubectl", "patch", "databaserestore", name, "-n", namespace, "--type", "merge", "-p", patch])
+        line = shlex.join(
+            ["kubectl", "patch", "databaserestore", name, "-n", namespace, "--type", "merge", "-p", patch]
+        )
         warnings = tuple(Problem("plan.warning", text) for text in status["plan"].get("warnings", ()))
         return Draft(_plan(status["plan"]), line, (run, status["token"]), warnings)
 
@@ -109,9 +122,13 @@ class Published(Site):
         if status.get("phase") == "AwaitingConfirmation":
             return status
         if status.get("phase") in {"Failed", "Succeeded"}:
-            raise Denied(HTTPStatus.CONFLICT, "console.not_planned", status.get("message", "there is no plan"))
+            raise Denied(
+                HTTPStatus.CONFLICT, "console.not_planned", status.get("message", "there is no plan")
+            )
         message = f"the operator has made no plan within {PATIENCE:.0f} s"
-        raise Denied(HTTPStatus.CONFLICT, "console.timeout", message, status.get("message", "see whether it runs"))
+        raise Denied(
+            HTTPStatus.CONFLICT, "console.timeout", message, status.get("message", "see whether it runs")
+        )
 
     async def discard(self, draft: Draft) -> None:
         """Its object must not wait for ever, unless somebody has confirmed it with kubectl."""
@@ -129,7 +146,9 @@ class Published(Site):
 
     async def _create(self, kind: str, order: Order, asked_by: str) -> str:
         namespace = order.cluster.namespace
-        made = await asyncio.to_thread(self._api.create, _RESOURCES[kind], namespace, _body(kind, order, asked_by))
+        made = await asyncio.to_thread(
+            self._api.create, _RESOURCES[kind], namespace, _body(kind, order, asked_by)
+        )
         return f"{kind}.{namespace}.{made['metadata']['name']}"
 
     async def _get(self, run: str) -> hw.Json:
@@ -239,7 +258,9 @@ def _lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     created = f"{body['kind']} {body['metadata']['name']} waits for the operator"
     lines = [head | {"ts": body["metadata"]["creationTimestamp"], "phase": "queue", "message": created}]
     if started := status.get("startTime"):
-        lines.append(head | {"ts": started, "phase": record.command, "message": f"started as {status.get('job')}"})
+        lines.append(
+            head | {"ts": started, "phase": record.command, "message": f"started as {status.get('job')}"}
+        )
     if record.state == "running":
         return lines
     message = status.get("message", "")
@@ -283,7 +304,9 @@ def _cluster(key: str, row: hw.Json, broken: Sequence[hw.Json], today: date) -> 
     elif not policy.get("name"):
         state, reason = "no-policy", ""
     else:
-        state, reason = ("on-time", "") if proven else ("missing", "the operator has made no backup of it yet")
+        state, reason = (
+            ("on-time", "") if proven else ("missing", "the operator has made no backup of it yet")
+        )
     protection = Protection(
         state,
         reason,

@@ -56,7 +56,9 @@ def assemble(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[S
     _drop_variables(declarations, run)
     named = settings.text("config")
     processes = Processes(flag("config", Path(named).expanduser().absolute()) if named else ())
-    site = Published(inputs, processes) if settings.flag("published") else Local(inputs, processes, declarations)
+    site = (
+        Published(inputs, processes) if settings.flag("published") else Local(inputs, processes, declarations)
+    )
     return site, application(site, declarations, logins, url), token
 
 
@@ -74,7 +76,9 @@ def _public_url(text: str) -> str:
     found = re.fullmatch(r"(https?)://([a-z0-9.-]+|\[[0-9a-f:]+\])(:\d+)?/?", text.lower())
     if text and not found:
         hint = "give scheme and host, such as https://backups.example.org"
-        raise hw.InvalidInput("--public-url is not an address without a path", hint=hint, code="setting.invalid")
+        raise hw.InvalidInput(
+            "--public-url is not an address without a path", hint=hint, code="setting.invalid"
+        )
     if found is None:
         return ""
     scheme, host, port = found.groups("")
@@ -91,7 +95,7 @@ def _logins(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Lo
         return Logins(dict, proxy), ""
     if not loopback:
         raise hw.InvalidInput(
-            f"--listen {settings.text('listen')} can be reached from other machines, and no login is configured",
+            f"--listen {settings.text('listen')} is open to other machines, and no login is configured",
             hint="give --tokens-file or --proxy, or listen on 127.0.0.1",
             code="console.login",
         )
@@ -104,7 +108,9 @@ def _logins(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Lo
 
 def _drop_variables(declarations: Declarations, run: hw.Execution) -> None:
     """HASTEWARD_FORCE and the like are meant for one run, and all our commands would inherit them."""
-    single = (one for name in declarations.specs for one in declarations.settings(name).values() if not one.in_file)
+    single = (
+        one for name in declarations.specs for one in declarations.settings(name).values() if not one.in_file
+    )
     for variable in sorted({variable for one in single for variable in one.env} | {"HASTEWARD_REPORT"}):
         if os.environ.pop(variable, None) is not None:
             run.warn("console.variable", f"{variable} is ignored: it is meant for a single run")
@@ -127,8 +133,11 @@ class _Server(uvicorn.Server):
         """A signal is the ordinary end. uvicorn would raise it again afterwards."""
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             if signal.getsignal(number) is not signal.SIG_IGN:
-                asyncio.get_running_loop().add_signal_handler(number, setattr, self, "should_exit", True)
+                asyncio.get_running_loop().add_signal_handler(number, self._end)
         yield
+
+    def _end(self) -> None:
+        self.should_exit = True
 
 
 async def _serve(guard: Guard, site: Site, listener: socket.socket, refresh: float) -> None:

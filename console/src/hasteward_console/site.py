@@ -108,7 +108,9 @@ class Site(ABC):
         """The command for an act."""
         words = self.words(order.command, order.cluster, order.repository)
         for name, value in order.values.items():
-            words += (value,) if name == "run" else flag(name, *(value if isinstance(value, list) else [value]))
+            words += (
+                (value,) if name == "run" else flag(name, *(value if isinstance(value, list) else [value]))
+            )
         return words
 
     def peek(self, words: Words) -> Answer | None:

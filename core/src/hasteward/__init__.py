@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution as Execution
     from hasteward.builtin.runs.records import RunRecord as RunRecord
     from hasteward.builtin.runs.records import Runs as Runs
+    from hasteward.cli.clusters import named_clusters as named_clusters
     from hasteward.cli.command import Argument as Argument
     from hasteward.cli.command import Command as Command
     from hasteward.cli.command import Work as Work
@@ -197,6 +198,7 @@ _HOMES = {
     # commands and observers of a plugin
     "cli.command": "Argument Command Work",
     "cli.inputs": "Inputs",
+    "cli.clusters": "named_clusters",
     "cli.shared": "CLUSTER DRY_RUN REPOSITORY YES",
     "config.setting": "Setting",
     "app.document": "Result",

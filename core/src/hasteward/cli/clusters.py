@@ -14,13 +14,14 @@ from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
 from hasteward.domain.capability import Capability, Supported
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import HastewardError, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.command import Command
     from hasteward.cli.parser import Invocation
     from hasteward.cli.session import Session
     from hasteward.domain.option import Value
+    from hasteward.ports.request import ClusterRequest
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {one.name: one for one in CLUSTER if one.in_file or one is VIA}
@@ -68,6 +69,19 @@ def cluster_inputs(table: Table, run: Execution) -> Inputs:
     engines = engine_settings(run.plugins.options)
     values = cluster_values(table, engines) if table.name else {}
     return Inputs(resolve_job((*CLUSTER, *SELECTION), values, os.environ, table.file, engines), run)
+
+
+def named_clusters(inputs: Inputs) -> dict[str, ClusterRequest | HastewardError]:
+    """The clusters that ``--cluster NAME`` finds by a name of their own. An error stands for one whose
+    settings are invalid.
+    """
+    found: dict[str, ClusterRequest | HastewardError] = {}
+    for name, table in tables(inputs.settings.file, "clusters").items():
+        try:
+            found[name] = cluster_inputs(table, inputs.execution).cluster()
+        except HastewardError as error:
+            found[name] = error
+    return found
 
 
 def _table_values(typed: Settings, run: Execution) -> dict[str, Resolved]:

@@ -18,9 +18,9 @@ from unittest import mock
 from hasteward.adapters.system import SystemClock
 from hasteward.app.world import World
 from hasteward.cli.main import main
+from hasteward_lab.conformance.commandline import cheap_repository
 from hasteward_lab.demo.stage import Stage
 from hasteward_lab.lab import Lab
-from hasteward_lab.conformance.commandline import cheap_repository
 from hasteward_lab.scenarios import load, run
 from hasteward_lab.state import LabError
 
@@ -28,6 +28,7 @@ FILES = ()
 _CONFIG = """\
 backups_path = "local"
 restic_password_file = "{folder}/password"
+scratch_namespace = "prod"
 
 [repositories.local]
 backups_path = "{folder}/backups"
@@ -107,7 +108,9 @@ def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -
         # the usual key would take most of the time
         cheap_repository(folder / "backups", password)
         schedule = f"{begun.minute} {begun.hour} * * *"
-        config = _CONFIG.format(folder=folder, shop=shop.kubeconfig, billing=billing.kubeconfig, schedule=schedule)
+        config = _CONFIG.format(
+            folder=folder, shop=shop.kubeconfig, billing=billing.kubeconfig, schedule=schedule
+        )
         (folder / "config.toml").write_text(config, encoding="utf-8")
         environment = {
             "HASTEWARD_CONFIG": str(folder / "config.toml"),
@@ -133,12 +136,14 @@ def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -
 
 
 #: three weeks, in which one night was missed
-WEEKS, DRILLS = [day for day in range(21, -1, -1) if day != 10], (15, 8, 1)  # noqa: PLR2004  that night
+WEEKS, DRILLS = [day for day in range(21, -1, -1) if day != 10], (15, 8, 1)
 
 
 def tell(stage: Stage, name: str) -> None:
     """Run the demo, until Ctrl-C if there is a terminal."""
-    stage.say("Two PostgreSQL clusters and a directory, with three weeks of real backups. This takes a minute.")
+    stage.say(
+        "Two PostgreSQL clusters and a directory, with three weeks of real backups. This takes a minute."
+    )
     with fleet(stage.folder, name, WEEKS, DRILLS) as made:
         stage.export(made.environment)
         stage.run("hasteward", "get", "status", "--fleet", expect=(20,))
@@ -158,6 +163,8 @@ def _present(stage: Stage, console: subprocess.Popen[str]) -> None:
         urllib.request.urlopen(address, timeout=60).close()  # noqa: S310  our own address
         stage.say("The console answers. Run this in a terminal to look at it.")
         return
-    stage.say(f"Open {address}\n# billing has a split brain. Try a restore of shop, and undo it. Ctrl-C ends it.")
+    stage.say(
+        f"Open {address}\n# billing has a split brain. Try a restore of shop, and undo it. Ctrl-C ends it."
+    )
     with contextlib.suppress(KeyboardInterrupt):
         console.wait()

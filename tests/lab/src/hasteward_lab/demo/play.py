@@ -14,7 +14,13 @@ from hasteward_lab.demo.stage import Stage
 from hasteward_lab.state import state_dir
 
 #: the demo module of each engine
-STORIES = {"cnpg": "story", "galera": "galera", "vault": "vault", "standalone": "standalone", "console": "console"}
+STORIES = {
+    "cnpg": "story",
+    "galera": "galera",
+    "vault": "vault",
+    "standalone": "standalone",
+    "console": "console",
+}
 
 
 class Story(Protocol):
