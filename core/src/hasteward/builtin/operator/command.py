@@ -11,9 +11,11 @@ from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
+    from hasteward.builtin.operator.job_body import JobSettings
     from hasteward.builtin.operator.serve import ServeData
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.render.console import Paint
+    from hasteward.config.resolve import Settings
 
 
 def _text_of(name: str, text: str, metavar: str, default: str | None = None) -> Setting:
@@ -60,6 +62,12 @@ JOBS = (
 )
 RUNS = _number("runs", "Maximum number of backups, repairs, checks and so on at the same time.", "N", 10)
 TRIAGES = _number("triages", "Maximum number of triages at the same time.", "N", 4)
+OBJECT_HISTORY = _number(
+    "object_history",
+    "Finished DatabaseBackups to keep for each cluster, and as many DatabaseRestores.",
+    "N",
+    10,
+)
 METRICS_PORT = _number("metrics_port", "Port of /metrics.", "PORT", 8080)
 HEALTH_PORT = _number("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
 
@@ -68,15 +76,13 @@ def _text(_data: ServeData, _paint: Paint) -> Iterable[str]:
     return ()
 
 
-def _work(inputs: Inputs) -> Work:
+def job_settings(chosen: Settings, own_namespace: str) -> JobSettings:
+    """The settings of the Jobs of an operator in `own_namespace`."""
     from hasteward.builtin.operator.job_body import JobSettings, resources_for
-    from hasteward.builtin.operator.serve import ServeRequest
     from hasteward.builtin.operator.task_records import HistoryLimits
 
-    chosen = inputs.settings
-    own_namespace = inputs.execution.world.namespace_of(inputs.access) or "default"
     kept = chosen.integer("job_history") or 0
-    jobs = JobSettings(
+    return JobSettings(
         namespace=chosen.text("job_namespace") or own_namespace,
         image=chosen.text("image"),
         service_account=chosen.text("service_account"),
@@ -86,6 +92,13 @@ def _work(inputs: Inputs) -> Work:
         retries=chosen.integer("job_retries") or 0,
         history=HistoryLimits(kept, kept),
     )
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.operator.serve import ServeRequest
+
+    chosen = inputs.settings
+    jobs = job_settings(chosen, inputs.execution.world.namespace_of(inputs.access) or "default")
     request = ServeRequest(
         jobs,
         inputs.access,
@@ -95,6 +108,7 @@ def _work(inputs: Inputs) -> Work:
         runs=chosen.integer("runs") or 1,
         triages=chosen.integer("triages") or 1,
         metrics=chosen.integer("metrics_port") or 0,
+        object_history=chosen.integer("object_history") or 1,
         health=chosen.integer("health_port") or 0,
     )
     return Work(request, _text)
@@ -103,7 +117,8 @@ def _work(inputs: Inputs) -> Work:
 COMMAND = Command(
     _work,
     "Carries out BackupPolicies: it backs up, triages, repairs and checks every database whose annotation"
-    " names a policy. If several replicas run, one of them is active. SIGTERM stops it with status 0.",
+    " names a policy. It also carries out DatabaseBackups and DatabaseRestores. If several replicas run, one"
+    " of them is active. SIGTERM stops it with status 0.",
     settings=(
         NAMESPACE,
         ALL_NAMESPACES,
@@ -111,6 +126,7 @@ COMMAND = Command(
         *JOBS,
         RUNS,
         TRIAGES,
+        OBJECT_HISTORY,
         METRICS_PORT,
         HEALTH_PORT,
         *ACCESS,
