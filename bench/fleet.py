@@ -26,7 +26,7 @@ REPOSITORIES, CLUSTERS, BACKUPS = 20, 100, 5_000
 GOAL = 5
 
 
-def fill(folder: Path, environment: dict[str, str]) -> None:
+def fill(folder: Path, environment: dict[str, str], clusters: int = CLUSTERS) -> None:
     """One real repository is copied and given other ids; the snapshots are written in its format."""
 
     def restic(*arguments: str) -> str:
@@ -45,8 +45,8 @@ def fill(folder: Path, environment: dict[str, str]) -> None:
         key.write(location, config | {"id": os.urandom(32).hex()}).replace(location / "config")
     now = datetime.now(UTC).replace(microsecond=0)
     for number in range(BACKUPS):
-        host, cluster = f"host-{number % REPOSITORIES}", f"pg-{number % CLUSTERS}"
-        time, path = (now - timedelta(days=number // CLUSTERS)).isoformat(), f"{host}/{cluster}/pgdumpall.sql"
+        host, cluster = f"host-{number % REPOSITORIES}", f"pg-{number % clusters}"
+        time, path = (now - timedelta(days=number // clusters)).isoformat(), f"{host}/{cluster}/pgdumpall.sql"
         model["summary"] |= {"backup_start": time, "backup_end": time}
         recorded = {"host": host, "version": __version__, "schedule": f"{now.minute} {now.hour} * * *"}
         for kind, place in (("manifest", manifest_path(path)), ("backup", path)):

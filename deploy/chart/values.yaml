@@ -76,3 +76,17 @@ monitoring:
   labels: {}
   # A ConfigMap for Grafana's sidecar.
   dashboard: false
+
+# The web console and its API, as the Service hasteward-console. It needs tokensSecret or proxy.
+console:
+  enabled: false
+  # A Secret in the release's namespace whose key `tokens` has a line NAME ROLE TOKEN for each login.
+  tokensSecret: ""
+  # A container beside it that logs users in, with a port named http. Give them roles in args.
+  proxy: {}
+  # The address of your Ingress, such as https://backups.example.org. Without one, use `kubectl port-forward`.
+  publicUrl: ""
+  # Without it, the console's account may only read.
+  operate: true
+  # More options of `hasteward console`, such as --proxy-user=view:*.
+  args: []

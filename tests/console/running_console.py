@@ -126,21 +126,37 @@ class Machine:
     environment: dict[str, str]
 
     @classmethod
-    def with_directories(cls, folder: Path, *names: str, top: str = "") -> Machine:
+    def with_directories(cls, folder: Path, *names: str) -> Machine:
+        """The cluster with the nth name has the directory `data(n)`."""
         cheap_repository(folder / "backups", PASSWORD)
-        text = f'{top}\nbackups_path = "local"\n[repositories.local]\nbackups_path = "{folder}/backups"\n'
+        (folder / "password").write_text(PASSWORD)
+        variables = {"HASTEWARD_CONFIG": str(folder / "config.toml"), "XDG_STATE_HOME": str(folder / "state")}
+        machine = cls(folder, without_settings(HOME=str(folder), **variables))
+        command = ["sh", "-c", f"cd {folder}; while [ -e hold ]; do sleep 0.2; done; cat password"]
+        text = f"restic_password_command = {json.dumps(command)}\n"
+        text += f'[repositories.local]\nbackups_path = "{folder}/backups"\n'
         for number, name in enumerate(names):
-            (folder / f"data-{number}").mkdir()
-            (folder / f"data-{number}" / "page").write_text("as it was")
+            machine.data(number).mkdir()
+            (machine.data(number) / "page").write_text("as it was")
             text += (
                 f'[clusters.{json.dumps(name)}]\nengine = "standalone"\nnamespace = "office"\nvia = ""\n'
-                f'cluster = "files-{number}"\ndb_type = "files"\npath = ["{folder}/data-{number}"]\n'
+                f'cluster = "files-{number}"\ndb_type = "files"\npath = {json.dumps([str(machine.data(number))])}\n'
             )
         (folder / "config.toml").write_text(text)
-        variables = {"HASTEWARD_CONFIG": str(folder / "config.toml"), "RESTIC_PASSWORD": PASSWORD}
-        return cls(
-            folder, without_settings(HOME=str(folder), XDG_STATE_HOME=str(folder / "state"), **variables)
-        )
+        return machine
+
+    def data(self, number: int) -> Path:
+        """Its name is in plans and logs."""
+        return self.folder / f"{number}<img src=x onerror=alert(1)>"
+
+    @contextlib.contextmanager
+    def holding(self) -> Iterator[None]:
+        """Meanwhile, commands wait for the repository's password."""
+        (self.folder / "hold").touch()
+        try:
+            yield
+        finally:
+            (self.folder / "hold").unlink()
 
     def hasteward(self, *argv: str) -> Any:
         """The `data` of a command."""

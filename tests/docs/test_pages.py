@@ -24,7 +24,7 @@ INLINE = re.compile(r"`(hasteward -?[a-z][^`]*)`")
 #: Third-party programs, whose arguments cannot be checked here.
 NOT_OURS = {
     ".", "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "gpg", "grep", "gzip", "head",
-    "helm", "curl",
+    "curl", "echo", "helm", "oauth2-proxy",
     "journalctl", "jq", "kubectl", "kustomize", "latest", "ln", "logger", "mail", "make", "mariadb", "mkdir",
     "mv", "pass", "pip", "psql", "pytest", "python3", "read", "restic", "rm", "sed", "set", "systemctl",
     "tail", "tar", "tools/image", "umask", "vacuumdb", "zcat",

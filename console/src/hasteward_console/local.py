@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shlex
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
@@ -14,14 +15,23 @@ from hasteward_console import overview
 from hasteward_console.orders import ACTS, READS, Declarations, Order
 from hasteward_console.overview import Cluster, Health, Overview, Protection, Repository, full_name
 from hasteward_console.problem import Denied, Problem, unknown
-from hasteward_console.processes import Answer, Processes, Words, flag
+from hasteward_console.processes import PATIENCE, Answer, Processes, Words, flag
 from hasteward_console.site import SURVEY_PATIENCE, Draft, Listing, Site, status_words
 
 #: the name of the repository that has no table; requests never name a location
 DEFAULT = "(default)"
 #: the repositories of one cluster whose backups its page lists
 _LISTED = 4
+_TRIAGES = 2
 _FLEET = ("get", "status", "--fleet")
+
+
+def _repository(name: str) -> Words:
+    return () if name in {"", DEFAULT} else flag("backups_path", name)
+
+
+def _kubernetes(inputs: hw.Inputs) -> tuple[str, str]:
+    return inputs.settings.text("kubeconfig"), inputs.settings.text("context")
 
 
 class Local(Site):
@@ -30,8 +40,10 @@ class Local(Site):
     acts, reads = tuple(ACTS), tuple(READS)
 
     def __init__(self, inputs: hw.Inputs, processes: Processes, declarations: Declarations) -> None:
-        super().__init__(processes, status_words(inputs), _FLEET)
-        self._inputs, self._declarations, self._runs = inputs, declarations, hw.Runs()
+        super().__init__(inputs, processes, status_words(inputs), _FLEET)
+        self._declarations, self._runs = declarations, hw.Runs()
+        #: the clusters with a name of their own
+        self._tables: dict[str, hw.Inputs] = {}
         self._named: dict[str, hw.ClusterRequest] = {}
         #: the clusters that Kubernetes lists, and those that have backups, by their full names
         self._found: dict[str, hw.Json] = {}
@@ -47,20 +59,27 @@ class Local(Site):
 
     async def survey(self, *, whole: bool) -> None:
         """Each source is shown as soon as it has answered."""
-        await asyncio.to_thread(self._read_file)
+        self._tables, self._due, problems = await asyncio.to_thread(self._read_file)
+        self._named = {name: one.cluster() for name, one in self._tables.items()}
+        self._readings["file"] = datetime.now(UTC), problems
         self._compose()
         more = (self._read_kubernetes(), self._triage_named()) if whole else ()
         await asyncio.gather(self._read_repositories(), *more)
 
-    def _read_file(self) -> None:
-        named = hw.named_clusters(self._inputs)
-        self._named = {name: one for name, one in named.items() if isinstance(one, hw.ClusterRequest)}
-        problems = [
-            Problem(one.code, f"cluster {name}: {one.message}", one.hint)
-            for name, one in named.items()
-            if isinstance(one, hw.HastewardError)
-        ]
-        self._readings["file"] = datetime.now(UTC), problems
+    def _read_file(self) -> tuple[dict[str, hw.Inputs], dict[str, datetime], list[Problem]]:
+        """The named clusters, the next run of each, and what is wrong. This may ask for containers."""
+        tables, errors = {}, []
+        due: dict[str, datetime] = {}
+        try:
+            for name, one in hw.named_clusters(self._inputs).items():
+                if isinstance(one, hw.HastewardError):
+                    errors.append(Problem(one.code, f"cluster {name}: {one.message}", one.hint))
+                else:
+                    tables[name] = one
+            # JOBS
+        except hw.HastewardError as error:
+            errors.append(Problem(error.code, error.message, error.hint))
+        return tables, due, errors
 
     async def _read_kubernetes(self) -> None:
         answer = await self.processes.ask(self.surveys[0], SURVEY_PATIENCE)
@@ -78,11 +97,16 @@ class Local(Site):
         self._compose()
 
     async def _triage_named(self) -> None:
-        for cluster in self.overview.clusters:
-            if cluster.key in self._named and self._has_triage(cluster.key):
-                self._triaged(
-                    cluster, await self.processes.ask(self.words("triage", cluster), SURVEY_PATIENCE)
-                )
+        begun, slots = datetime.now(UTC), asyncio.Semaphore(_TRIAGES)
+
+        async def triage(cluster: Cluster) -> None:
+            async with slots:
+                self._triaged(cluster, await self.processes.ask(self.words("triage", cluster), PATIENCE))
+
+        named = (one for one in self.overview.clusters if one.key in self._named)
+        await asyncio.gather(*(triage(one) for one in named if self._has_triage(one.key)))
+        self._readings["triage"] = begun, []
+        self._compose()
 
     def _has_triage(self, key: str) -> bool:
         return self._inputs.has_triage(self._named[key])
@@ -118,7 +142,7 @@ class Local(Site):
         self._compose()
 
     def _compose(self) -> None:
-        complete = self._readings.keys() == {"file", "kubernetes", "repositories"}
+        complete = self._readings.keys() == {"file", "kubernetes", "triage", "repositories"}
         self.overview = Overview(
             time=min(time for time, _ in self._readings.values()) if complete else None,
             clusters=overview.worst_first(self._clusters()),
@@ -127,13 +151,13 @@ class Local(Site):
         )
 
     def _clusters(self) -> Iterator[Cluster]:
-        #: a table may lead to a namesake in another Kubernetes, or on a host
+        # a table may lead to a namesake in another Kubernetes, or on a host
         same = set()
         for key, request in self._named.items():
             ref = request.cluster
             untriaged = Health() if self._has_triage(key) else Health("untriaged")
             cluster = self._cluster(key, (ref.engine, ref.namespace, ref.name), untriaged, reachable=True)
-            if request.via is None and request.access == self._inputs.access:
+            if request.via is None and _kubernetes(self._tables[key]) == _kubernetes(self._inputs):
                 same.add(cluster.full_name)
             yield cluster
         for key, one in self._found.items():
@@ -165,14 +189,29 @@ class Local(Site):
 
     def words(self, command: str, cluster: Cluster | None = None, repository: str = "") -> Words:
         """Without a repository, a cluster's backups are meant where they are."""
-        if not repository and "backups_path" in self._declarations.settings(command) and command != "triage":
-            own = cluster.protection.repositories if cluster else ()
-            # the command finds the repository of a table by itself, from the jobs
-            found = cluster is not None and cluster.key in self._named
-            repository = "" if found else next(iter((*own, *(one.name for one in self._repositories))), "")
-        words = super().words(command, cluster, "" if repository == DEFAULT else repository)
+        # the command finds the repository of a table by itself, from the jobs
+        if "repository" in (ACTS | READS)[command] and not (cluster and cluster.key in self._named):
+            repository = repository or self._first_repository(cluster)
+        words = super().words(command, cluster) + _repository(repository)
         # without it, `stats` starts a restic for each cluster
         return (*words, "--total") if command == "stats" else words
+
+    def hint(self, text: str, cluster: Cluster) -> str:
+        """A suggested command names the cluster, but not the Kubernetes or the host that its table gives."""
+        lines = []
+        for line in self._tables.get(cluster.key, self._inputs).hint(text):
+            more: Words = ()
+            match line.split():
+                case ["hasteward", verb, *rest]:
+                    more += () if "--config" in rest else self.processes.common
+                    if "repository" in ACTS.get(verb, ()) and "--backups-path" not in rest:
+                        more += _repository(self._first_repository(cluster))
+            lines.append(" ".join((line, *map(shlex.quote, more))))
+        return "\n".join(lines)
+
+    def _first_repository(self, cluster: Cluster | None) -> str:
+        own = cluster.protection.repositories if cluster else ()
+        return next(iter((*own, *(one.name for one in self._repositories))), "")
 
     def triage(self, cluster: Cluster) -> Answer | None:
         """Triage it, unless that was done within the last minute."""
@@ -211,14 +250,16 @@ class Local(Site):
         del asked_by
         answer = await self.processes.start((*self.command(order), "--dry-run"))
         if problem := answer.problem or self._other_cluster(order.cluster, answer):
-            raise Denied(HTTPStatus.CONFLICT, problem.code, problem.message, problem.hint)
+            raise Denied(
+                HTTPStatus.CONFLICT, problem.code, problem.message, self.hint(problem.hint, order.cluster)
+            )
         data, settings = answer.data, self._declarations.settings(order.command)
         if data["plan"] is None:
             message = f"there is nothing to {order.command}"
             raise Denied(HTTPStatus.CONFLICT, "console.nothing_to_do", message, answer.command)
         if "snapshot" in settings:
             # `latest` may be another one by the time of the confirmation
-            order = replace(order, values={**order.values, "snapshot": data["snapshot"]})
+            order = replace(order, values={**order.values, "snapshot": data["snapshot"][:16]})
         words = self.command(order) + (
             flag("confirm", data["plan"]["token"]) if "confirm" in settings else ()
         )

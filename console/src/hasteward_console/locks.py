@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import ClassVar
 
 import hasteward as hw
 
@@ -41,7 +42,7 @@ class ListLocks:
     """List the locks of a repository."""
 
     repository: hw.RepositoryRequest
-    command = "get locks"
+    command: ClassVar[str] = "get locks"
 
     def perform(self, run: hw.Execution) -> LocksData:
         """List them, without taking one."""

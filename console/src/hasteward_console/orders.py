@@ -15,7 +15,7 @@ from hasteward_console.overview import Cluster
 
 #: The commands that change something, and all that a request can set of each. None of these is a path, a URL,
 #: a prefix or a program, and none overrides a safety check.
-ACTS: Mapping[str, tuple[str, ...]] = {
+ACTS: dict[str, tuple[str, ...]] = {
     "backup": ("cluster", "repository"),
     "verify": ("cluster", "repository", "snapshot"),
     "restore": ("cluster", "repository", "snapshot", "from_cluster", "database", "table", "as"),
@@ -23,7 +23,7 @@ ACTS: Mapping[str, tuple[str, ...]] = {
     "repair": ("cluster", "repository"),
 }
 #: the same for the commands that only read
-READS: Mapping[str, tuple[str, ...]] = {
+READS: dict[str, tuple[str, ...]] = {
     "triage": ("cluster",),
     "get backups": ("cluster", "repository"),
     "diff": ("cluster", "repository"),

@@ -94,19 +94,22 @@ def views(site: Site, plans: Plans) -> APIRouter:
         found = [
             (one, {} if one.state == "unread" else details(one.name)) for one in site.overview.repositories
         ]
-        command = site.processes.line(("get", "repositories"))
-        return page(request, "repositories", overview=site.overview, found=found, command=command)
+        # those for the first repository stand for all
+        asked = [site.words(command, None, one.name) for one, own in found[:1] for command in own]
+        commands = [site.processes.line(words) for words in (("get", "repositories"), *asked)]
+        return page(request, "repositories", overview=site.overview, found=found, commands=commands)
 
     @routes.get("/runs")
     async def runs(request: Request) -> Response:
-        return page(request, "runs", runs=await site.runs(_RUNS), command=site.runs_command())
+        found = [(one, _cluster_of(site, one)) for one in await site.runs(_RUNS)]
+        return page(request, "runs", runs=found, command=site.runs_command())
 
     @routes.get("/runs/{run}")
     async def run(request: Request, run: RunId) -> Response:
         record, lines, offset = await plans.so_far(run)
         result = lines.pop() if lines and lines[-1]["type"] == "result" else None
         values = {"lines": lines, "offset": offset, "result": result, "command": site.runs_command(run)}
-        return page(request, "run", run=record, cluster=_cluster_of(site, record), **values)
+        return page(request, "run", run=record, cluster=_cluster_of(site, record), hint=site.hint, **values)
 
     return routes
 
@@ -118,6 +121,7 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
         # its health is now that of this triage
         "cluster": site.cluster(cluster.key),
         "acts": site.acts,
+        "hint": site.hint,
         "commands": {one: site.processes.line(site.words(one, cluster)) for one in ("triage", "repair")},
         "triage": triage,
         "lanes": figures.lanes(triage.data) if triage and triage.data else [],

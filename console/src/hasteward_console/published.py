@@ -16,9 +16,11 @@ from datetime import UTC, date, datetime
 from http import HTTPStatus
 from typing import Any
 
+from pydantic import TypeAdapter
+
 import hasteward as hw
 from hasteward_console import overview
-from hasteward_console.orders import Order
+from hasteward_console.orders import Declarations, Order
 from hasteward_console.overview import DAYS, Backup, Cluster, Health, Overview, Protection, when
 from hasteward_console.problem import Denied, Problem, unknown
 from hasteward_console.processes import PATIENCE, Answer, Processes
@@ -39,10 +41,11 @@ class Published(Site):
 
     acts, reads = ("backup", "restore", "undo"), ()
 
-    def __init__(self, inputs: hw.Inputs, processes: Processes) -> None:
-        super().__init__(processes, (*status_words(inputs), "--published"), ("get", "repositories"))
+    def __init__(self, inputs: hw.Inputs, processes: Processes, declarations: Declarations) -> None:
+        super().__init__(inputs, processes, (*status_words(inputs), "--published"), ("get", "repositories"))
         self._api = inputs.execution.kubernetes(inputs.access)
         self._namespace = inputs.settings.text("namespace")
+        self._report: TypeAdapter[Any] = TypeAdapter(declarations.result("triage"))
         self._annotations: dict[str, dict[str, str]] = {}
 
     async def survey(self, *, whole: bool) -> None:
@@ -74,7 +77,10 @@ class Published(Site):
 
     def triage(self, cluster: Cluster) -> Answer:
         """The operator publishes the report if the cluster is not healthy."""
-        report = _document(self._annotations.get(cluster.key, {}), "last-triage-report", None)
+        text, report = self._annotations.get(cluster.key, {}).get("last-triage-report", ""), None
+        with contextlib.suppress(ValueError):  # whoever may edit a cluster can write anything there
+            self._report.validate_json(text)
+            report = json.loads(text)
         return Answer(self.processes.line(self.words("triage", cluster)), datetime.now(UTC), report)
 
     def backups(self, cluster: Cluster) -> Listing:
@@ -272,15 +278,8 @@ def _lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     return [*lines, {"type": "result", "runId": status.get("run", ""), "errors": errors, "data": data}]
 
 
-def _document(annotations: dict[str, str], name: str, default: Any) -> Any:
-    try:
-        return json.loads(annotations[name])
-    except (KeyError, ValueError):
-        return default
-
-
 def _recent(annotations: dict[str, str]) -> list[Backup]:
-    """Whoever may edit a cluster can write anything there."""
+    """None if the annotation is not as the operator writes it."""
     try:
         return [
             Backup(
@@ -290,7 +289,7 @@ def _recent(annotations: dict[str, str]) -> list[Backup]:
                 "proven",
                 _SCHEME + one["repository"],
             )
-            for one in _document(annotations, "recent-backups", ())
+            for one in json.loads(annotations["recent-backups"])
         ]
     except (AttributeError, KeyError, TypeError, ValueError, OverflowError):
         return []

@@ -59,7 +59,12 @@ _TEMPLATES = Environment(
     auto_reload=False,
 )
 _TEMPLATES.filters |= {"size": hw.size, "span": span, "relative": relative, "utc": utc}
-_TEMPLATES.globals |= {"link": link, "version": hw.__version__, "troubles": TROUBLES}
+_TEMPLATES.globals |= {
+    "link": link,
+    "version": hw.__version__,
+    "troubles": TROUBLES,
+    "now": lambda: datetime.now(UTC),
+}
 
 
 def page(request: Request, name: str, status: int = HTTPStatus.OK, **values: Any) -> Response:

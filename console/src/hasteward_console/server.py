@@ -56,9 +56,7 @@ def assemble(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[S
     _drop_variables(declarations, run)
     named = settings.text("config")
     processes = Processes(flag("config", Path(named).expanduser().absolute()) if named else ())
-    site = (
-        Published(inputs, processes) if settings.flag("published") else Local(inputs, processes, declarations)
-    )
+    site = (Published if settings.flag("published") else Local)(inputs, processes, declarations)
     return site, application(site, declarations, logins, url), token
 
 

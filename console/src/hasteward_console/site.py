@@ -59,8 +59,8 @@ class Site(ABC):
     acts: ClassVar[tuple[str, ...]]
     reads: ClassVar[tuple[str, ...]]
 
-    def __init__(self, processes: Processes, *surveys: Words) -> None:
-        self.processes = processes
+    def __init__(self, inputs: hw.Inputs, processes: Processes, *surveys: Words) -> None:
+        self._inputs, self.processes = inputs, processes
         #: the commands that the overview is made from
         self.surveys = surveys
         self.overview = Overview()
@@ -112,6 +112,11 @@ class Site(ABC):
                 (value,) if name == "run" else flag(name, *(value if isinstance(value, list) else [value]))
             )
         return words
+
+    def hint(self, text: str, cluster: Cluster) -> str:
+        """A hint about a cluster, with each command on a line of its own, ready to be pasted."""
+        del cluster
+        return "\n".join(self._inputs.hint(text))
 
     def peek(self, words: Words) -> Answer | None:
         """The answer of a command that only reads. It is started if there is no recent one."""

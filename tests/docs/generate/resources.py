@@ -50,10 +50,14 @@ WRITTEN = {
     "last-backup": "The last backup that succeeded.",
     "last-backup-duration": "How long it took.",
     "recent-backups": "JSON: the last five backups, each with `snapshot`, `time`, `size` and `repository`.",
+    "backup-days": "On which of the last 30 days (UTC) it was backed up: the last such day, and a letter for"
+    " each day up to it, `p` or `-`.",
     "last-native-backup": "The last backup that the database's own operator made for the policy.",
     "last-verify": "The last time that a backup was restored into a scratch server and did not differ.",
     "last-triage": "The last triage.",
     "last-triage-result": "`healthy`, `unhealthy`, `split-brain` or `unknown`.",
+    "last-triage-reason": "Why it is not healthy.",
+    "last-triage-report": "JSON: the answer of that triage, if it is not healthy and fits in 32 KiB.",
     "last-repair": "The last repair.",
     "promises": "JSON: for each backup, copy and verify, when it last succeeded, when it is due,"
     " and what hinders it.",

@@ -28,10 +28,23 @@ async function renew(parts) {
   byId("offline").hidden = Boolean(answer?.ok);
   if (!answer?.ok) return;
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  // all parts or none, so that the page never gives the time of figures that it does not show
+  const typing = [...parts].some((part) => part.contains(document.activeElement));
+  if (typing || !getSelection().isCollapsed) return;
   for (const part of parts) {
     const fresh = page.getElementById(part.id);
-    const inUse = part.contains(document.activeElement) || getSelection().containsNode(part, true);
-    if (fresh && !inUse && !fresh.isEqualNode(part)) part.replaceWith(fresh);
+    if (fresh && !fresh.isEqualNode(part)) part.replaceWith(fresh);
+  }
+}
+
+// A page that stays open must not go on saying "5 s ago".
+function age() {
+  for (const time of document.querySelectorAll("time[datetime]")) {
+    const seconds = (Date.now() - Date.parse(time.dateTime)) / 1000;
+    const units = [["days", 86400, 2], ["h", 3600, 2], ["min", 60, 1], ["s", 1, 0]];
+    const [unit, length] = units.find(([, length, least]) => Math.abs(seconds) >= least * length);
+    const span = `${Math.floor(Math.abs(seconds) / length)} ${unit}`;
+    time.textContent = seconds < 0 ? `in ${span}` : `${span} ago`;
   }
 }
 
@@ -87,6 +100,7 @@ document.addEventListener("submit", (event) => {
 });
 
 addEventListener("hashchange", logIn);
+setInterval(age, 15000);
 logIn();
 renewLater();
 follow();

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from hasteward.cli.parser import Invocation
     from hasteward.cli.session import Session
     from hasteward.domain.option import Value
-    from hasteward.ports.request import ClusterRequest
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {one.name: one for one in CLUSTER if one.in_file or one is VIA}
@@ -71,14 +70,15 @@ def cluster_inputs(table: Table, run: Execution) -> Inputs:
     return Inputs(resolve_job((*CLUSTER, *SELECTION), values, os.environ, table.file, engines), run)
 
 
-def named_clusters(inputs: Inputs) -> dict[str, ClusterRequest | HastewardError]:
-    """The clusters that ``--cluster NAME`` finds by a name of their own. An error stands for one whose
-    settings are invalid.
+def named_clusters(inputs: Inputs) -> dict[str, Inputs | HastewardError]:
+    """The settings of each cluster that ``--cluster NAME`` finds by a name of its own, or what is wrong with
+    them.
     """
-    found: dict[str, ClusterRequest | HastewardError] = {}
+    found: dict[str, Inputs | HastewardError] = {}
     for name, table in tables(inputs.settings.file, "clusters").items():
         try:
-            found[name] = cluster_inputs(table, inputs.execution).cluster()
+            found[name] = own = cluster_inputs(table, inputs.execution)
+            own.cluster()
         except HastewardError as error:
             found[name] = error
     return found

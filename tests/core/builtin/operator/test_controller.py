@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 import time
 from collections.abc import Callable, Collection, Mapping
@@ -356,11 +357,16 @@ def test_a_member_that_stays_unhealthy_is_repaired_if_the_policy_allows_it(mode:
     stage.runs.ends = heal
     stage.wait(minutes=15)
     assert stage.annotations["last-triage-result"] == "unhealthy"
+    assert "box-3" in stage.annotations["last-triage-reason"]
+    assert json.loads(stage.annotations["last-triage-report"])["members"][2]["health"] == "down"
     assert not stage.begun(Kind.REPAIR)
     stage.wait(minutes=60)
 
     assert len(stage.begun(Kind.REPAIR)) == repairs
     assert stage.annotations["last-triage-result"] == ("healthy" if repairs else "unhealthy")
+    assert len({"last-triage-reason", "last-triage-report"} & stage.annotations.keys()) == (
+        0 if repairs else 2
+    )
     assert stage.events.count("Unhealthy") == 1
     assert ("Repairing" in stage.events) == bool(repairs)
     assert stage.events.count("NotRepairedYet") == repairs

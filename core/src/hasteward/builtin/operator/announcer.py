@@ -7,7 +7,7 @@ import shlex
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from hasteward.app.document import stamp
@@ -16,7 +16,16 @@ from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.outbox import Failure, Outbox
-from hasteward.builtin.operator.outcomes import RECENT, EventText, annotations_of, event_of, recent_backups
+from hasteward.builtin.operator.outcomes import (
+    DAYS,
+    RECENT,
+    EventText,
+    annotations_of,
+    backup_days,
+    event_of,
+    recent_backups,
+    triage_report,
+)
 from hasteward.builtin.operator.queue import Queue
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.statuses import policy_status, write
@@ -83,8 +92,8 @@ class Announcer:
         self._policies_changed = False
         #: the last triage result of each cluster; its annotation may be older
         self._results: dict[ClusterRef, str] = {}
-        #: the recent backups of each cluster; its annotation may be older
-        self._recent: dict[ClusterRef, str] = {}
+        #: the recent backups of each cluster, and their days; its annotations may be older
+        self._recent: dict[ClusterRef, tuple[str, str]] = {}
         #: why unhealthy clusters are not repaired
         self._not_repaired: dict[ClusterRef, str] = {}
         metrics.stepped()
@@ -182,7 +191,11 @@ class Announcer:
             message = f"{reason or 'every member is healthy'}   [{managed.request.command('triage')}]"
             self._publish(managed, EventText(_REASONS[state], message, warning=state != State.HEALTHY))
         changes = {"last-triage": stamp(now.replace(microsecond=0)), "last-triage-result": str(state)}
-        self._annotate(managed.found, changes)
+        findings = {
+            "last-triage-reason": reason[:1000] or None,
+            "last-triage-report": triage_report(finished.data),
+        }
+        self._annotate(managed.found, changes | findings)
 
     def repairing(self, task: Task, managed: ManagedCluster, reason: str) -> None:
         """The operator has decided to repair a cluster."""
@@ -270,8 +283,11 @@ class Announcer:
         """Show on the object of a cluster when a task of this kind last succeeded."""
         changes, cluster = annotations_of(task, outcome, managed.policy), managed.found.cluster
         if task.kind is Kind.BACKUP and outcome.facts.get("snapshot"):
-            before = self._recent.get(cluster) or managed.annotations.get(PREFIX + RECENT, "")
-            changes[RECENT] = self._recent[cluster] = recent_backups(before, task, outcome)
+            written = (managed.annotations.get(PREFIX + name, "") for name in (RECENT, DAYS))
+            recent, days = self._recent.get(cluster) or written
+            day = outcome.begun.astimezone(UTC).date()
+            self._recent[cluster] = recent_backups(recent, task, outcome), backup_days(days, day)
+            changes[RECENT], changes[DAYS] = self._recent[cluster]
         if changes:
             self._annotate(managed.found, changes)
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import re
 import shlex
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import date
 from functools import partial
 
-from hasteward.app.document import stamp
+from hasteward.app.document import dumps, stamp
 from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.policies.promises import LAST
 from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.builtin.triage.request import TriageData
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.units import counted, size
 
@@ -20,6 +24,10 @@ SHRUNK = "backup.shrunk"
 DAMAGED = "check.damaged"
 #: the annotation with the last backups of a cluster, and their number
 RECENT, _MAX_RECENT = "recent-backups", 5
+#: the annotation that says on which days a cluster was backed up, and their number
+DAYS, _MAX_DAYS = "backup-days", 30
+#: all annotations of an object may have 256 KiB
+_MAX_REPORT = 32 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,6 +71,23 @@ def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
         (new, *(one for one in rows if one != new)), key=lambda one: str(one.get("time")), reverse=True
     )
     return "[" + ",\n ".join(map(json.dumps, rows[:_MAX_RECENT])) + "]"
+
+
+def backup_days(before: str, day: date) -> str:
+    """The annotation `DAYS` after a backup: ``2026-03-04 pp-p`` has a letter for each day up to that one."""
+    found = re.fullmatch(r"(\d{4}-\d\d-\d\d) ([p-]+)", before)
+    days = {day.toordinal()}
+    with contextlib.suppress(ValueError):
+        last, letters = (date.fromisoformat(found[1]), found[2]) if found else (day, "")
+        days |= {last.toordinal() - ago for ago, letter in enumerate(reversed(letters)) if letter == "p"}
+    shown = range(min(days), max(days) + 1)[-_MAX_DAYS:]
+    return f"{date.fromordinal(max(days))} {''.join('p' if one in days else '-' for one in shown)}"
+
+
+def triage_report(data: TriageData | None) -> str | None:
+    """The annotation with the answer of a triage; None if the cluster is healthy, or the answer too long."""
+    text = "" if data is None or data.healthy else dumps(replace(data, details={}))
+    return text if 0 < len(text) <= _MAX_REPORT else None
 
 
 def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:

@@ -21,6 +21,13 @@ FLEET = Setting(
     default=False,
     in_file=False,
 )
+PUBLISHED = Setting(
+    "published",
+    Kind.BOOLEAN,
+    "Triage nothing, and show the result of the operator's last triage. Needs no right to exec.",
+    default=False,
+    in_file=False,
+)
 MAX_AGE = Setting(
     "max_age",
     Kind.TEXT,
@@ -48,6 +55,7 @@ def _work(inputs: Inputs) -> Work:
         engine=inputs.settings.text("engine"),
         namespace=inputs.listed_namespace(),
         options=inputs.engine_options(),
+        published=inputs.settings.flag("published"),
     )
     return Work(request, text, timeless=timeless)
 
@@ -59,7 +67,7 @@ COMMAND = Command(
     " variables and the configuration file. For clusters with a BackupPolicy, it also shows the last backup"
     " and the last drill, from annotations that the operator writes, and the next run of the policy. It"
     " names each backup, copy, verify, prune and check that is overdue, also while the operator is down.",
-    settings=(ENGINE, NAMESPACE, ALL_NAMESPACES, WATCH, FLEET, MAX_AGE, *REPOSITORY),
+    settings=(ENGINE, NAMESPACE, ALL_NAMESPACES, WATCH, PUBLISHED, FLEET, MAX_AGE, *REPOSITORY),
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the engine is not installed",
         ExitCode.DEPENDENCY: "the API cannot be reached, or no cluster or repository could be read",

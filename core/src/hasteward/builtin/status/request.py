@@ -13,7 +13,13 @@ from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.builtin.fleet.results import FleetData
-from hasteward.builtin.policies.cluster_policy import ClusterPolicyData, policies_for, policy_data
+from hasteward.builtin.policies.cluster_policy import (
+    ClusterPolicyData,
+    annotated_time,
+    policies_for,
+    policy_data,
+)
+from hasteward.builtin.policies.rules import PREFIX
 from hasteward.builtin.status.broken import BrokenData, broken_promises
 from hasteward.builtin.triage.request import data_of
 from hasteward.builtin.triage.verdict import State, verdict
@@ -40,6 +46,9 @@ class ClusterStatusData(Result):
     has failed, untriaged if the engine does not support it. `reason` is empty for a healthy cluster.
 
     `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none.
+
+    With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
+    ours on the cluster's object, without their prefix.
     """
 
     cluster: ClusterData
@@ -49,6 +58,8 @@ class ClusterStatusData(Result):
     healthy: int | None = None
     primaries: tuple[str, ...] = ()
     policy: ClusterPolicyData | None = None
+    triaged: datetime | None = None
+    annotations: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +117,9 @@ class FleetRequest:
 
 @dataclass(frozen=True, slots=True)
 class StatusRequest:
-    """Triage all clusters, up to `at_once` at a time. An empty `engine` or `namespace` matches all."""
+    """Triage all clusters, up to `at_once` at a time. An empty `engine` or `namespace` matches all.
+    With `published`, take the operator's last triage instead.
+    """
 
     command: ClassVar[str] = "get status"
     access: Access = field(default_factory=Access)
@@ -114,6 +127,7 @@ class StatusRequest:
     namespace: str = ""
     options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
     at_once: int = 4
+    published: bool = False
 
     def perform(self, run: Execution) -> StatusData:
         """Triage them. If one cannot be read, the others are still triaged."""
@@ -126,7 +140,8 @@ class StatusRequest:
             run.recorder.detail(f"no policy is shown: {policies.reason}")
 
         def look(one: tuple[Engine, FoundCluster]) -> ClusterStatusData:
-            return replace(_look(run, search, *one), policy=policy_data(one[1], policies, now))
+            status = _published(one[1]) if self.published else _look(run, search, *one)
+            return replace(status, policy=policy_data(one[1], policies, now))
 
         return StatusData(
             tuple(each(found, look, self.at_once)),
@@ -158,6 +173,18 @@ class StatusRequest:
         elsewhere = isinstance(unread, Forbidden) and not self.namespace
         hint = "give --namespace" if elsewhere else ""
         return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
+
+
+def _published(found: FoundCluster) -> ClusterStatusData:
+    written = found.declared_by.annotations if found.declared_by else {}
+    ours = {name.removeprefix(PREFIX): text for name, text in written.items() if name.startswith(PREFIX)}
+    state, reason = ours.get("last-triage-result", ""), ours.get("last-triage-reason", "")
+    if found.problem:
+        state, reason = State.UNREAD, found.problem
+    elif state not in set(State):
+        state, reason = State.UNTRIAGED, found.untriaged or "no operator has triaged it"
+    triaged = annotated_time(found, "last-triage")
+    return ClusterStatusData(ClusterData.of(found.cluster), state, reason, triaged=triaged, annotations=ours)
 
 
 def _look(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:

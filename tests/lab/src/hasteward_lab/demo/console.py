@@ -63,6 +63,7 @@ _A_DAY = """
 INSERT INTO customers (name) SELECT 'customer ' || n FROM generate_series(1, 150) n;
 INSERT INTO orders (total, note) SELECT n % 97, md5(n::text) FROM generate_series(1, {rows}) n;
 INSERT INTO audit_log (entry) SELECT md5(n::text) FROM generate_series(1, 400) n;
+ANALYZE;
 """
 #: the backups of the directory have stopped so many days ago
 _LATE = 3
@@ -125,6 +126,7 @@ def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -
             for day in days:
                 shop.psql(shop.primary, _A_DAY.format(rows=400 + 700 * (day % 7)), "app")
                 (folder / "wiki" / f"page-{day}.md").write_text(f"# Page {day}\n" * 50, encoding="utf-8")
+                billing.psql(billing.primary, _A_DAY.format(rows=300), "app")
                 for cluster in ("shop", "billing", "wiki") if day >= _LATE else ("shop", "billing"):
                     _as_of(timedelta(day, hours=2), "backup", "-c", cluster, "--schedule", schedule)
                 if day in drills:

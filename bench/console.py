@@ -1,0 +1,94 @@
+"""What the console takes with 1,000 clusters, and what it costs the command line to have it installed.
+
+usage: console.py [--write]
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+
+from fleet import BACKUPS, REPOSITORIES, fill
+from measure import against, keep, machine
+
+CLUSTERS, ROUNDS, READINGS = 1000, 30, 3
+_IMPORT = """
+import time, hasteward.cli.parser, hasteward.plugins
+begun = time.process_time()
+import hasteward_console
+hasteward_console.commands()
+print(time.process_time() - begun)
+"""
+
+
+def _rows(console: subprocess.Popen[str]) -> Iterator[tuple[str, str, str]]:
+    assert console.stdout
+    url, token = console.stdout.readline().strip().split("/login#")
+
+    def get(path: str) -> tuple[float, bytes]:
+        request = urllib.request.Request(url + path, headers={"Authorization": f"Bearer {token}"})  # noqa: S310  ours
+        begun = time.perf_counter()
+        with urllib.request.urlopen(request) as answer:  # noqa: S310  as above
+            body = answer.read()
+        return 1000 * (time.perf_counter() - begun), body
+
+    # several readings, so that the memory is that of a console that replaces its figures
+    seen = {None}
+    while len(seen) <= READINGS:
+        time.sleep(1)
+        seen.add((overview := json.loads(get("/api/v1/overview")[1]))["time"])
+    assert len(overview["clusters"]) == CLUSTERS
+    for title, path in (("the overview", "/"), ("the overview in the API", "/api/v1/overview")):
+        yield title, *against(statistics.median(get(path)[0] for _ in range(ROUNDS)), 300, "ms", 0)
+    get("/api/v1/openapi.json")
+    peak = Path(f"/proc/{console.pid}/status").read_text(encoding="utf-8").split("VmHWM:")[1].split()[0]
+    yield "its memory, at most", *against(int(peak) * 1024 / 1e6, 150, "MB", 0)
+
+
+def measured() -> Iterator[str]:
+    """The lines of the page."""
+    with tempfile.TemporaryDirectory(prefix="hasteward-console-") as name:
+        own = dict.fromkeys(("HOME", "XDG_CACHE_HOME", "XDG_STATE_HOME"), name) | {"RESTIC_PASSWORD": "bench"}
+        fill(Path(name), own, CLUSTERS)
+        argv = [
+            "hasteward",
+            "console",
+            "--listen=127.0.0.1:0",
+            "--refresh=10",
+            f"--config={name}/config.toml",
+        ]
+        with subprocess.Popen(argv, env=os.environ | own, stdout=subprocess.PIPE, text=True) as console:
+            try:
+                rows = list(_rows(console))
+            finally:
+                console.terminate()
+    seconds = float(subprocess.check_output([sys.executable, "-c", _IMPORT]))
+    rows.append(("added to the start of other commands, processor time", f"{1000 * seconds:.1f} ms", ""))
+    yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
+    yield f"{CLUSTERS:,} clusters with {BACKUPS:,} backups in {REPOSITORIES} repositories; the median of {ROUNDS}."
+    yield from ("", "|  | measured | goal, at most |", "| --- | --- | --- |")
+    yield from (f"| {' | '.join(row)} |" for row in rows)
+
+
+def main() -> None:
+    """Print the table."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--write", action="store_true", help="update the table in the manual")
+    write, lines = parser.parse_args().write, list(measured())
+    print("\n".join(lines))
+    if write:
+        keep(__file__, lines)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,187 @@
+"""The console in Chromium, on real servers. No page may log an error, and axe may find no fault."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import secrets
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from axe_playwright_python.sync_playwright import Axe
+from playwright.sync_api import Page, expect, sync_playwright
+from running_console import HOSTILE, started, without_settings
+
+from hasteward_lab.demo import console as demo
+
+pytestmark = [pytest.mark.wide, pytest.mark.servers, pytest.mark.timeout(900)]
+PICTURE = Path(__file__).parents[2] / "docs" / "console.png"
+WIDE, PHONE = {"width": 1200, "height": 800}, {"width": 360, "height": 740}
+ROWS = "SELECT count(*), md5(string_agg(o::text, '' ORDER BY id)) FROM orders o"
+
+
+@contextlib.contextmanager
+def browsing(fleet: demo.Fleet) -> Iterator[Page]:
+    """A page that has opened the address which a console has printed."""
+    errors: list[str] = []
+    with started(without_settings(**fleet.environment)) as console, sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        page = browser.new_page(viewport=WIDE, base_url=console.url, reduced_motion="reduce")
+        page.set_default_timeout(200_000)
+        expect.set_options(timeout=200_000)
+        page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
+        page.on("pageerror", lambda error: errors.append(error.message))
+        page.on("dialog", lambda dialog: errors.append(f"a script has run: {dialog.message}"))
+        page.on("request", lambda sent: None if sent.url.startswith(console.url) else errors.append(sent.url))
+        page.goto(console.printed)
+        expect(page.locator(".clusters tbody")).to_have_count(3)
+        yield page
+        browser.close()
+    assert errors == []
+
+
+@pytest.fixture(scope="module")
+def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[demo.Fleet]:
+    with demo.fleet(tmp_path_factory.mktemp("browser"), f"t{secrets.token_hex(4)}", (3,), ()) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def page(fleet: demo.Fleet) -> Iterator[Page]:
+    with browsing(fleet) as opened:
+        yield opened
+
+
+def settled(page: Page) -> None:
+    expect(page.locator("[data-waiting]")).to_have_count(0)
+
+
+def inspect(page: Page) -> None:
+    """Let axe look at the page, light on a desk and dark on a phone, where it must not scroll sideways."""
+    settled(page)
+    for scheme, viewport in (("dark", PHONE), ("light", WIDE)):
+        page.emulate_media(color_scheme=scheme)
+        page.set_viewport_size(viewport)
+        found = Axe().run(page)
+        assert found.violations_count == 0, found.generate_report()
+        assert page.evaluate("document.documentElement.scrollWidth") <= viewport["width"]
+
+
+def carry_out(page: Page, name: str = "") -> None:
+    """On the page of a plan, confirm it and wait for the end of its run."""
+    page.wait_for_url("**/plans/*")
+    if name:
+        page.get_by_label(f"Type {name} to confirm").fill(name)
+    page.get_by_role("button", name="Start the").click()
+    expect(page.locator("#state")).to_have_text(re.compile("Done|Failed|Killed"))
+    assert page.locator("#state").inner_text() == "Done", page.locator("main").inner_text()
+
+
+def test_the_drawing_of_a_split_brain_says_what_triage_says(page: Page, fleet: demo.Fleet) -> None:
+    def triage() -> Any:
+        argv = ["hasteward", "triage", "-c", "billing", "--output", "json"]
+        done = subprocess.run(
+            argv, env=without_settings(**fleet.environment), capture_output=True, check=False
+        )
+        return json.loads(done.stdout)["data"]
+
+    expect(page.locator(".clusters tbody").first).to_contain_text(
+        re.compile(r"billing.*Split brain", re.DOTALL)
+    )
+    inspect(page)
+    before = triage()
+    page.get_by_role("link", name="billing").click()
+    inspect(page)
+    after = triage()
+
+    lanes = page.locator(".histories ol > li").all()
+    assert [lane.locator(".tips b").all_inner_texts() for lane in lanes] == [["pg-1", "pg-3"], ["pg-2"]]
+    for number, (lane, least) in enumerate(zip(lanes, (41, 3), strict=True)):
+        drawn = int(lane.locator(".count").inner_text().removesuffix(" commits that another branch lacks"))
+        first, last = (report["members"][number]["branch"] for report in (before, after))
+        # autovacuum commits, too
+        assert least <= first["commits"] <= drawn <= last["commits"] < least + 30
+        assert f" after {page.locator('.trunk code').inner_text()}" in last["text"]
+    suggested = page.locator(".findings .command code").all_inner_texts()
+    assert any("--promote 2 --force" in line and "--backups-path local" in line for line in suggested)
+    assert [line for line in suggested if str(fleet.billing.kubeconfig) not in line] == []
+    assert "cnpg-diverged" in page.locator(".findings h3 code").all_inner_texts()
+
+
+def test_a_split_brain_is_not_repaired_by_a_click(page: Page) -> None:
+    fields = {"command": "repair", "cluster": "billing"}
+
+    answer = page.request.post("/plans", form=fields, headers={"Sec-Fetch-Site": "same-origin"})
+
+    assert answer.status == 409
+    assert "--force" in answer.text()
+
+
+def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fleet: demo.Fleet) -> None:
+    def sql(text: str) -> str:
+        return fleet.shop.psql(fleet.shop.primary, text, "app")
+
+    table = HOSTILE.replace('"', '""')
+    sql(f'CREATE TABLE "{table}" AS SELECT md5(n::text) FROM generate_series(1, 5000) n; ANALYZE')
+    before = sql(ROWS)
+    page.goto("/cluster?name=shop")
+    page.get_by_role("button", name="Back up now").click()
+    carry_out(page)
+    sql("DELETE FROM orders WHERE id % 2 = 0")
+    damaged = sql(ROWS)
+
+    page.get_by_role("link", name="Show the cluster").click()
+    expect(page.locator(".growth")).to_contain_text("<img src=x onerror=alert(1)>")
+    inspect(page)
+    page.get_by_role("link", name="Restore", exact=True).click()
+    inspect(page)
+    page.get_by_label("Only this database").press("Enter")
+    expect(page.locator(".replaces")).to_contain_text("app")
+    inspect(page)
+    assert sql(ROWS) == damaged != before
+    carry_out(page, "shop")
+    assert sql(ROWS) == before
+    inspect(page)
+
+    page.get_by_role("button", name="Undo this restore").click()
+    carry_out(page, "shop")
+    assert sql(ROWS) == damaged
+
+
+def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fleet: demo.Fleet) -> None:
+    page.goto("/restore?source=billing")
+    page.get_by_label("Into the cluster").select_option("shop")
+    page.get_by_label("Only this database").fill("app")
+    page.get_by_label("Under a new name").fill("<b>copy</b>")
+    page.get_by_role("button", name="Show the plan").click()
+    carry_out(page)
+
+    expect(page.locator("#log")).to_contain_text("<b>copy</b>")
+    assert fleet.shop.psql(fleet.shop.primary, "SELECT count(*) FROM orders", "<b>copy</b>") == "300"
+
+
+@pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])
+def test_the_other_pages_have_no_fault(page: Page, path: str) -> None:
+    page.goto(path)
+
+    inspect(page)
+
+
+@pytest.mark.long
+def test_the_picture_of_the_readme(tmp_path: Path) -> None:
+    """With WRITE_PICTURE=1, it replaces the one in the manual."""
+    picture = PICTURE if os.environ.get("WRITE_PICTURE") else tmp_path / PICTURE.name
+    with demo.fleet(tmp_path, f"t{secrets.token_hex(4)}", (3, 2, 1, 0), ()) as fleet, browsing(fleet) as page:
+        page.set_viewport_size({"width": 1000, "height": 600})
+        page.get_by_role("link", name="billing").click()
+        expect(page.locator(".histories")).to_contain_text("commits that another branch lacks")
+        settled(page)
+        page.screenshot(path=picture)
+
+    assert picture.stat().st_size < 80_000

@@ -1,0 +1,143 @@
+"""The console as the chart installs it, in a pod beside the operator."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from local_servers import free_port
+from running_console import OPERATE, Console
+
+from hasteward_lab.lab import Lab
+
+pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches")
+CHART = str(Path(__file__).parents[2] / "deploy" / "chart")
+GROUP = "clinic.hasteward.prplanit.com"
+ENABLED = "console.enabled=true,console.tokensSecret=tokens"
+
+
+def chart(*flags: str) -> subprocess.CompletedProcess[str]:
+    argv = ["helm", "template", "hasteward", CHART, "-n", "hasteward", *flags]
+    return subprocess.run(argv, capture_output=True, text=True, check=False)
+
+
+def objects(*flags: str) -> list[Any]:
+    return [one for one in yaml.load_all(chart(*flags).stdout, yaml.CSafeLoader) if one]
+
+
+def test_the_chart_refuses_a_console_without_a_login() -> None:
+    assert "nobody could log in" in chart("--set", "console.enabled=true").stderr
+
+
+@pytest.mark.parametrize("scope", ["cluster", "namespace"])
+@pytest.mark.parametrize("operate", [True, False])
+def test_its_account_can_change_only_backups_and_restores(scope: str, operate: bool) -> None:
+    found = objects("--set", f"{ENABLED},scope={scope},console.operate={str(operate).lower()}")
+
+    roles = {one["metadata"]["name"]: one["rules"] for one in found if one["kind"] == "ClusterRole"}
+    bound = [
+        one for one in found if any(each["name"] == "hasteward-console" for each in one.get("subjects", ()))
+    ]
+    rules = [rule for binding in bound for rule in roles[binding["roleRef"]["name"]]]
+    changed = {
+        name for rule in rules if set(rule["verbs"]) - {"get", "list", "watch"} for name in rule["resources"]
+    }
+    assert changed == ({"databasebackups", "databaserestores"} if operate else set())
+    assert not {"secrets", "pods/exec", "pods/log"} & {name for rule in rules for name in rule["resources"]}
+
+
+def test_behind_a_proxy_it_listens_only_inside_its_pod() -> None:
+    proxy = {"image": "oauth2-proxy", "ports": [{"name": "http", "containerPort": 4180}]}
+
+    found = objects(
+        "--set-json",
+        f"console={json.dumps({'enabled': True, 'proxy': proxy})}",
+        "-s",
+        "templates/console.yaml",
+    )
+
+    (pod,) = [one["spec"]["template"]["spec"] for one in found if one["kind"] == "Deployment"]
+    console, beside = pod["containers"]
+    assert {"--listen=127.0.0.1:8095", "--proxy=127.0.0.1"} < set(console["args"])
+    assert ("ports" in console, beside["ports"]) == (False, proxy["ports"])
+
+
+def kubectl(lab: Lab, *argv: str, stdin: str = "") -> str:
+    command = ["kubectl", "--kubeconfig", str(lab.kubeconfig), *argv]
+    done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    with Lab.up(members=2) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def console(lab: Lab) -> Iterator[Console]:
+    own, port = ("-n", "hasteward"), free_port()
+    kubectl(lab, "create", "namespace", "hasteward")
+    kubectl(lab, "apply", "--server-side", "-k", f"{CHART}/../crds")
+    kubectl(lab, "create", "secret", "generic", "password", *own, "--from-literal=password=x")
+    kubectl(
+        lab, "create", "secret", "generic", "tokens", *own, f"--from-literal=tokens=olga operate {OPERATE}"
+    )
+    values = f"{ENABLED},console.args={{--refresh=5}},replicas=1,repository.passwordSecret=password"
+    schedule = "policy.spec.triageSchedule=* * * * *"
+    kubectl(lab, "apply", "--server-side", "-f", "-", stdin=chart("--set", values, "--set", schedule).stdout)
+    kubectl(lab, "annotate", "clusters.postgresql.cnpg.io", "pg", "-n", "db", f"{GROUP}/policy=default")
+    selected = ("pods", *own, "-l", "app.kubernetes.io/component=console")
+    lab.wait(lambda: "1/1" in kubectl(lab, "get", *selected), 400)
+    pod = kubectl(lab, "get", *selected, "-o", "name").strip()
+    argv = ["kubectl", "--kubeconfig", str(lab.kubeconfig), "port-forward", *own, pod, f"{port}:8095"]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as forward:
+        try:
+            assert "Forwarding" in forward.stdout.readline()
+            yield Console(f"http://127.0.0.1:{port}", "", forward)
+        finally:
+            forward.terminate()
+    assert "Traceback" not in kubectl(lab, "logs", *own, pod)
+
+
+@pytest.mark.long
+@pytest.mark.servers
+@pytest.mark.timeout(1800)
+def test_it_acts_by_objects_and_shows_what_the_operator_publishes(lab: Lab, console: Console) -> None:
+    def rows() -> str:
+        return lab.psql("pg-1", "SELECT count(*) FROM orders", "app")
+
+    key = "cnpg/db/pg"
+    lab.psql("pg-1", "CREATE TABLE orders AS SELECT generate_series(1, 3) AS id", "app")
+    console.clusters(lambda found: found[key]["health"]["state"] == "healthy")
+
+    backup = console.carry_out(console.plan("backup", cluster=key))
+    console.clusters(lambda found: found[key]["protection"]["days"][-1] == "proven")
+    assert backup["data"]["snapshot"][:8] in console.page(f"/cluster?name={key}")
+
+    lab.psql("pg-1", "DELETE FROM orders", "app")
+    plan = console.plan("restore", cluster=key)
+    assert (plan["nameToType"], rows(), len(console.get("/runs"))) == ("pg", "0", 1)
+    restore = console.carry_out(plan)["run"]
+    assert (restore["state"], restore["askedBy"], rows()) == ("done", "olga (console)", "3")
+    assert "Undo this restore" in console.page(f"/runs/{restore['id']}")
+    assert "local-backups" in console.page("/repositories")
+
+    lab.operator_idle()
+    lab.stop("pg-2")
+    console.clusters(lambda found: found[key]["health"]["state"] != "healthy")
+    page = console.page(f"/cluster?name={key}")
+    assert "hasteward repair --engine cnpg --namespace db --cluster pg --dry-run" in page
+    assert "Its place is not known" in page
+    assert console.call("POST", "/api/v1/plans/repair", json={"cluster": key}).status_code == 404
+
+    calls = [one for one in lab.audit() if one["user"].endswith(":hasteward-console")]
+    assert calls
+    assert [one for one in calls if one["code"] == 403] == []
