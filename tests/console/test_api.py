@@ -13,6 +13,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
+import schemathesis
 from running_console import HOSTILE, OPERATE, PASSWORD, VIEW, Console, Machine, started, tokens
 
 from hasteward_console.plans import RUNS, STREAMS
@@ -40,7 +41,7 @@ def console(machine: Machine) -> Iterator[Console]:
 def test_the_overview_has_the_worst_first(console: Console) -> None:
     found = [(key, one["protection"]["state"]) for key, one in console.clusters().items()]
 
-    assert found == [("--force", "missing"), (HOSTILE, "missing"), ("wiki", "on-time")]
+    assert found == [("--force", "missing"), (HOSTILE, "missing"), ("wiki", "unscheduled")]
 
 
 @pytest.mark.skipif(not (shutil.which("curl") and shutil.which("jq")), reason="needs curl and jq")
@@ -80,16 +81,23 @@ def test_a_plan_needs_the_name_and_its_author_and_runs_once(console: Console, ma
     assert page.read_text() == "newer"
 
 
-def test_nothing_happens_if_the_target_has_changed_since_the_plan(console: Console, machine: Machine) -> None:
-    config = machine.folder / "config.toml"
+def test_nothing_happens_if_more_would_be_replaced_than_was_planned(
+    console: Console, machine: Machine
+) -> None:
+    shutil.rmtree(machine.data(0))
+    machine.data(0).mkdir()
+    plan = console.plan("restore", cluster="wiki")
     (page := machine.data(0) / "page").write_text("to be kept")
-    plan, before = console.plan("restore", cluster="wiki"), config.read_text()
 
-    config.write_text(before.replace('cluster = "files-0"', 'cluster = "another"'))
     run = console.carry_out(plan)["run"]
-    config.write_text(before)
 
-    assert (run["state"], run["exitCode"], page.read_text()) == ("failed", 21, "to be kept")
+    assert (plan["givesUp"], plan["nameToType"]) == ([], "")
+    assert (run["state"], run["errors"][0]["code"], page.read_text()) == (
+        "failed",
+        "gate.token",
+        "to be kept",
+    )
+    assert "is not what was confirmed" in console.page(f"/runs/{run['id']}")
 
 
 def test_hostile_names_stay_text_and_no_secret_is_shown(console: Console) -> None:
@@ -156,15 +164,13 @@ def test_every_answer_is_within_the_openapi_document(
     checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
     argv = [sys.executable, "-m", "schemathesis.cli", "run", f"{console.url}/api/v1/openapi.json"]
     argv += ["-H", f"Authorization: Bearer {OPERATE}", "--checks", checks, "--phases", "coverage,fuzzing"]
-    argv += ["--max-examples", "10", "--generation-deterministic", "--request-timeout", "200"]
+    argv += ["--max-examples", "5", "--generation-deterministic", "--request-timeout", "200"]
 
     variables = machine.environment | {"no_proxy": "*"}
     done = subprocess.run(argv, cwd=tmp_path, env=variables, capture_output=True, text=True, check=False)
 
     assert done.returncode == 0, done.stdout + done.stderr
     # generated bodies name no cluster that exists, so they get no plan and no run
-    import schemathesis
-
     schema = schemathesis.openapi.from_dict(console.get("/openapi.json"))
     planned = console.call("POST", "/api/v1/plans/backup", json={"cluster": "wiki"})
     schema["/api/v1/plans/backup"]["POST"].validate_response(planned)

@@ -10,6 +10,7 @@ import secrets
 import shutil
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -58,6 +59,12 @@ def page(fleet: demo.Fleet) -> Iterator[Page]:
         yield opened
 
 
+def sql(fleet: demo.Fleet, text: str, database: str = "app") -> str:
+    """In a thread, because both the lab's client and Playwright run an event loop."""
+    with ThreadPoolExecutor(1) as pool:
+        return pool.submit(fleet.shop.psql, "shop-1", text, database).result()
+
+
 def settled(page: Page) -> None:
     expect(page.locator("[data-waiting]")).to_have_count(0)
 
@@ -81,6 +88,20 @@ def carry_out(page: Page, name: str = "") -> None:
     page.get_by_role("button", name="Start the").click()
     expect(page.locator("#state")).to_have_text(re.compile("Done|Failed|Killed"))
     assert page.locator("#state").inner_text() == "Done", page.locator("main").inner_text()
+
+
+@pytest.mark.long
+def test_the_picture_of_the_readme(tmp_path: Path) -> None:
+    """With WRITE_PICTURE=1, it replaces the one in the manual. It comes first: a thread has only one Playwright."""
+    picture = PICTURE if os.environ.get("WRITE_PICTURE") else tmp_path / PICTURE.name
+    with demo.fleet(tmp_path, f"t{secrets.token_hex(4)}", (3, 2, 1, 0), ()) as fleet, browsing(fleet) as page:
+        page.set_viewport_size({"width": 1000, "height": 600})
+        page.get_by_role("link", name="billing").click()
+        expect(page.locator(".histories")).to_contain_text("commits that another branch lacks")
+        settled(page)
+        page.screenshot(path=picture)
+
+    assert picture.stat().st_size < 80_000
 
 
 def test_the_drawing_of_a_split_brain_says_what_triage_says(page: Page, fleet: demo.Fleet) -> None:
@@ -124,17 +145,14 @@ def test_a_split_brain_is_not_repaired_by_a_click(page: Page) -> None:
 
 
 def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fleet: demo.Fleet) -> None:
-    def sql(text: str) -> str:
-        return fleet.shop.psql(fleet.shop.primary, text, "app")
-
     table = HOSTILE.replace('"', '""')
-    sql(f'CREATE TABLE "{table}" AS SELECT md5(n::text) FROM generate_series(1, 5000) n; ANALYZE')
-    before = sql(ROWS)
+    sql(fleet, f'CREATE TABLE "{table}" AS SELECT md5(n::text) FROM generate_series(1, 5000) n; ANALYZE')
+    before = sql(fleet, ROWS)
     page.goto("/cluster?name=shop")
     page.get_by_role("button", name="Back up now").click()
     carry_out(page)
-    sql("DELETE FROM orders WHERE id % 2 = 0")
-    damaged = sql(ROWS)
+    sql(fleet, "DELETE FROM orders WHERE id % 2 = 0")
+    damaged = sql(fleet, ROWS)
 
     page.get_by_role("link", name="Show the cluster").click()
     expect(page.locator(".growth")).to_contain_text("<img src=x onerror=alert(1)>")
@@ -144,14 +162,14 @@ def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fle
     page.get_by_label("Only this database").press("Enter")
     expect(page.locator(".replaces")).to_contain_text("app")
     inspect(page)
-    assert sql(ROWS) == damaged != before
+    assert sql(fleet, ROWS) == damaged != before
     carry_out(page, "shop")
-    assert sql(ROWS) == before
+    assert sql(fleet, ROWS) == before
     inspect(page)
 
     page.get_by_role("button", name="Undo this restore").click()
     carry_out(page, "shop")
-    assert sql(ROWS) == damaged
+    assert sql(fleet, ROWS) == damaged
 
 
 def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fleet: demo.Fleet) -> None:
@@ -163,7 +181,7 @@ def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fl
     carry_out(page)
 
     expect(page.locator("#log")).to_contain_text("<b>copy</b>")
-    assert fleet.shop.psql(fleet.shop.primary, "SELECT count(*) FROM orders", "<b>copy</b>") == "300"
+    assert sql(fleet, "SELECT count(*) FROM orders", "<b>copy</b>") == "300"
 
 
 @pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])
@@ -171,17 +189,3 @@ def test_the_other_pages_have_no_fault(page: Page, path: str) -> None:
     page.goto(path)
 
     inspect(page)
-
-
-@pytest.mark.long
-def test_the_picture_of_the_readme(tmp_path: Path) -> None:
-    """With WRITE_PICTURE=1, it replaces the one in the manual."""
-    picture = PICTURE if os.environ.get("WRITE_PICTURE") else tmp_path / PICTURE.name
-    with demo.fleet(tmp_path, f"t{secrets.token_hex(4)}", (3, 2, 1, 0), ()) as fleet, browsing(fleet) as page:
-        page.set_viewport_size({"width": 1000, "height": 600})
-        page.get_by_role("link", name="billing").click()
-        expect(page.locator(".histories")).to_contain_text("commits that another branch lacks")
-        settled(page)
-        page.screenshot(path=picture)
-
-    assert picture.stat().st_size < 80_000

@@ -26,7 +26,7 @@ NOT_OURS = {
     ".", "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "gpg", "grep", "gzip", "head",
     "helm", "journalctl", "jq", "kubectl", "kustomize", "latest", "ln", "logger", "mail", "make", "mariadb",
     "mkdir", "mv", "pass", "pip", "psql", "pytest", "python3", "read", "restic", "rm", "sed", "set",
-    "systemctl", "tail", "tar", "tools/image", "umask", "vacuumdb", "zcat",
+    "systemctl", "tail", "tar", "tools/image", "umask", "vacuumdb", "zcat", "curl", "echo", "oauth2-proxy",
 }  # fmt: skip
 #: A command of the example engine, which is not installed here; `tests/downstream` runs it.
 OF_EXAMPLES = {"keyval-tidy", "weights"}

@@ -44,7 +44,8 @@ class Backup(hw.Result):
 @dataclass(frozen=True, slots=True)
 class Protection(hw.Result):
     """The backups of a cluster. `state` is that of ``get status --fleet`` in the worst of its repositories,
-    or pending before they were read. `due` is the time of the next run that is scheduled.
+    unscheduled if they are made by hand, or pending before they were read.
+    `due` is the time of the next run that is scheduled.
 
     `days` are the last 30 days in UTC, oldest first: damaged, differs, verified, proven, none or unknown.
     """
@@ -181,8 +182,13 @@ def troubles(repositories: Iterable[Repository]) -> list[Problem]:
 
 def protection(rows: Sequence[hw.Json]) -> Protection:
     """Join the rows that ``get status --fleet`` has for one cluster, one for each repository."""
-    order = (*TROUBLES, "on-time", "retired")
-    worst = min(rows, key=lambda row: order.index(row["state"]) if row["state"] in order else 0)
+    order = (*TROUBLES, "on-time", "unscheduled", "retired")
+    # backups that are made by hand cannot be late, which needs nobody's attention
+    by_hand = (one["state"] == "unknown" and one["lastProven"] and not one["schedule"] for one in rows)
+    rows = [
+        row | {"state": "unscheduled"} if is_so else row for row, is_so in zip(rows, by_hand, strict=True)
+    ]
+    worst = min(rows, key=lambda row: order.index(row["state"]))
     strips = [[day["state"] for day in row["days"]] for row in rows if row["days"]]
     days = tuple(min(states, key=_DAY_STATES.index) for states in zip(*strips, strict=True))
 

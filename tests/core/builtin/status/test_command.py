@@ -11,6 +11,7 @@ import pytest
 
 from hasteward import (
     Capability,
+    ClusterObject,
     ClusterRef,
     DependencyError,
     EngineSpec,
@@ -21,11 +22,13 @@ from hasteward import (
     Unread,
     hookimpl,
 )
+from hasteward.builtin.policies.rules import PREFIX
 from hasteward.domain.capability import EngineInfo
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.report import Authority, Severity
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.kubernetes import ApiUnavailable
+from hasteward.testing.toy.engine import BOXES
 
 
 def clusters(*names: str, **more: Any) -> Known[tuple[FoundCluster, ...]]:
@@ -231,3 +234,27 @@ def test_the_one_word_status_of_a_cluster(authority: Authority, grave: bool, sta
     assert done.code == 20
     (one,) = done.data["clusters"]
     assert (one["state"], one["reason"]) == (state, "the lid is off" if grave else "because")
+
+
+def test_what_the_operator_has_published_is_shown_without_a_triage(cli: Any) -> None:
+    written = {
+        "last-triage": "2026-03-01T12:00:00Z",
+        "last-triage-result": "split-brain",
+        "last-triage-reason": "why",
+    }
+    annotations = {PREFIX + name: text for name, text in written.items()} | {"example.org/note": "not ours"}
+    declared = ClusterObject(BOXES, "Box", "db", "box", "uid", annotations)
+    cli.toy.clusters = Known(
+        (*clusters("db/box", declared_by=declared).value, *clusters("db/new").value), "the shelf"
+    )
+    troubled(cli, box=RunFailed("triaged"), new=RunFailed("triaged"))
+
+    done = cli("get", "status", "--published", "-o", "json")
+
+    assert done.code == 20
+    assert [
+        [one[name] for name in ("state", "reason", "triaged", "annotations")] for one in done.data["clusters"]
+    ] == [
+        ["split-brain", "why", "2026-03-01T12:00:00Z", written],
+        ["untriaged", "no operator has triaged it", None, {}],
+    ]
