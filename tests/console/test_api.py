@@ -81,17 +81,14 @@ def test_a_plan_needs_the_name_and_its_author_and_runs_once(console: Console, ma
     assert page.read_text() == "newer"
 
 
-def test_nothing_happens_if_more_would_be_replaced_than_was_planned(
-    console: Console, machine: Machine
-) -> None:
-    shutil.rmtree(machine.data(0))
-    machine.data(0).mkdir()
-    plan = console.plan("restore", cluster="wiki")
+def test_nothing_happens_if_the_plan_would_be_another_by_now(console: Console, machine: Machine) -> None:
+    machine.hasteward("restore", "-c", "wiki", "--yes")
+    plan = console.plan("undo", cluster="wiki")
+    machine.hasteward("restore", "-c", "wiki", "--yes")  # now this is the one to undo
     (page := machine.data(0) / "page").write_text("to be kept")
 
     run = console.carry_out(plan)["run"]
 
-    assert (plan["givesUp"], plan["nameToType"]) == ([], "")
     assert (run["state"], run["errors"][0]["code"], page.read_text()) == (
         "failed",
         "gate.token",
