@@ -76,7 +76,9 @@ class Local(Site):
                     errors.append(Problem(one.code, f"cluster {name}: {one.message}", one.hint))
                 else:
                     tables[name] = one
-            # JOBS
+            for job in hw.scheduled_jobs(self._inputs):
+                if job.next and job.command in {"backup", "verify"}:
+                    due[job.cluster] = min(job.next, due.get(job.cluster, job.next))
         except hw.HastewardError as error:
             errors.append(Problem(error.code, error.message, error.hint))
         return tables, due, errors

@@ -136,6 +136,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         patience=request.stall_seconds,
         named=request.words,
         options=request.options,
+        files=request.files,
     )
     known = known_repositories()
     check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))
@@ -247,6 +248,8 @@ class World:
     #: plugins that are already loaded, so that a process with many runs loads them only once
     loaded: Plugins | None = None
     output: output_file.Files = output_file
+    #: these are the real adapters, so a part of a run may be done by another process, which makes its own
+    child_processes: bool = False
 
     def plugins(self) -> Plugins:
         """All installed engines and plugins, including broken ones."""
