@@ -77,7 +77,8 @@ class Local(Site):
                 else:
                     tables[name] = one
             for job in hw.scheduled_jobs(self._inputs):
-                if job.next and job.command in {"backup", "verify"}:
+                # one that has never run here may be another machine's, and its backups tell their schedule
+                if job.last and job.next and job.command in {"backup", "verify"}:
                     due[job.cluster] = min(job.next, due.get(job.cluster, job.next))
         except hw.HastewardError as error:
             errors.append(Problem(error.code, error.message, error.hint))
