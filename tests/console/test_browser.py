@@ -184,6 +184,33 @@ def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fl
     assert sql(fleet, "SELECT count(*) FROM orders", "<b>copy</b>") == "300"
 
 
+@pytest.mark.long
+def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
+    page: Page, fleet: demo.Fleet
+) -> None:
+    def lose() -> None:
+        fleet.shop.operator_idle()
+        fleet.shop.stop("shop-2")
+        fleet.shop.chaos.lose("shop-2", "./")
+        fleet.shop.start("shop-2")
+        fleet.shop.operator_up()
+
+    page.goto("/cluster?name=shop")
+    page.get_by_role("button", name="Verify").first.click()
+    with ThreadPoolExecutor(1) as pool:
+        carry_out(page)
+        pool.submit(lose).result()
+    expect(page.locator(".result")).to_contain_text("Verified")
+
+    page.get_by_role("link", name="Show the cluster").click()
+    inspect(page)
+    page.get_by_role("button", name="Plan a repair").click()
+    carry_out(page, "shop")
+
+    page.get_by_role("link", name="Show the cluster").click()
+    expect(page.locator(".histories")).to_contain_text("shop-1, shop-2 have the latest data")
+
+
 @pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])
 def test_the_other_pages_have_no_fault(page: Page, path: str) -> None:
     page.goto(path)

@@ -18,7 +18,7 @@ import hasteward as hw
 from hasteward_console.orders import Declarations
 from hasteward_console.overview import Overview
 from hasteward_console.plans import STREAMS, Plan, Plans
-from hasteward_console.problem import Denied, Problem, busy
+from hasteward_console.problem import Denied, Problem, busy, refused
 from hasteward_console.site import Site
 
 PREFIX = "/api/v1"
@@ -96,12 +96,12 @@ def _add_read(api: APIRouter, command: str, site: Site, declarations: Declaratio
 
     @api.get(f"/{name}", name=name, response_model=answer, description=declarations.details(command))
     async def read(query: Annotated[model, Query()]) -> Response:  # type: ignore[valid-type]
-        values = dict(query)
+        values: dict[str, Any] = dict(query)
         site.require_repository(repository := values.get("repository") or "")
         cluster = site.cluster(values["cluster"]) if "cluster" in values else None
         found = await site.read(command, cluster, repository)
         if found.problem:
-            raise Denied(HTTPStatus.CONFLICT, found.problem.code, found.problem.message, found.problem.hint)
+            raise refused(found.problem.code, found.problem.message, found.problem.hint)
         return as_json({"time": found.time, "commandLine": found.command, "data": found.data})
 
 

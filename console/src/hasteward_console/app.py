@@ -14,7 +14,7 @@ from hasteward_console.guard import STATIC, Guard
 from hasteward_console.logins import Logins
 from hasteward_console.orders import Declarations
 from hasteward_console.plans import Plans
-from hasteward_console.problem import Denied
+from hasteward_console.problem import Denied, refused
 from hasteward_console.rendering import page
 from hasteward_console.site import Site
 
@@ -69,7 +69,7 @@ async def _refuse_error(request: Request, error: Exception) -> Response:
         case Denied():
             return _refuse(request, error)
         case hw.HastewardError():
-            return _refuse(request, Denied(HTTPStatus.CONFLICT, error.code, error.message, error.hint))
+            return _refuse(request, refused(error.code, error.message, error.hint))
         case RequestValidationError() | ValidationError():
             # without the values: one may be a secret that was pasted by mistake
             why = "; ".join(f"{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors()[:5])

@@ -8,13 +8,13 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
-from http import HTTPStatus
+from typing import Any
 
 import hasteward as hw
 from hasteward_console import overview
 from hasteward_console.orders import ACTS, READS, Declarations, Order
 from hasteward_console.overview import Cluster, Health, Overview, Protection, Repository, full_name
-from hasteward_console.problem import Denied, Problem, unknown
+from hasteward_console.problem import Problem, refused, unknown
 from hasteward_console.processes import PATIENCE, Answer, Processes, Words, flag
 from hasteward_console.site import SURVEY_PATIENCE, Draft, Listing, Site, status_words
 
@@ -48,6 +48,7 @@ class Local(Site):
         #: the clusters that Kubernetes lists, and those that have backups, by their full names
         self._found: dict[str, hw.Json] = {}
         self._stored: dict[str, tuple[hw.Json, Protection]] = {}
+        self._policies: dict[str, Protection] = {}
         self._repositories: tuple[Repository, ...] = ()
         self._due: dict[str, datetime] = {}
         #: by key, from the last triage of each
@@ -89,13 +90,12 @@ class Local(Site):
         problems = [answer.problem] if answer.problem else overview.unlisted(answer.data)
         if answer.problem is None:
             self._found = {full_name(one["cluster"]): one for one in answer.data["clusters"]}
+            self._policies = overview.by_policy(answer.data)
         elif answer.problem.code == "kubeconfig.missing":
             problems = []
         for key, one in self._found.items():
-            state, reason = (
-                ("unread", answer.problem.message) if answer.problem else (one["state"], one["reason"])
-            )
-            self._health[key] = Health(state, reason, answer.time)
+            state = ("unread", answer.problem.message) if answer.problem else (one["state"], one["reason"])
+            self._health[key] = Health(*state, answer.time)
         self._readings["kubernetes"] = answer.time, problems
         self._compose()
 
@@ -130,7 +130,7 @@ class Local(Site):
         answer = await self.processes.ask(_FLEET, SURVEY_PATIENCE)
         problems = [answer.problem] if answer.problem else []
         fleet = {"repositories": [], "clusters": []} if answer.problem else answer.data["fleet"]
-        tables = self._inputs.settings.file.tables.get("repositories", {})
+        tables: Any = self._inputs.settings.file.tables.get("repositories", {})
         names = {
             one["name"]: one["name"] if one["name"] in tables else DEFAULT for one in fleet["repositories"]
         }
@@ -154,39 +154,40 @@ class Local(Site):
         )
 
     def _clusters(self) -> Iterator[Cluster]:
-        # a table may lead to a namesake in another Kubernetes, or on a host
-        same = set()
+        named, same = set(), set()
         for key, request in self._named.items():
-            ref = request.cluster
-            untriaged = Health() if self._has_triage(key) else Health("untriaged")
-            cluster = self._cluster(key, (ref.engine, ref.namespace, ref.name), untriaged, reachable=True)
+            ref, health = request.cluster, Health() if self._has_triage(key) else Health("untriaged")
+            yield (
+                cluster := self._cluster(key, (ref.engine, ref.namespace, ref.name), health, reachable=True)
+            )
+            named.add(cluster.full_name)
+            # otherwise it may be a namesake in another Kubernetes, or on a host
             if request.via is None and _kubernetes(self._tables[key]) == _kubernetes(self._inputs):
                 same.add(cluster.full_name)
-            yield cluster
-        for key, one in self._found.items():
-            if key not in same and key not in self._named:
-                yield self._cluster(key, overview.parts(one["cluster"]), Health(), reachable=True)
-        shown = {
-            f"{one.cluster.engine}/{one.cluster.namespace}/{one.cluster.name}" for one in self._named.values()
-        }
+        for key in self._found.keys() - same - self._named.keys():
+            yield self._cluster(key, overview.parts(self._found[key]["cluster"]), Health(), reachable=True)
         elsewhere = Health("elsewhere" if "kubernetes" in self._readings else "pending")
-        for key in self._stored.keys() - shown - self._found.keys() - self._named.keys():
+        for key in self._stored.keys() - named - self._found.keys() - self._named.keys():
             self._health.pop(key, None)
             yield self._cluster(key, overview.parts(self._stored[key][0]), elsewhere, reachable=False)
 
     def _cluster(self, key: str, parts: tuple[str, str, str], health: Health, *, reachable: bool) -> Cluster:
         name = "/".join(parts)
-        protection = self._stored[name][1] if name in self._stored else self._unprotected()
-        policy = self._found.get(name, {}).get("policy") or {}
-        due = self._due.get(key) or overview.when(policy.get("nextRun")) or protection.due
+        # the operator's repositories need not be configured here
+        policy = self._policies.get(name)
+        stored = self._stored[name][1] if name in self._stored else None
+        protection = stored if stored and stored.repositories else policy or stored or self._unprotected(key)
+        due = self._due.get(key) or (policy and policy.due) or protection.due
         return Cluster(key, *parts, reachable, self._health.get(key, health), replace(protection, due=due))
 
-    def _unprotected(self) -> Protection:
+    def _unprotected(self, key: str) -> Protection:
         if "repositories" not in self._readings:
             return Protection()
         if not self._repositories or any(one.state == "unread" for one in self._repositories):
             return Protection("unknown", "no repository that could be read has a backup of it")
-        return Protection("missing", "no repository has a backup of it", days=("none",) * overview.DAYS)
+        # `get status --fleet` lists every table that should have backups
+        state = "unscheduled" if key in self._named else "missing"
+        return Protection(state, "no repository has a backup of it", days=("none",) * overview.DAYS)
 
     # -- one cluster ---------------------------------------------------------------------------------------
 
@@ -203,12 +204,12 @@ class Local(Site):
         """A suggested command names the cluster, but not the Kubernetes or the host that its table gives."""
         lines = []
         for line in self._tables.get(cluster.key, self._inputs).hint(text):
+            program, verb, *rest = *line.split(), "", ""
             more: Words = ()
-            match line.split():
-                case ["hasteward", verb, *rest]:
-                    more += () if "--config" in rest else self.processes.common
-                    if "repository" in ACTS.get(verb, ()) and "--backups-path" not in rest:
-                        more += _repository(self._first_repository(cluster))
+            if program == "hasteward" and "--config" not in rest:
+                more += self.processes.common
+            if program == "hasteward" and "repository" in ACTS.get(verb, ()) and "--backups-path" not in rest:
+                more += _repository(self._first_repository(cluster))
             lines.append(" ".join((line, *map(shlex.quote, more))))
         return "\n".join(lines)
 
@@ -253,19 +254,16 @@ class Local(Site):
         del asked_by
         answer = await self.processes.start((*self.command(order), "--dry-run"))
         if problem := answer.problem or self._other_cluster(order.cluster, answer):
-            raise Denied(
-                HTTPStatus.CONFLICT, problem.code, problem.message, self.hint(problem.hint, order.cluster)
-            )
+            raise refused(problem.code, problem.message, self.hint(problem.hint, order.cluster))
         data, settings = answer.data, self._declarations.settings(order.command)
         if data["plan"] is None:
             message = f"there is nothing to {order.command}"
-            raise Denied(HTTPStatus.CONFLICT, "console.nothing_to_do", message, answer.command)
+            raise refused("console.nothing_to_do", message, answer.command)
         if "snapshot" in settings:
             # `latest` may be another one by the time of the confirmation
             order = replace(order, values={**order.values, "snapshot": data["snapshot"][:16]})
-        words = self.command(order) + (
-            flag("confirm", data["plan"]["token"]) if "confirm" in settings else ()
-        )
+        token = flag("confirm", data["plan"]["token"]) if "confirm" in settings else ()
+        words = self.command(order) + token
         return Draft(data["plan"], self.processes.line(words), words, answer.warnings)
 
     async def start(self, order: Order, draft: Draft, asked_by: str) -> hw.RunRecord:

@@ -89,10 +89,15 @@ class Cluster(hw.Result):
         return next((one for one in TROUBLES if one in {self.health.state, self.protection.state}), "")
 
     @property
+    def retired(self) -> bool:
+        """Whether it is gone on purpose."""
+        return self.protection.state == "retired"
+
+    @property
     def unverified(self) -> bool:
         """Whether none of its backups of 30 days was restored and compared."""
         proven, verified = self.protection.last_proven, self.protection.last_verified
-        if proven is None or is_retired(self):
+        if proven is None or self.retired:
             return False
         return verified is None or (proven - verified).days >= DAYS
 
@@ -126,13 +131,8 @@ def worst_first(clusters: Iterable[Cluster]) -> tuple[Cluster, ...]:
     """Sort them. Retired ones come last."""
     order = (*TROUBLES, "")
     return tuple(
-        sorted(clusters, key=lambda one: (order.index(one.trouble), is_retired(one), one.title, one.key))
+        sorted(clusters, key=lambda one: (order.index(one.trouble), one.retired, one.title, one.key))
     )
-
-
-def is_retired(cluster: Cluster) -> bool:
-    """Whether it is gone on purpose."""
-    return cluster.protection.state == "retired"
 
 
 def when(stamp: str | None) -> datetime | None:
@@ -151,14 +151,32 @@ def full_name(cluster: Mapping[str, str]) -> str:
 
 
 def unlisted(status: hw.Json) -> list[Problem]:
-    """What an answer of ``get status`` lacks."""
-    return [
+    """What an answer of ``get status`` lacks, and what is overdue of repositories."""
+    lacking = [
         Problem(
-            "status.unlisted", f"the clusters of {one['engine']} are not listed: {one['reason']}", one["next"]
+            "status.unlisted", f"clusters of {one['engine']} are not listed: {one['reason']}", one["next"]
         )
         for one in status["unlisted"]
         if one["asked"]
     ]
+    return lacking + [
+        Problem(one["obstacle"], one["message"]) for one in status["broken"] if not one["cluster"]
+    ]
+
+
+def by_policy(status: hw.Json) -> dict[str, Protection]:
+    """What ``get status`` knows of the backups that the operator makes, by the full names of the clusters."""
+    late = {full_name(one["cluster"]): one["message"] for one in status["broken"][::-1] if one["cluster"]}
+    found = {}
+    for row in status["clusters"]:
+        name, policy = full_name(row["cluster"]), row["policy"] or {}
+        proven = when(policy.get("lastBackup") or policy.get("lastNativeBackup"))
+        state, reason = ("on-time", "") if proven else ("missing", "the operator has made no backup yet")
+        if name in late or policy.get("name"):
+            times = proven, when(policy.get("lastVerified"))
+            state, reason = ("late", late[name]) if name in late else (state, reason)
+            found[name] = Protection(state, reason, *times, due=when(policy.get("nextRun")))
+    return found
 
 
 def repository(row: hw.Json, name: str) -> Repository:

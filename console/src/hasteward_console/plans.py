@@ -14,7 +14,7 @@ from pydantic import BaseModel
 import hasteward as hw
 from hasteward_console.logins import User
 from hasteward_console.orders import Order
-from hasteward_console.problem import Denied, Problem, busy
+from hasteward_console.problem import Denied, Problem, busy, refused
 from hasteward_console.site import Draft, Site, require_reachable
 
 PLANS = 100
@@ -133,7 +133,7 @@ class Plans:
         async with self._starting:
             if (wanted := self.get(plan, user).name_to_type) and name != wanted:
                 message = f"this replaces live data, so it needs the name of the cluster: {wanted}"
-                raise Denied(HTTPStatus.CONFLICT, "console.name", message)
+                raise refused("console.name", message)
             if len(self._running) >= RUNS:
                 raise busy(f"{RUNS} runs that the console has started are not finished yet")
             found = self._open.pop(plan)
@@ -152,7 +152,8 @@ class Plans:
     async def run(self, run: str) -> hw.RunRecord:
         """A run. Whoever learns that it has ended is shown nothing from before it."""
         record = await self._site.run(run)
-        if record.state != "running" and self._running.pop(run, None):
+        if record.state != "running" and run in self._running:
+            del self._running[run]
             self._site.changed()
         return record
 

@@ -26,6 +26,11 @@ class Denied(Exception):
         self.problem = Problem(code, message, hint)
 
 
+def refused(code: str, message: str, hint: str = "") -> Denied:
+    """The refusal of something that cannot be done as things are."""
+    return Denied(HTTPStatus.CONFLICT, code, message, hint)
+
+
 def busy(what: str) -> Denied:
     """The refusal at a limit."""
     return Denied(HTTPStatus.TOO_MANY_REQUESTS, "console.busy", what, "try again in a moment")

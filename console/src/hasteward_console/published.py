@@ -8,12 +8,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import secrets
 import shlex
-from collections import defaultdict
-from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, date, datetime
-from http import HTTPStatus
 from typing import Any
 
 from pydantic import TypeAdapter
@@ -22,7 +20,7 @@ import hasteward as hw
 from hasteward_console import overview
 from hasteward_console.orders import Declarations, Order
 from hasteward_console.overview import DAYS, Backup, Cluster, Health, Overview, Protection, when
-from hasteward_console.problem import Denied, Problem, unknown
+from hasteward_console.problem import Denied, Problem, refused, unknown
 from hasteward_console.processes import PATIENCE, Answer, Processes
 from hasteward_console.site import SURVEY_PATIENCE, Draft, Listing, Site, status_words
 
@@ -34,6 +32,7 @@ _ASKED_BY = f"{_GROUP}/asked-by"
 _WAIT = "wait"
 #: how commands name a BackupRepository
 _SCHEME = "kubernetes:"
+_NO_POLICY = Protection("no-policy")
 
 
 class Published(Site):
@@ -57,22 +56,18 @@ class Published(Site):
         problems = [one.problem for one in (status, stores) if one.problem]
         if status.problem:
             # the old figures stay, with their old time
-            self.overview = replace(
-                self.overview, time=self.overview.time or status.time, problems=(status.problem,)
-            )
+            time = self.overview.time or status.time
+            self.overview = replace(self.overview, time=time, problems=(status.problem,))
             return
         rows = stores.data["repositories"] if stores.data else ()
         repositories = tuple(
             overview.repository(one, one["name"]) for one in rows if one["name"].startswith(_SCHEME)
         )
-        broken = defaultdict(list)
-        for one in status.data["broken"]:
-            broken[one["cluster"] and overview.full_name(one["cluster"])].append(one)
         found = {overview.full_name(one["cluster"]): one for one in status.data["clusters"]}
         self._annotations = {key: one["annotations"] for key, one in found.items()}
         problems += [*overview.unlisted(status.data), *overview.troubles(repositories)]
-        problems += [Problem(one["obstacle"], one["message"]) for one in broken[None]]
-        clusters = (_cluster(key, one, broken[key], status.time.date()) for key, one in found.items())
+        policies, today = overview.by_policy(status.data), status.time.date()
+        clusters = (_cluster(key, one, policies.get(key, _NO_POLICY), today) for key, one in found.items())
         self.overview = Overview(status.time, overview.worst_first(clusters), repositories, tuple(problems))
 
     def triage(self, cluster: Cluster) -> Answer:
@@ -91,30 +86,22 @@ class Published(Site):
 
     async def draft(self, order: Order, asked_by: str) -> Draft:
         """The operator plans a restore in a Job. A backup has no plan but its object."""
-        cluster = order.cluster
-        if order.command == "backup":
-            body = _body("backup", order, asked_by)
-            await asyncio.to_thread(self._api.try_create, _RESOURCES["backup"], cluster.namespace, body)
-            steps = (
-                "create a DatabaseBackup",
-                "the operator backs up what the cluster's BackupPolicy selects",
-            )
-            del body["metadata"]["annotations"]
-            line = f"echo {shlex.quote(json.dumps(body))} | kubectl create -f -"
-            return Draft(
-                _plan({"title": f"back up {cluster.namespace}/{cluster.name}", "steps": steps}), line, ()
-            )
-        run = await self._create("restore", order, asked_by)
-        _, namespace, name = run.split(".", 2)
+        kind = "backup" if order.command == "backup" else "restore"
+        run = f"{kind}.{order.cluster.namespace}.console-{secrets.token_hex(5)}"
+        (resource, namespace, name), body = _address(run), _body(run, order, asked_by)
+        if kind == "backup":
+            await asyncio.to_thread(self._api.try_create, resource, namespace, body)
+            steps = [f"create the DatabaseBackup {name}", "the operator backs up what the policy selects"]
+            plan = _plan({"title": f"back up {namespace}/{order.cluster.name}", "steps": steps})
+            return Draft(plan, f"echo {shlex.quote(json.dumps(body))} | kubectl create -f -", (run, ""))
+        await asyncio.to_thread(self._api.create, resource, namespace, body)
         try:
             status = await self._planned(run)
         except BaseException:
-            await self._delete(run)
+            await self._withdraw(run)
             raise
-        patch = json.dumps({"spec": {"confirm": status["token"]}})
-        line = shlex.join(
-            ["kubectl", "patch", "databaserestore", name, "-n", namespace, "--type", "merge", "-p", patch]
-        )
+        patch = shlex.quote(json.dumps({"spec": {"confirm": status["token"]}}))
+        line = f"kubectl patch databaserestore {name} -n {namespace} --type merge -p {patch}"
         warnings = tuple(Problem("plan.warning", text) for text in status["plan"].get("warnings", ()))
         return Draft(_plan(status["plan"]), line, (run, status["token"]), warnings)
 
@@ -122,40 +109,32 @@ class Published(Site):
         status: hw.Json = {}
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(PATIENCE):
-                while status.get("phase") not in {"AwaitingConfirmation", "Failed", "Succeeded"}:
+                while status.get("phase") != "Failed":
                     await asyncio.sleep(1)
                     status = (await self._get(run)).get("status", {})
-        if status.get("phase") == "AwaitingConfirmation":
-            return status
-        if status.get("phase") in {"Failed", "Succeeded"}:
-            raise Denied(
-                HTTPStatus.CONFLICT, "console.not_planned", status.get("message", "there is no plan")
-            )
-        message = f"the operator has made no plan within {PATIENCE:.0f} s"
-        raise Denied(
-            HTTPStatus.CONFLICT, "console.timeout", message, status.get("message", "see whether it runs")
-        )
+                    if status.get("phase") == "AwaitingConfirmation":
+                        return status
+        why = status.get("message", f"the operator has not answered within {PATIENCE:.0f} s")
+        raise refused("console.not_planned", f"there is no plan: {why}")
 
     async def discard(self, draft: Draft) -> None:
-        """Its object must not wait for ever, unless somebody has confirmed it with kubectl."""
+        """Its object must not wait for ever."""
+        await self._withdraw(draft.ticket[0])
+
+    async def _withdraw(self, run: str) -> None:
+        """Delete a plan, unless somebody has confirmed it with kubectl."""
         with contextlib.suppress(Denied, hw.HastewardError):
-            if draft.ticket and (await self._get(draft.ticket[0]))["spec"]["confirm"] == _WAIT:
-                await self._delete(draft.ticket[0])
+            if (await self._get(run))["spec"].get("confirm") == _WAIT:
+                await asyncio.to_thread(self._api.delete, *_address(run))
 
     async def start(self, order: Order, draft: Draft, asked_by: str) -> hw.RunRecord:
         """Create the DatabaseBackup, or confirm the DatabaseRestore."""
-        if order.command == "backup":
-            return await self.run(await self._create("backup", order, asked_by))
         run, token = draft.ticket
-        await asyncio.to_thread(self._api.patch, *_address(run), {"spec": {"confirm": token}})
-        return await self.run(run)
-
-    async def _create(self, kind: str, order: Order, asked_by: str) -> str:
-        namespace = order.cluster.namespace
-        made = await asyncio.to_thread(
-            self._api.create, _RESOURCES[kind], namespace, _body(kind, order, asked_by)
-        )
-        return f"{kind}.{namespace}.{made['metadata']['name']}"
+        if token:
+            body = await asyncio.to_thread(self._api.patch, *_address(run), {"spec": {"confirm": token}})
+        else:
+            body = await asyncio.to_thread(self._api.create, *_address(run)[:2], _body(run, order, asked_by))
+        return _record(body)
 
     async def _get(self, run: str) -> hw.Json:
         resource, namespace, name = _address(run)
@@ -164,19 +143,15 @@ class Published(Site):
                 return await asyncio.to_thread(self._api.get, resource, namespace, name)
         raise unknown("run", run)
 
-    async def _delete(self, run: str) -> None:
-        with contextlib.suppress(hw.HastewardError):
-            await asyncio.to_thread(self._api.delete, *_address(run))
-
     # -- runs ----------------------------------------------------------------------------------------------
 
     async def runs(self, last: int) -> list[hw.RunRecord]:
         """The objects of both kinds, except those that are only a plan."""
         found = [
-            _record(kind, body)
-            for kind, resource in _RESOURCES.items()
+            _record(body)
+            for resource in _RESOURCES.values()
             for body in await asyncio.to_thread(self._api.list, resource, self._namespace)
-            if not _only_plan(body)
+            if body["spec"].get("confirm") != _WAIT and not _waits(body)
         ]
         return sorted(found, key=lambda one: one.begun, reverse=True)[:last]
 
@@ -190,12 +165,12 @@ class Published(Site):
 
     async def run(self, run: str) -> hw.RunRecord:
         """Read its object."""
-        return _record(run.partition(".")[0], await self._get(run))
+        return _record(await self._get(run))
 
     async def lines(self, run: str, offset: int) -> tuple[list[hw.Json], int]:
         """What its status tells. The log itself is the Job's, which the console may not read."""
         body = await self._get(run)
-        lines = _lines(_record(run.partition(".")[0], body), body)
+        lines = _lines(_record(body), body)
         return lines[offset:], max(offset, len(lines))
 
 
@@ -207,14 +182,15 @@ def _address(run: str) -> tuple[hw.Resource, str, str]:
             raise unknown("run", run)
 
 
-def _body(kind: str, order: Order, asked_by: str) -> hw.Json:
-    cluster, fields = order.cluster, {"from_cluster": "fromCluster", "database": "databases", "run": "undo"}
+def _body(run: str, order: Order, asked_by: str) -> hw.Json:
+    cluster, (kind, namespace, name) = order.cluster, run.split(".", 2)
+    fields = {"from_cluster": "fromCluster", "database": "databases", "run": "undo"}
     spec: hw.Json = {"cluster": cluster.name, "engine": cluster.engine}
     spec |= {"repository": order.repository.removeprefix(_SCHEME)} if order.repository else {}
     spec |= {"undo": "latest"} if order.command == "undo" else {}
     spec |= {"confirm": _WAIT} if kind == "restore" else {}
-    spec |= {fields.get(name, name): value for name, value in order.values.items()}
-    about = {"generateName": "console-", "namespace": cluster.namespace, "annotations": {_ASKED_BY: asked_by}}
+    spec |= {fields.get(key, key): value for key, value in order.values.items()}
+    about = {"name": name, "namespace": namespace, "annotations": {_ASKED_BY: asked_by}}
     return {"apiVersion": f"{_GROUP}/{_VERSION}", "kind": _KINDS[kind], "metadata": about, "spec": spec}
 
 
@@ -225,22 +201,14 @@ def _plan(status: hw.Json) -> hw.Json:
 
 
 def _waits(body: hw.Json) -> bool:
+    """Whether it is only a plan. One that we have confirmed is so again if somebody has edited it."""
     status = body.get("status", {})
     seen = status.get("observedGeneration") == body["metadata"].get("generation")
-    return seen and status.get("phase") == "AwaitingConfirmation"
+    return bool(seen and status.get("phase") == "AwaitingConfirmation")
 
 
-def _only_plan(body: hw.Json) -> bool:
-    confirm = body["spec"].get("confirm", "")
-    return confirm == _WAIT or (not confirm and _waits(body))
-
-
-def _stale(body: hw.Json) -> bool:
-    """Whether the plan was made anew after its confirmation, so that nothing will happen."""
-    return _waits(body) and body["spec"].get("confirm", "") != body["status"].get("token")
-
-
-def _record(kind: str, body: hw.Json) -> hw.RunRecord:
+def _record(body: hw.Json) -> hw.RunRecord:
+    kind = body["kind"].removeprefix("Database").lower()
     about, spec, status = body["metadata"], body["spec"], body.get("status", {})
     state: Any = {"Succeeded": "done", "Failed": "failed"}.get(status.get("phase", ""), "running")
     begun = datetime.fromisoformat(status.get("startTime") or about["creationTimestamp"])
@@ -253,25 +221,22 @@ def _record(kind: str, body: hw.Json) -> hw.RunRecord:
         cluster=spec.get("cluster", ""),
         asked_by=about.get("annotations", {}).get(_ASKED_BY, ""),
         begun=begun,
-        state="failed" if _stale(body) else state,
+        state="failed" if _waits(body) else state,
         seconds=(ended - begun).total_seconds() if ended else None,
     )
 
 
 def _lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     """Lines are only ever added, so that an offset stays valid."""
-    status, head = body.get("status", {}), {"type": "step", "command": record.command, "run": record.id}
+    status, kind = body.get("status", {}), record.command
+    head = {"type": "step", "command": kind, "run": record.id}
     created = f"{body['kind']} {body['metadata']['name']} waits for the operator"
     lines = [head | {"ts": body["metadata"]["creationTimestamp"], "phase": "queue", "message": created}]
     if started := status.get("startTime"):
-        lines.append(
-            head | {"ts": started, "phase": record.command, "message": f"started as {status.get('job')}"}
-        )
+        lines.append(head | {"ts": started, "phase": kind, "message": f"started as {status.get('job')}"})
     if record.state == "running":
         return lines
     message = status.get("message", "")
-    if _stale(body):
-        message = "the plan is not the one that was confirmed, so nothing was changed"
     errors = [{"code": "console.failed", "message": message, "hint": ""}] if record.state == "failed" else []
     data = {name: status[name] for name in ("snapshot", "size", "restored", "kept") if name in status}
     data["undo"] = record.state == "done" and bool(status.get("run"))
@@ -295,26 +260,10 @@ def _recent(annotations: dict[str, str]) -> list[Backup]:
         return []
 
 
-def _cluster(key: str, row: hw.Json, broken: Sequence[hw.Json], today: date) -> Cluster:
-    policy, recent = row["policy"] or {}, _recent(row["annotations"])
-    proven = when(policy.get("lastBackup") or policy.get("lastNativeBackup"))
-    if broken:
-        state, reason = "late", broken[0]["message"]
-    elif not policy.get("name"):
-        state, reason = "no-policy", ""
-    else:
-        state, reason = (
-            ("on-time", "") if proven else ("missing", "the operator has made no backup of it yet")
-        )
-    protection = Protection(
-        state,
-        reason,
-        last_proven=proven,
-        last_verified=when(policy.get("lastVerified")),
-        days=_days(row["annotations"].get("backup-days", ""), today),
-        due=when(policy.get("nextRun")),
-        repositories=tuple(dict.fromkeys(one.repository for one in recent)),
-    )
+def _cluster(key: str, row: hw.Json, protection: Protection, today: date) -> Cluster:
+    days = _days(row["annotations"].get("backup-days", ""), today)
+    repositories = tuple(dict.fromkeys(one.repository for one in _recent(row["annotations"])))
+    protection = replace(protection, days=days, repositories=repositories)
     health = Health(row["state"], row["reason"], when(row["triaged"]))
     return Cluster(key, *overview.parts(row["cluster"]), reachable=True, health=health, protection=protection)
 

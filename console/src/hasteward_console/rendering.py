@@ -67,7 +67,7 @@ _TEMPLATES.globals |= {
 }
 
 
-def page(request: Request, name: str, status: int = HTTPStatus.OK, **values: Any) -> Response:
+def page(request: Request, name: str, status: int = HTTPStatus.OK, /, **values: Any) -> Response:
     """A page for the user of this request."""
     template = _TEMPLATES.get_template(f"{name}.html")
     # whom a proxy has logged in, we cannot log out

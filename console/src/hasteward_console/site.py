@@ -6,13 +6,12 @@ import asyncio
 import contextlib
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, field
-from http import HTTPStatus
 from typing import ClassVar
 
 import hasteward as hw
 from hasteward_console.orders import Order
 from hasteward_console.overview import Backup, Cluster, Overview
-from hasteward_console.problem import Denied, Problem, unknown
+from hasteward_console.problem import Problem, refused, unknown
 from hasteward_console.processes import Answer, Processes, Words, flag
 
 #: seconds for reading all clusters
@@ -49,7 +48,7 @@ def require_reachable(cluster: Cluster) -> None:
     """A command would look for the name in Kubernetes, and might find another cluster."""
     if not cluster.reachable:
         message = f"only the backups of {cluster.key} are known here, not the way to it"
-        raise Denied(HTTPStatus.CONFLICT, "console.unreachable", message, "add a [clusters.NAME] for it")
+        raise refused("console.unreachable", message, "add a [clusters.NAME] for it")
 
 
 class Site(ABC):
