@@ -48,7 +48,7 @@ def _rows(console: subprocess.Popen[str]) -> Iterator[tuple[str, str, str]]:
         time.sleep(1)
         seen.add((overview := json.loads(get("/api/v1/overview")[1]))["time"])
     assert len(overview["clusters"]) == CLUSTERS
-    for title, path in (("the overview", "/"), ("the overview in the API", "/api/v1/overview")):
+    for title, path in (("the overview, median", "/"), ("the same in the API", "/api/v1/overview")):
         yield title, *against(statistics.median(get(path)[0] for _ in range(ROUNDS)), 300, "ms", 0)
     get("/api/v1/openapi.json")
     peak = Path(f"/proc/{console.pid}/status").read_text(encoding="utf-8").split("VmHWM:")[1].split()[0]
@@ -75,7 +75,7 @@ def measured() -> Iterator[str]:
     seconds = float(subprocess.check_output([sys.executable, "-c", _IMPORT]))
     rows.append(("added to the start of other commands, processor time", f"{1000 * seconds:.1f} ms", ""))
     yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
-    yield f"{CLUSTERS:,} clusters with {BACKUPS:,} backups in {REPOSITORIES} repositories; the median of {ROUNDS}."
+    yield f"{CLUSTERS:,} clusters with {BACKUPS:,} backups in {REPOSITORIES} repositories."
     yield from ("", "|  | measured | goal, at most |", "| --- | --- | --- |")
     yield from (f"| {' | '.join(row)} |" for row in rows)
 

@@ -92,7 +92,7 @@ def carry_out(page: Page, name: str = "") -> None:
 
 @pytest.mark.long
 def test_the_picture_of_the_readme(tmp_path: Path) -> None:
-    """With WRITE_PICTURE=1, it replaces the one in the manual. It comes first: a thread has only one Playwright."""
+    """WRITE_PICTURE=1 replaces the one in the manual. It comes first: a thread has only one Playwright."""
     picture = PICTURE if os.environ.get("WRITE_PICTURE") else tmp_path / PICTURE.name
     with demo.fleet(tmp_path, f"t{secrets.token_hex(4)}", (3, 2, 1, 0), ()) as fleet, browsing(fleet) as page:
         page.set_viewport_size({"width": 1000, "height": 600})
@@ -146,7 +146,7 @@ def test_a_split_brain_is_not_repaired_by_a_click(page: Page) -> None:
 
 def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fleet: demo.Fleet) -> None:
     table = HOSTILE.replace('"', '""')
-    sql(fleet, f'CREATE TABLE "{table}" AS SELECT md5(n::text) FROM generate_series(1, 5000) n; ANALYZE')
+    sql(fleet, f'CREATE TABLE "{table}" AS SELECT generate_series(1, 50000); ANALYZE')  # noqa: S608  quoted
     before = sql(fleet, ROWS)
     page.goto("/cluster?name=shop")
     page.get_by_role("button", name="Back up now").click()
