@@ -140,7 +140,8 @@ class Machine:
             (machine.data(number) / "page").write_text("as it was")
             text += (
                 f'[clusters.{json.dumps(name)}]\nengine = "standalone"\nnamespace = "office"\nvia = ""\n'
-                f'cluster = "files-{number}"\ndb_type = "files"\npath = {json.dumps([str(machine.data(number))])}\n'
+                f'cluster = "files-{number}"\ndb_type = "files"\n'
+                f"path = {json.dumps([str(machine.data(number))])}\n"
             )
         (folder / "config.toml").write_text(text)
         return machine

@@ -146,7 +146,7 @@ def test_a_split_brain_is_not_repaired_by_a_click(page: Page) -> None:
 
 def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fleet: demo.Fleet) -> None:
     table = HOSTILE.replace('"', '""')
-    sql(fleet, f'CREATE TABLE "{table}" AS SELECT generate_series(1, 50000); ANALYZE')  # noqa: S608  quoted
+    sql(fleet, f'CREATE TABLE "{table}" AS SELECT generate_series(1, 50000); ANALYZE')
     before = sql(fleet, ROWS)
     page.goto("/cluster?name=shop")
     page.get_by_role("button", name="Back up now").click()

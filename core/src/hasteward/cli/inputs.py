@@ -117,8 +117,8 @@ class Inputs:
         return isinstance(engine.info.capability(Capability.TRIAGE), Supported)
 
     def hint(self, text: str) -> list[str]:
-        """The lines of a hint or a remedy in a JSON answer, as people read it: each command stands alone, with
-        the flags that lead to the same cluster as these settings.
+        """The lines of a hint or a remedy in a JSON answer, as people read it: each command stands alone,
+        with the flags that lead to the same cluster as these settings.
         """
         from hasteward.cli.render.hints import hint_lines
         from hasteward.cli.suggested import completed
