@@ -203,7 +203,7 @@ class Local(Site):
     def hint(self, text: str, cluster: Cluster) -> str:
         """A suggested command names the cluster, but not the Kubernetes or the host that its table gives."""
         lines = []
-        for line in self._tables.get(cluster.key, self._inputs).hint(text):
+        for line in hw.pasteable(self._tables.get(cluster.key, self._inputs).settings, text):
             program, verb, *rest = *line.split(), "", ""
             more: Words = ()
             if program == "hasteward" and "--config" not in rest:

@@ -115,7 +115,7 @@ class Site(ABC):
     def hint(self, text: str, cluster: Cluster) -> str:
         """A hint about a cluster, with each command on a line of its own, ready to be pasted."""
         del cluster
-        return "\n".join(self._inputs.hint(text))
+        return "\n".join(hw.pasteable(self._inputs.settings, text))
 
     def peek(self, words: Words) -> Answer | None:
         """The answer of a command that only reads. It is started if there is no recent one."""

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from hasteward.cli.shared import DRY_RUN as DRY_RUN
     from hasteward.cli.shared import REPOSITORY as REPOSITORY
     from hasteward.cli.shared import YES as YES
+    from hasteward.cli.suggested import pasteable as pasteable
     from hasteward.config.setting import Setting as Setting
     from hasteward.domain.capability import Capability as Capability
     from hasteward.domain.capability import DumpLayout as DumpLayout
@@ -201,6 +202,7 @@ _HOMES = {
     "cli.command": "Argument Command Work",
     "cli.inputs": "Inputs",
     "cli.clusters": "named_clusters",
+    "cli.suggested": "pasteable",
     "cli.shared": "CLUSTER DRY_RUN REPOSITORY YES",
     "config.setting": "Setting",
     "app.document": "Result",

@@ -116,15 +116,6 @@ class Inputs:
         engine = self.execution.plugins.engine(request.cluster.engine)
         return isinstance(engine.info.capability(Capability.TRIAGE), Supported)
 
-    def hint(self, text: str) -> list[str]:
-        """The lines of a hint or a remedy in a JSON answer, as people read it: each command stands alone,
-        with the flags that lead to the same cluster as these settings.
-        """
-        from hasteward.cli.render.hints import hint_lines
-        from hasteward.cli.suggested import completed
-
-        return [completed(self.settings, line) if mark == "next" else line for mark, line in hint_lines(text)]
-
     def environment(self) -> dict[str, str]:
         """The environment for a program that the user has configured: ours without secrets."""
         secrets = secret_variables(self.execution.plugins)

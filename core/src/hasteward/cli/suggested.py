@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.flags import flags
-from hasteward.cli.render.hints import is_command, verb_of
+from hasteward.cli.render.hints import hint_lines, is_command, verb_of
 from hasteward.cli.shared import BASIC
 from hasteward.config.resolve import Origin, Settings
 
@@ -64,6 +64,13 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
     if confirm and taken.confirm_forced and "--force" in named and named.isdisjoint({"--yes", "--dry-run"}):
         more.append("--yes")
     return f"{command} {shlex.join(more)}" if more else command
+
+
+def pasteable(settings: Settings, hint: str) -> list[str]:
+    """The lines of a hint or a remedy of a JSON answer, as people read it: each command stands alone, with
+    the flags that lead to the same cluster as these settings.
+    """
+    return [completed(settings, line) if mark == "next" else line for mark, line in hint_lines(hint)]
 
 
 def _names_another_repository(settings: Settings, words: Sequence[str]) -> bool:
