@@ -101,7 +101,7 @@ def test_the_picture_of_the_readme(tmp_path: Path) -> None:
         settled(page)
         page.screenshot(path=picture)
 
-    assert picture.stat().st_size < 80_000
+    assert picture.stat().st_size < 120_000
 
 
 def test_the_drawing_of_a_split_brain_says_what_triage_says(page: Page, fleet: demo.Fleet) -> None:

@@ -36,7 +36,8 @@ def commands() -> Iterator[str]:
     specs = CATALOG.specs()
     rows = [(f"[`{name}`](#{anchor('hasteward ' + name)})", spec.help) for name, spec in specs.items()]
     yield from table(("command", "what it does"), rows)
-    yield "[Plugins](../how-to/write-a-plugin.md) add others: `hasteward-lab` adds `hasteward lab`,"
+    yield "[Plugins](../how-to/write-a-plugin.md) add others: [the console](../how-to/use-the-console.md)"
+    yield "adds `hasteward console` and `hasteward get locks`; `hasteward-lab` adds `hasteward lab`,"
     yield "a cluster in a box ([tutorial](../tutorial/first-backup-and-restore.md))."
     yield ""
     yield "## Shared options"
