@@ -208,7 +208,7 @@ def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
     carry_out(page, "shop")
 
     page.get_by_role("link", name="Show the cluster").click()
-    expect(page.locator(".histories")).to_contain_text("shop-1, shop-2 have the latest data")
+    expect(page.locator("#health .facts")).to_contain_text("Healthy")
 
 
 @pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])

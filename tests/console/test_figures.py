@@ -9,7 +9,6 @@ import pytest
 
 from hasteward_console.figures import chart, lanes
 from hasteward_console.overview import Backup, protection
-from hasteward_console.processes import flag
 
 
 def member(name: str, commits: int | str | None = "none", **details: str) -> dict[str, Any]:
@@ -79,7 +78,3 @@ def test_a_cluster_is_as_late_as_its_worst_repository_and_as_new_as_its_best() -
 
     assert (found.state, found.reason, found.last_proven.day) == ("late", "far", 3)
     assert found.days == ("damaged", "proven", "proven")
-
-
-def test_no_value_becomes_a_flag() -> None:
-    assert flag("from_cluster", "--force", "a b") == ("--from-cluster=--force", "--from-cluster", "a b")

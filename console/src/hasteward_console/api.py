@@ -1,6 +1,7 @@
 """The HTTP API. Its requests and its schemas come from the declarations of the commands."""
 
 import dataclasses
+import functools
 import json
 from collections.abc import AsyncIterator, Callable
 from datetime import datetime
@@ -23,6 +24,7 @@ from hasteward_console.site import Site
 
 PREFIX = "/api/v1"
 RunId = Annotated[str, Path(pattern=r"^[0-9a-z][0-9a-z.-]{7,330}$")]
+_camel = functools.cache(to_camel)
 _Offset = Field(ge=0, lt=2**40)
 #: a proxy closes a stream that is silent for a minute
 _SILENT_POLLS = 30
@@ -57,7 +59,7 @@ class Confirmation(BaseModel):
 def _plain(value: Any) -> Any:
     if isinstance(value, datetime):
         return value.isoformat()
-    return {to_camel(field.name): getattr(value, field.name) for field in dataclasses.fields(value)}
+    return {_camel(field.name): getattr(value, field.name) for field in dataclasses.fields(value)}
 
 
 def as_json(value: Any, status: int = HTTPStatus.OK, **headers: str) -> Response:

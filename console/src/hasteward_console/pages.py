@@ -22,6 +22,7 @@ from hasteward_console.site import Site
 
 _PAGE = 100
 _RUNS = 100
+_MEASURED = 8
 #: a browser would take ``//host`` and ``/\host`` for another site
 _OWN_PATH = re.compile(r"/(?![/\\])[!-~]*")
 
@@ -78,7 +79,14 @@ def views(site: Site, plans: Plans) -> APIRouter:
         }
         found = [one for one in groups.get(only, every) if q.lower() in f"{one.key} {one.full_name}".lower()]
         commands = [site.processes.line(words) for words in site.surveys]
-        values = {"q": q, "only": only, "start": start, "step": _PAGE, "commands": commands}
+        values = {
+            "q": q,
+            "only": only,
+            "start": start,
+            "step": _PAGE,
+            "local": bool(site.reads),
+            "commands": commands,
+        }
         return page(request, "overview", overview=site.overview, groups=groups, found=found, **values)
 
     @routes.get("/cluster")
@@ -86,18 +94,25 @@ def views(site: Site, plans: Plans) -> APIRouter:
         return page(request, "cluster", shown=shown, **_cluster(site, site.cluster(name)))
 
     @routes.get("/repositories")
-    async def repositories(request: Request) -> Response:
-        def details(name: str) -> dict[str, Any]:
-            commands = (one for one in ("stats", "get locks") if one in site.reads)
-            return {one: site.peek(site.words(one, None, name)) for one in commands}
-
+    async def repositories(request: Request, name: str = "") -> Response:
+        every = [one for one in site.overview.repositories if name in {"", one.name}]
+        # each takes two commands, so of many the user chooses one
+        measured = [one for one in ("stats", "get locks") if one in site.reads and len(every) <= _MEASURED]
         found = [
-            (one, {} if one.state == "unread" else details(one.name)) for one in site.overview.repositories
+            (one, {each: site.peek(site.words(each, None, one.name)) for each in measured if one.backups})
+            for one in every
         ]
         # those for the first repository stand for all
         asked = [site.words(command, None, one.name) for one, own in found[:1] for command in own]
         commands = [site.processes.line(words) for words in (("get", "repositories"), *asked)]
-        return page(request, "repositories", overview=site.overview, found=found, commands=commands)
+        return page(
+            request,
+            "repositories",
+            overview=site.overview,
+            found=found,
+            commands=commands,
+            local=bool(site.reads),
+        )
 
     @routes.get("/runs")
     async def runs(request: Request) -> Response:
