@@ -129,6 +129,8 @@ class Local(Site):
     async def _read_repositories(self) -> None:
         answer = await self.processes.ask(_FLEET, SURVEY_PATIENCE)
         problems = [answer.problem] if answer.problem else []
+        if answer.problem and answer.problem.code == "setting.missing":
+            problems = [replace(answer.problem, hint="write it into the file, and start the console again")]
         fleet = {"repositories": [], "clusters": []} if answer.problem else answer.data["fleet"]
         tables: Any = self._inputs.settings.file.tables.get("repositories", {})
         names = {
