@@ -20,6 +20,7 @@ BESIDE_CAPABILITIES = {
     "export",
     "plan_stop",
     "identify",
+    "survey",
     "capture",
 }
 OBSERVERS = {"before_run", "run_started", "phase", "run_finished"}

@@ -23,10 +23,11 @@ BLOCK = re.compile(r"^```(console|sh)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 INLINE = re.compile(r"`(hasteward -?[a-z][^`]*)`")
 #: Third-party programs, whose arguments cannot be checked here.
 NOT_OURS = {
-    ".", "[", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "gpg", "grep", "gzip", "head",
-    "helm", "journalctl", "jq", "kubectl", "kustomize", "latest", "ln", "logger", "mail", "make", "mariadb",
-    "mkdir", "mv", "pass", "pip", "psql", "pytest", "python3", "read", "restic", "rm", "sed", "set",
-    "sha256sum", "ssh-keyscan", "systemctl", "tail", "tar", "tools/image", "umask", "vacuumdb", "zcat",
+    ".", "[", "apt-get", "aws", "bao", "base64", "cat", "cd", "cp", "exit", "export", "gpg", "grep", "gzip",
+    "head", "helm", "journalctl", "jq", "kubectl", "kustomize", "latest", "ln", "logger", "mail", "make",
+    "mariadb", "mkdir", "mv", "pass", "pip", "pipx", "psql", "pytest", "python3", "read", "restic", "rm",
+    "sed", "set", "sha256sum", "ssh-keyscan", "systemctl", "tail", "tar", "tools/image", "umask", "uv",
+    "vacuumdb", "zcat",
 }  # fmt: skip
 #: A command of the example engine, which is not installed here; `tests/downstream` runs it.
 OF_EXAMPLES = {"keyval-tidy", "weights"}

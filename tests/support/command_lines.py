@@ -29,6 +29,7 @@ backups_path = "{--backups-path}"
 #: These commands call restic, S3 or a scratch server directly, so they cannot run on fakes.
 OF_REAL_REPOSITORIES = {
     "check",
+    "config init",
     "copy",
     "diff",
     "key add",
@@ -63,6 +64,11 @@ def typed(command: str, there: tuple[str, ...], folder: Path) -> list[str]:
         "schema": ["backup"],
         "run": ["--config", str(jobs)],
         "restore": ["--yes"],
+        # these would change the machine that runs the tests
+        "config init": ["--dry-run", "--config", str(folder / "first.toml")],
+        "install-restic": ["--dry-run", "--from", "restic.bz2", "--sha256", "0" * 64],
+        "timer install": ["--dry-run", "--force", "--scheduler", "systemd", "--config", str(jobs)],
+        "timer remove": ["--dry-run", "--force"],
         "export": ["--force", "-o", str(folder / "dump")],
     }
     cluster = there[:6] if verb.about_cluster and verb.needs_cluster else ()

@@ -163,6 +163,7 @@ if TYPE_CHECKING:
     from hasteward.ports.context import TreeSink as TreeSink
     from hasteward.ports.discovery import ClusterObject as ClusterObject
     from hasteward.ports.discovery import FoundCluster as FoundCluster
+    from hasteward.ports.discovery import LocalCluster as LocalCluster
     from hasteward.ports.drill import DrillOptions as DrillOptions
     from hasteward.ports.drill import Inventory as Inventory
     from hasteward.ports.drill import Rewording as Rewording
@@ -231,7 +232,7 @@ _HOMES = {
     "kit.answers": "Answer split_answers",
     "domain.identity": "Identity",
     # discovery of clusters, and the checks of `doctor`
-    "ports.discovery": "ClusterObject FoundCluster",
+    "ports.discovery": "ClusterObject FoundCluster LocalCluster",
     "kit.clusters": "list_clusters",
     "domain.check": "Check Verdict",
     "kit.programs": "check_programs",

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
     )
-    from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.discovery import FoundCluster, LocalCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.request import Access, RepositoryRequest, Worker
@@ -228,6 +228,15 @@ class EngineSpec(PluginSpec):
         change anything. An empty result means that no cluster exists, so a list that could not be read MUST
         be Unread, or Forbidden if the right is missing; `list_clusters` does this. Optional: without this
         hook, users have to name their clusters.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def survey(self, directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
+        """List the servers of this engine that run on this machine, for ``hasteward config init``.
+
+        `directories` are those that the user wants backed up; an engine that saves directories lists them
+        too. MUST NOT change anything or log in: core calls `checks` on each. Optional.
         """
         raise NotImplementedError
 

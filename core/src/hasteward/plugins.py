@@ -41,7 +41,9 @@ OBSERVER_SECONDS = 10.0
 #: names no distribution, which pip would look for in a public index
 INSTALL_AN_ENGINE = "install hasteward from the root of its repository, which brings every engine"
 #: the hooks that an engine may lack
-OptionalHook = Capability | Literal["layout", "export", "identify", "put_back", "plan_stop", "capture"]
+OptionalHook = (
+    Capability | Literal["layout", "export", "identify", "put_back", "plan_stop", "capture", "survey"]
+)
 
 
 class EntryPoint(Protocol):

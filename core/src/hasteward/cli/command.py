@@ -114,6 +114,8 @@ class Command:
     confirm_forced: bool = False
     #: it may find nothing to do, and observers are told only if `run` calls ``inputs.execution.begin()``
     may_idle: bool = False
+    #: the configuration file is not read, so it may be missing or invalid
+    without_file: bool = False
 
     @property
     def about_cluster(self) -> bool:

@@ -27,9 +27,13 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     """Run the command. Until there is a session, errors are raised to `main`; later ones are printed here."""
     from hasteward.cli.session import Session
     from hasteward.cli.suggested import repeated
-    from hasteward.config.resolve import resolve
+    from hasteward.config.file import ConfigFile
+    from hasteward.config.resolve import resolve, resolve_job
 
-    typed = resolve(asked.settings, asked.given, environ, asked.known, asked.engines)
+    if asked.verb.without_file:
+        typed = resolve_job(asked.settings, {}, environ, ConfigFile(), asked.engines, asked.given)
+    else:
+        typed = resolve(asked.settings, asked.given, environ, asked.known, asked.engines)
     session = Session(asked.command, typed, arguments=asked.arguments, world=world)
     answers: list[Answer] = []
 

@@ -1,4 +1,4 @@
-"""The clusters that the hook `discover` returns."""
+"""The clusters that the hooks `discover` and `survey` return."""
 
 from __future__ import annotations
 
@@ -62,3 +62,17 @@ class FoundCluster:
             created=datetime.fromisoformat(str(created)) if created else None,
         )
         return cls(ClusterRef(engine, namespace, name), declared_by)
+
+
+@dataclass(frozen=True, slots=True)
+class LocalCluster:
+    """A server or a directory on this machine, as a table of the configuration file would describe it.
+
+    `name` is a proposal; core makes it valid and unique. `about` says in a line what was found. `prefix` is
+    the value of ``via``, and `options` are values for the engine's own options.
+    """
+
+    name: str
+    about: str
+    options: Mapping[str, Value]
+    prefix: tuple[str, ...] = ()

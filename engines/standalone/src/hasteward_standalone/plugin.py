@@ -39,6 +39,7 @@ if TYPE_CHECKING:
         ExportOptions,
         FoundCluster,
         Identity,
+        LocalCluster,
         Manifest,
         OptionSpec,
         PutBack,
@@ -104,6 +105,13 @@ class StandaloneEngine(EngineSpec):
         from hasteward_standalone.collect.clusters import discover
 
         return discover(context, namespace)
+
+    @hookimpl
+    def survey(self, directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
+        """The database servers of this machine, and the directories."""
+        from hasteward_standalone.collect.survey import survey
+
+        return survey(directories)
 
     @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:

@@ -86,7 +86,7 @@ def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         )
         match question.kind:
             case Uncertainty.LEADER_UNREAD if lacks_token(evidence):
-                remedy = "bao policy write hasteward-backup deploy/vault/backup.hcl"
+                remedy = "give the token this policy: hasteward get file deploy/vault/backup.hcl"
                 found.append(
                     (
                         "vault-token-refused",

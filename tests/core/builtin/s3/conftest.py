@@ -6,7 +6,6 @@ import itertools
 import json
 import re
 import shlex
-import shutil
 import subprocess
 import time
 from collections.abc import Iterator, Mapping
@@ -80,13 +79,14 @@ class Aws:
 @pytest.fixture(scope="session")
 def locked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Locked]:
     """A bucket set up with the manual's commands."""
-    folder = tmp_path_factory.mktemp("checkout")
-    shutil.copytree(ROOT / "deploy" / "s3", folder / "deploy" / "s3")
-    commands = re.findall(r"^\$ ((?:sed|aws) .*)$", PAGE.read_text(encoding="utf-8"), re.MULTILINE)
+    folder = tmp_path_factory.mktemp("policies")
+    commands = re.findall(
+        r"^\$ ((?:hasteward get file|sed|aws) .*)$", PAGE.read_text(encoding="utf-8"), re.MULTILINE
+    )
     with s3_server(tmp_path_factory.mktemp("s3"), {_ROOT[0]: (_ROOT[1], EVERYTHING)}) as url:
         aws, keys = Aws(url, folder), {}
         for line in commands:
-            if line.startswith("sed"):
+            if not line.startswith("aws"):
                 subprocess.run(line, shell=True, cwd=folder, check=True)  # noqa: S602 (a line of our own page)
             elif "AccessKey" in (answer := aws(line)):
                 key = answer["AccessKey"]

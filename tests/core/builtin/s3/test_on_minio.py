@@ -33,7 +33,7 @@ from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import HastewardError
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("minio"), needs("minio-client")]
-DEPLOY = Path(__file__).parents[4] / "deploy" / "s3"
+DEPLOY = Path(__file__).parents[4] / "core/src/hasteward/builtin/s3/deploy"
 REGION = "eu-north-7"
 PASSWORD = "correct horse battery"
 LOCK = ObjectLock("COMPLIANCE", 30)

@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 from dataclasses import dataclass
+from pathlib import Path
 
 from hasteward.domain.errors import DependencyError
 
@@ -16,7 +17,7 @@ OLDEST = (0, 17, 0)
 #: cannot save a stream to a path with directories, which all our paths have (restic issue 5324)
 BROKEN = (0, 18, 0)
 _VERSION = re.compile(r"(\d+)\.(\d+)(?:\.(\d+))?")
-_HINT = "install restic 0.17 or newer (not 0.18.0) and put it on PATH"
+_HINT = "install restic 0.17 or newer (not 0.18.0): hasteward install-restic"
 _ANSWER_SECONDS = 30
 
 
@@ -28,8 +29,23 @@ class Program:
     version: str
 
 
-def find_program(name: str = "restic") -> Program:
-    """Find restic on PATH (or at this path), and check its version."""
+def own_path() -> Path | None:
+    """Where ``hasteward install-restic`` puts it; None without a home."""
+    if data := os.environ.get("XDG_DATA_HOME"):
+        return Path(data, "hasteward", "restic")
+    home = os.environ.get("HOME")
+    return Path(home, ".local", "share", "hasteward", "restic") if home else None
+
+
+def program_name() -> str:
+    """The path of our own restic if there is one, else the name to look for on PATH."""
+    own = own_path()
+    return str(own) if own and os.access(own, os.F_OK) else "restic"
+
+
+def find_program(name: str = "") -> Program:
+    """Find restic, by default as `program_name` says, and check its version."""
+    name = name or program_name()
     path = shutil.which(name)
     if path is None:
         raise DependencyError(f"the program {name!r} was not found", hint=_HINT, code="restic.missing")

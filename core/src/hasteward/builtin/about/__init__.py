@@ -16,6 +16,12 @@ def commands() -> tuple[CommandSpec, ...]:
             section="This installation",
         ),
         CommandSpec(
+            "get file",
+            "Print a file that comes with hasteward, such as a policy.",
+            f"{__name__}.file:COMMAND",
+            section="This installation",
+        ),
+        CommandSpec(
             "schema",
             "Print the JSON Schema of a command's answer.",
             f"{__name__}.schema:COMMAND",

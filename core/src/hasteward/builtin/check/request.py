@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from hasteward.adapters.restic.program import program_name
 from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
 from hasteward.app.report import error_data
@@ -240,7 +241,7 @@ def _next(
     location: str, access: AccessDamage, found: Findings, lacking: list[DamagedBackup]
 ) -> Iterator[str]:
     """What to do, in this order."""
-    restic = f"restic -r {shlex.quote(location)}"
+    restic = shlex.join([program_name(), "-r", location])
     if access.keys:
         yield "restore the file in keys/ from a copy of the repository, or remove it if nobody needs the key"
     if access.locks:

@@ -215,7 +215,7 @@ class Bucket:
             if _code(error) in _DENIED:
                 raise PermissionDenied(
                     f"{what} is not allowed with these credentials",
-                    hint="the policies in deploy/s3 say what the administrator of the repository needs",
+                    hint="the policy: hasteward get file deploy/s3/administrator-policy.json",
                     code="store.denied",
                 ) from error
             if _code(error) in _UNKNOWN_KEY:

@@ -62,7 +62,7 @@ COMMAND = Command(
     "For a repository in a bucket with versioning. Restores the files that were deleted or overwritten after"
     " that time, by accident or by somebody with the credentials of the backups. Newer files stay, including"
     " backups, but those that restic cannot read are hidden."
-    " Needs the credentials of the administrator (deploy/s3).",
+    " Needs the credentials of the administrator (`hasteward get file` lists its policy).",
     settings=(TO, DRY_RUN, *REPOSITORY),
     exit_codes={
         code: text

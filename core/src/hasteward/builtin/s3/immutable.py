@@ -74,7 +74,11 @@ def _removes(bucket: Bucket, lock: ObjectLock) -> tuple[bool, str, str]:
         return True, "these credentials cannot remove a version of a file", ""
     ending = "once its lock has ended" if lock.mode == "COMPLIANCE" else "if they may bypass the lock"
     text = f"these credentials can remove a version of a file {ending}"
-    return False, text, "back up with credentials of their own: deploy/s3/backup-policy.json"
+    return (
+        False,
+        text,
+        "back up with an account that has this policy: hasteward get file deploy/s3/backup-policy.json",
+    )
 
 
 def _covers(bucket: Bucket, now: datetime) -> tuple[bool, str, str]:

@@ -24,6 +24,8 @@ _PROGRAMS = {
     "env": r"[A-Z_]+=",
     "docker": r"exec$",
     "podman": r"exec$",
+    "systemctl": r"enable$|--user$",
+    "loginctl": r"enable-linger$",
 }
 #: placeholders that have to be filled in first
 _OPEN = re.compile(r"(?:^|[\s/=])(?:N|ID|RUN|NAME|PATH|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)")
@@ -50,7 +52,8 @@ def is_command(text: str) -> bool:
     if len(words) < 2 or unfit:  # noqa: PLR2004 (a program and an argument)
         return False
     if words[0] != "hasteward":
-        return words[0] in _PROGRAMS and bool(re.match(_PROGRAMS[words[0]], words[1]))
+        program = "restic" if words[0].endswith("/restic") else words[0]
+        return program in _PROGRAMS and bool(re.match(_PROGRAMS[program], words[1]))
     verb, rest = verb_of(words)
     if verb and installed()[verb].arguments and rest and not rest[0].startswith("-") and rest[0] != "with":
         rest = rest[1:]  # the positional argument

@@ -108,7 +108,7 @@ def _stream(writer: SectionWriter, pod: PodRef, allowed: Access) -> None:
             raise
         raise RunFailed(
             f"{error.message} (the token is {allowed.source})",
-            hint="deploy/vault/backup.hcl is the policy that allows it",
+            hint="this policy allows it: hasteward get file deploy/vault/backup.hcl",
             code="token.refused",
         ) from error
 

@@ -83,7 +83,7 @@ def allowed(token: str, said: Answer) -> Check:
     if said.exit_status != 0:
         return Check("token", f"{token}: its permissions are unknown: {words}", Verdict.SKIPPED)
     if not may & {"read", "root"}:
-        remedy = "deploy/vault/backup.hcl is the policy that allows it"
+        remedy = "this policy allows it: hasteward get file deploy/vault/backup.hcl"
         return Check(
             "token", f"{token} lacks the permission to take a snapshot ({words})", Verdict.PROBLEM, remedy
         )

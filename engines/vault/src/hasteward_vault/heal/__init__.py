@@ -134,7 +134,7 @@ class _RemovePeer(Base):
         if answer.exit_status != 0:
             raise RunFailed(
                 f"peer {peer} was not removed: {' '.join(answer.stderr.split())}",
-                hint="deploy/vault/repair.hcl is the policy that allows it",
+                hint="this policy allows it: hasteward get file deploy/vault/repair.hcl",
                 code="heal.remove_peer",
             )
 

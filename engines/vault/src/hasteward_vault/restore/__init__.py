@@ -130,7 +130,7 @@ def _either(target: Target) -> str:
 
 def _hint(error: HastewardError) -> str:
     if "permission denied" in error.message:
-        return "deploy/vault/repair.hcl is the policy that allows it"
+        return "this policy allows it: hasteward get file deploy/vault/repair.hcl"
     if "could not verify hash file" in error.message:
         return "the snapshot has other unseal keys than the live cluster; --force installs it anyway"
     return error.hint

@@ -1,0 +1,64 @@
+"""The text of a first configuration file."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.option import Value
+from hasteward.ports.request import ClusterRequest
+
+_LONGEST_NAME = 58  # of the 63 characters, the rest is for a number
+_MAIL = """
+# Who is told of a failure; `hasteward notify test` tries it. With a login and TLS:
+# notify = ["mailtos://USER:PASSWORD@smtp.example.org?from=hasteward@example.org&to=admin@example.org"]"""
+_SCHEDULE = """
+# Minute, hour, day, month and weekday, as for cron. The jobs run in this order.
+default_schedule = "30 4 * * *"
+
+[jobs.backup]
+
+# Restores each backup into a scratch server below TMPDIR, and compares.
+[jobs.verify]
+
+[jobs.prune]
+keep_daily = 14
+keep_weekly = 8
+keep_monthly = 12
+
+# Reads a part of the repository each night, and all of it within a month.
+[jobs.check]"""
+
+
+def table_name(wanted: str, taken: Collection[str]) -> str:
+    """A cluster's name that resembles `wanted`, and is not taken."""
+    name = re.sub("[^a-z0-9]+", "-", wanted.lower())[-_LONGEST_NAME:].strip("-") or "data"
+    numbered = (f"{name}-{number}" for number in range(2, len(taken) + 2))
+    return next(one for one in (name, *numbered) if one not in taken)
+
+
+def text_of(values: Mapping[str, Value], mail: str, clusters: Sequence[tuple[ClusterRequest, str]]) -> str:
+    """The file, with the repository's `values` and a table for each cluster, below its comment."""
+    lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
+    lines += [*_assignments(values), _MAIL, *_assignments({"notify": (mail,)} if mail else {}), _SCHEDULE]
+    for request, comment in clusters:
+        cluster, via = request.cluster, shlex.join(request.via.prefix if request.via else ())
+        # the namespace is written down, so that a new name of the host does not begin a new series
+        table = {"engine": cluster.engine, "namespace": cluster.namespace, "via": via, **request.options}
+        printable = "".join(one if one.isprintable() else "?" for one in comment)
+        lines += ["", f"# {printable}", f"[clusters.{cluster.name}]", *_assignments(table)]
+    return "\n".join(lines) + "\n"
+
+
+def _assignments(values: Mapping[str, Value]) -> Iterator[str]:
+    for key, value in values.items():
+        # TOML reads what JSON writes, except for DEL
+        text = json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
+        if re.search("[\ud800-\udfff]", text):
+            raise InvalidInput(
+                f"{key} {value!a} is not UTF-8, so TOML cannot hold it", code="setting.invalid"
+            )
+        yield f"{key} = {text}"

@@ -1,0 +1,18 @@
+"""Install a restic that hasteward accepts."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "install-restic",
+            "Install a restic that is new enough, for hasteward alone.",
+            f"{__name__}.command:COMMAND",
+            section="This installation",
+        ),
+    )

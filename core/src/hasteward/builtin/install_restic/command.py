@@ -1,0 +1,91 @@
+"""``hasteward install-restic``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import DRY_RUN
+from hasteward.config.setting import Kind, Setting
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.builtin.install_restic.request import InstalledResticData
+    from hasteward.builtin.install_restic.sources import Source
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.render.console import Paint
+
+FROM = Setting(
+    "from",
+    Kind.TEXT,
+    "Take this file or URL: the program, or a .bz2 of restic's releases. Needs --sha256.",
+    metavar="FILE",
+    in_file=False,
+)
+SHA256 = Setting(
+    "sha256",
+    Kind.TEXT,
+    "Checksum of --from, as SHA256SUMS of the release has it.",
+    metavar="HEX",
+    in_file=False,
+)
+SELF_UPDATE = Setting(
+    "self_update",
+    Kind.BOOLEAN,
+    "Let the restic on PATH download its newest release, and verify the signature. It stays as it is.",
+    default=False,
+    in_file=False,
+)
+
+
+def _source(inputs: Inputs) -> Source:
+    from hasteward.builtin.install_restic import sources
+
+    given, digest = "".join(inputs.typed("from")), inputs.settings.text("sha256").lower()
+    update = inputs.settings.flag("self_update")
+    if not given and not digest:
+        return sources.Archive() if sources.has_archive() and not update else sources.SelfUpdate.on_path()
+    if update:
+        raise InvalidInput("--self-update takes no --from and no --sha256", code="setting.conflict")
+    if not given or not re.fullmatch("[0-9a-f]{64}", digest):
+        raise InvalidInput(
+            "--from and --sha256 go together, and a checksum has 64 hexadecimal digits",
+            hint="take it from the file SHA256SUMS of restic's release",
+            code="setting.invalid",
+        )
+    return sources.Checked(given, digest)
+
+
+def _text(data: InstalledResticData, paint: Paint) -> Iterable[str]:
+    from hasteward.cli.render.human import dry_run
+
+    if data.dry_run:
+        yield from dry_run(data.plan, paint)
+    else:
+        yield f"{paint.good(f'Installed restic {data.version}')} as {data.path}"
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.install_restic.request import InstallResticRequest
+
+    return Work(InstallResticRequest(_source(inputs)), _text)
+
+
+COMMAND = Command(
+    _work,
+    "Puts it into ~/.local/share/hasteward (XDG_DATA_HOME), where hasteward looks before it looks on PATH."
+    " On Debian and Ubuntu it is the package of the development release, from this machine's mirror and"
+    " checked with apt's keys; no package is installed. Elsewhere the default is --self-update. Run it again"
+    " to upgrade.",
+    settings=(FROM, SHA256, SELF_UPDATE, DRY_RUN),
+    exit_codes={
+        ExitCode.INVALID: "a value is invalid, or the file cannot be read",
+        ExitCode.DEPENDENCY: "the download failed, or that restic is not accepted; nothing was changed",
+        ExitCode.UNPROVEN: "the file has another checksum; nothing was changed",
+    },
+    data="hasteward.builtin.install_restic.request:InstalledResticData",
+    examples=("hasteward install-restic", "hasteward install-restic --self-update"),
+    without_file=True,
+)
