@@ -16,6 +16,7 @@ BESIDE_CAPABILITIES = {
     "worker",
     "options",
     "layout",
+    "in_container",
     "put_back",
     "export",
     "plan_stop",

@@ -27,7 +27,7 @@ NOT_OURS = {
     "head", "helm", "journalctl", "jq", "kubectl", "kustomize", "latest", "ln", "logger", "mail", "make",
     "mariadb", "mkdir", "mv", "pass", "pip", "pipx", "psql", "pytest", "python3", "read", "restic", "rm",
     "sed", "set", "sha256sum", "ssh-keyscan", "systemctl", "tail", "tar", "tools/image", "umask", "uv",
-    "vacuumdb", "zcat",
+    "vacuumdb", "zcat", "docker", "openssl",
 }  # fmt: skip
 #: A command of the example engine, which is not installed here; `tests/downstream` runs it.
 OF_EXAMPLES = {"keyval-tidy", "weights"}

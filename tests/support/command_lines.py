@@ -26,12 +26,13 @@ backups_path = "{--backups-path}"
 [jobs.backup]
 """
 
-#: These commands call restic, S3 or a scratch server directly, so they cannot run on fakes.
+#: These commands call restic, S3, Docker or a scratch server directly, so they cannot run on fakes.
 OF_REAL_REPOSITORIES = {
     "check",
     "config init",
     "copy",
     "diff",
+    "get containers",
     "key add",
     "key list",
     "key remove",

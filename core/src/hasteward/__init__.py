@@ -43,6 +43,8 @@ if TYPE_CHECKING:
     from hasteward.domain.check import Check as Check
     from hasteward.domain.check import Verdict as Verdict
     from hasteward.domain.cluster import ClusterRef as ClusterRef
+    from hasteward.domain.container import Container as Container
+    from hasteward.domain.container import ContainerUse as ContainerUse
     from hasteward.domain.errors import DependencyError as DependencyError
     from hasteward.domain.errors import ExitCode as ExitCode
     from hasteward.domain.errors import HastewardError as HastewardError
@@ -232,6 +234,7 @@ _HOMES = {
     "kit.answers": "Answer split_answers",
     "domain.identity": "Identity",
     # discovery of clusters, and the checks of `doctor`
+    "domain.container": "Container ContainerUse",
     "ports.discovery": "ClusterObject FoundCluster LocalCluster",
     "kit.clusters": "list_clusters",
     "domain.check": "Check Verdict",

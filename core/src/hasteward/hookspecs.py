@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
+    from hasteward.domain.container import Container, ContainerUse
     from hasteward.domain.events import PhaseStarted
     from hasteward.domain.identity import Identity
     from hasteward.domain.manifest import Manifest
@@ -237,6 +238,16 @@ class EngineSpec(PluginSpec):
 
         `directories` are those that the user wants backed up; an engine that saves directories lists them
         too. MUST NOT change anything or log in: core calls `checks` on each. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def in_container(self, container: Container) -> ContainerUse | None:
+        """Say how to back up a container of Docker or podman through ``--via``; None if it holds nothing for
+        this engine. Core asks about every container, and uses those that have opted in by their label.
+
+        MUST NOT connect to anything. Labels are data: none may become a command, or a path or address on this
+        machine. Raises InvalidInput for one that is wrong. Optional.
         """
         raise NotImplementedError
 

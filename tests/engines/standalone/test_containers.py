@@ -1,11 +1,14 @@
-"""``--via 'podman exec -i NAME'`` and ``docker``: a server that runs in a container."""
+"""Servers in real containers of podman and Docker: by ``--via``, and by their labels."""
 
 from __future__ import annotations
 
 import contextlib
+import json
 import os
+import shlex
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -15,14 +18,19 @@ from typing import Any
 
 import pytest
 import standalone_kit
+from postgres_kit import debian
 
+from hasteward.domain.container import LABEL_PREFIX
 from hasteward.kit.streaming import stream_mark
 from hasteward.ports.host import HostRef
 from hasteward.testing.faults import Killed
+from hasteward_lab.conformance import Hasteward, cheap_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.sweep(2), pytest.mark.timeout(600)]
 CONTENT = Path(__file__).parents[1] / "sql" / "mysql" / "content.sql"
-DOCKER = Path(__file__).parents[3] / ".tools" / "docker"
+ROOT = Path(__file__).parents[3]
+DOCKER = ROOT / ".tools" / "docker"
+RESTIC = Path(shutil.which("restic") or "restic").resolve()
 BOTH = ("shop", "we-ird `x")
 NAME = f"hasteward-test-{os.getpid()}"
 
@@ -49,7 +57,10 @@ def podman(folder: Path) -> Iterator[tuple[tuple[str, ...], tuple[str, ...]]]:
     """The command prefix, and the final arguments of `run`."""
     if not shutil.which("podman"):
         pytest.skip("no podman: apt-get install podman runc")
-    yield ("podman",), ("--rootfs", str(make_root(folder)))
+    yield (
+        ("podman", f"--root={folder}/images", f"--runroot={folder}/exec", "--storage-driver=vfs"),
+        ("--rootfs", str(make_root(folder))),
+    )
 
 
 @contextmanager
@@ -160,3 +171,137 @@ def test_a_run_that_dies_in_a_dump_leaves_no_process_in_the_container(server: An
         assert time.monotonic() < deadline, left
         time.sleep(0.2)
     far.backup()
+
+
+#: What the official images do at their first start. Every login needs the password.
+POSTGRES = """mkdir -p /var/run/postgresql /var/data; chown nobody /var/run/postgresql /var/data
+printf %s "$1" >"$POSTGRES_PASSWORD_FILE"; as="setpriv --reuid=nobody --regid=nogroup --clear-groups"
+$as initdb -N -D /var/data -U "$POSTGRES_USER" --pwfile "$POSTGRES_PASSWORD_FILE" -A scram-sha-256
+exec $as postgres -D /var/data -c listen_addresses= -c fsync=off -k /var/run/postgresql"""
+MARIADB = """mkdir -p /run/mysqld
+set -- --no-defaults --datadir=/var/data --user=root --innodb-log-file-size=8M
+mariadb-install-db "$@" --skip-test-db
+echo "ALTER USER root@localhost IDENTIFIED BY '$MARIADB_ROOT_PASSWORD';" >/tmp/init
+exec mariadbd "$@" --skip-networking --init-file=/tmp/init --socket=/run/mysqld/mysqld.sock"""
+
+
+class Project:
+    """Containers with the labels that Compose gives them."""
+
+    def __init__(self, client: tuple[str, ...], image: tuple[str, ...]) -> None:
+        self.client, self._image = client, image
+
+    def up(self, service: str, *options: str, script: str, word: str = "") -> None:
+        labels = ["com.docker.compose.project=shop", f"com.docker.compose.service={service}"]
+        more = [f"--label={one}" for one in (*labels, f"{LABEL_PREFIX}policy=default")]
+        more += ["--network=none", "--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096"]
+        more += ["-v", "/usr:/usr:ro", "-v", "/etc:/etc:ro", "--tmpfs=/tmp:mode=1777", "--tmpfs=/var"]
+        more += [f"--env=PATH={debian()}:/usr/bin:/usr/sbin", *options, *self._image]
+        self._run("run", "-d", f"--name=shop-{service}-1", *more, "sh", "-ec", script, "sh", word)
+
+    def shell(self, service: str, script: str) -> str:
+        """Tried until it succeeds, because the server may be starting."""
+        waiting = f"for i in $(seq 600); do ({script}) && exit; sleep .2; done; exit 1"
+        return self._run("exec", f"shop-{service}-1", "sh", "-c", waiting).strip()
+
+    def _run(self, *argv: str) -> str:
+        done = subprocess.run([*self.client, *argv], capture_output=True, text=True, check=False, timeout=300)
+        assert done.returncode == 0, done.stderr[-1000:]
+        return done.stdout
+
+
+@pytest.fixture(params=[podman, docker], ids=["podman", "docker"])
+def project(request: pytest.FixtureRequest) -> Iterator[Project]:
+    with (
+        tempfile.TemporaryDirectory(prefix="hsp-", dir="/tmp", ignore_cleanup_errors=True) as folder,
+        request.param(Path(folder)) as (client, image),
+    ):
+        try:
+            yield Project(client, image)
+        finally:
+            for service in ("pg", "maria", "app"):
+                plain(*client, "kill", f"shop-{service}-1")
+                plain(*client, "rm", "-f", f"shop-{service}-1")
+
+
+def test_labelled_containers_are_backed_up_and_restored_by_name(project: Project, tmp_path: Path) -> None:
+    postgres = ("-e", "PG_MAJOR=15", "-e", "POSTGRES_USER=shop", "-e", "POSTGRES_PASSWORD_FILE=/tmp/secret")
+    project.up("pg", *postgres, script=POSTGRES, word="canary $x'")
+    project.up("maria", "-e", "MARIADB_VERSION=10", "-e", "MARIADB_ROOT_PASSWORD=canary", script=MARIADB)
+    project.up("app", "-v", "pages:/pages", script="sleep 600")
+    psql = 'PGPASSWORD=$(cat /tmp/secret) psql -U shop -qAt -c "{}" {}'.format
+    mariadb = 'mariadb -pcanary -N -e "{}"'.format
+    project.shell("pg", psql("CREATE DATABASE d", "postgres"))
+    project.shell("pg", psql("CREATE TABLE t AS SELECT 1 AS n", "d"))
+    project.shell("maria", mariadb("CREATE DATABASE d; CREATE TABLE d.t AS SELECT 1 AS n"))
+    project.shell("app", "echo 1 >/pages/n")
+    config = tmp_path / "config.toml"
+    config.write_text(f'containers = "{shlex.join(project.client)}"\n[jobs.backup]\n')
+
+    with Hasteward.at(tmp_path, HASTEWARD_CONFIG=str(config)) as tool:
+        cheap_repository(tool.repository)
+        listed = json.loads(tool.told("get", "containers", "--output", "json")[0])["data"]["containers"]
+        said = "".join(tool.told("run", "--verbose"))
+        project.shell("pg", psql("UPDATE t SET n = 2", "d"))
+        project.shell("maria", mariadb("UPDATE d.t SET n = 2"))
+        project.shell("app", "echo 2 >/pages/n")
+        for one in listed:
+            said += "".join(tool.told("restore", "-c", one["name"], "--yes"))
+
+    kinds = {one["name"]: one["what"] for one in listed}
+    assert kinds == {"shop-app": "files", "shop-maria": "mariadb", "shop-pg": "postgres"}
+    assert project.shell("pg", psql("SELECT n FROM t", "d")) == "1"
+    assert project.shell("maria", mariadb("SELECT n FROM d.t")) == "1"
+    assert project.shell("app", "cat /pages/n") == "1"
+    assert "canary" not in said
+
+
+def test_the_compose_file_backs_up_its_neighbours(tmp_path: Path) -> None:
+    if not shutil.which("docker-compose"):
+        pytest.skip("no Compose: apt-get install docker-compose")
+    here = Path(shutil.copytree(ROOT / "deploy/compose", tmp_path / "compose"))
+    (here / "password").write_text("of the repository")
+    config = (here / "config.toml").read_text()
+    (here / "config.toml").write_text(config.replace("30 4 * * *", "* * * * *"))
+    # in place of the image, this checkout and the programs of this machine
+    mounts = [f"{one}:{one}:ro" for one in {"/usr", "/etc", str(ROOT), sys.base_prefix, str(RESTIC.parent)}]
+    path = f"PATH={Path(sys.executable).parent}:{RESTIC.parent}:/usr/local/bin:/usr/bin"
+    own = {"image": "nothing:1", "entrypoint": ["hasteward"], "volumes": mounts, "environment": [path]}
+    own |= {"network_mode": "none", "init": False, "ulimits": {"nofile": 4096, "nproc": 4096}}
+    (here / "own.json").write_text(json.dumps({"services": {"hasteward": own}}))
+
+    with (
+        tempfile.TemporaryDirectory(prefix="hsp-", dir="/tmp") as folder,
+        docker(Path(folder)) as (client, image),
+    ):
+        given = {
+            "DOCKER_SOCKET": f"{folder}/d",
+            "DOCKER_PROGRAM": client[0],
+            "BACKUPS": str(tmp_path / "backups"),
+        }
+
+        def compose(*argv: str) -> str:
+            words = ["docker-compose", *client[1:], "-f", "compose.yaml", "-f", "own.json", *argv]
+            environment = {"PATH": f"{DOCKER}:/usr/bin", **given}
+            done = subprocess.run(
+                words, cwd=here, env=environment, capture_output=True, text=True, check=False
+            )
+            assert done.returncode == 0, done.stdout + done.stderr
+            return done.stdout
+
+        project = Project(client, image)
+        try:
+            project.up("app", "-v", "pages:/pages", script="echo 1 >/pages/n; sleep 600")
+            compose("run", "--rm", "hasteward", "init")
+            compose("up", "-d")
+            deadline = time.monotonic() + 300
+            while "proven" not in (
+                listed := compose("exec", "-T", "hasteward", "hasteward", "get", "backups")
+            ):
+                assert time.monotonic() < deadline, compose("logs")
+                time.sleep(10)
+        finally:
+            plain(*client, "rm", "-f", "shop-app-1")
+            compose("down")
+
+    assert "shop-app" in listed

@@ -12,6 +12,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.status",
     "hasteward.builtin.backups",
     "hasteward.builtin.policies",
+    "hasteward.builtin.containers",
     "hasteward.builtin.repositories",
     "hasteward.builtin.runs",
     "hasteward.builtin.stats",

@@ -1,4 +1,4 @@
-"""Find a cluster by its name alone: in ``[clusters.NAME]`` of the configuration file, or in Kubernetes."""
+"""Find a cluster by its name alone: in the configuration file, among containers, or in Kubernetes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.shared import CLUSTER, ENGINE, NAME, NAMESPACE, SELECTION, VIA
+from hasteward.cli.shared import CLUSTER, CONTAINERS, ENGINE, NAME, NAMESPACE, SELECTION, VIA
 from hasteward.cli.shared.around import AROUND_BACKUP
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from hasteward.cli.command import Command
     from hasteward.cli.parser import Invocation
     from hasteward.cli.session import Session
+    from hasteward.config.file import ConfigFile
     from hasteward.domain.option import Value
 
 #: the keys of a cluster's table in addition to the options of its engine
@@ -37,16 +38,54 @@ def with_cluster(asked: Invocation, session: Session, environ: Mapping[str, str]
     def resolved(values: Mapping[str, Resolved]) -> Settings:
         return resolve_job(asked.settings, values, environ, typed.file, asked.engines, given)
 
-    if values := _table_values(typed, session.execution):
+    clusters = cluster_tables(typed.file, session.execution)
+    if values := _table_values(typed, clusters, session.execution):
+        if (problem := clusters[typed.text(NAME.name)].problem) and asked.verb.reaches_cluster:
+            raise problem
         given.pop(NAME.name, None)  # it named the table, which may give the cluster another name
         store = {}
-        if "backups_path" in typed and not typed.text("backups_path") and (name := _repository(typed)):
+        if (
+            "backups_path" in typed
+            and not typed.text("backups_path")
+            and (name := _repository(typed, clusters))
+        ):
             # as from a table, so that suggested commands name it: they do not name the cluster's table
             store["backups_path"] = replace(typed.resolved("backups_path"), value=name, origin=Origin.TABLE)
         # the cluster's `context` and `kubeconfig` do not lead to the repository's Secret
         session.use(Settings(resolved(values | store).all(), typed.file, resolved(store)))
     elif _needs_engine(asked.verb, session):
         session.use(resolved({ENGINE.name: Resolved(ENGINE, _engine(session), Origin.TABLE, "discovery")}))
+
+
+def has_containers(file: ConfigFile) -> bool:
+    """Whether labelled containers are clusters."""
+    return bool(resolve_job((CONTAINERS,), {}, os.environ, file).items(CONTAINERS.name))
+
+
+def cluster_tables(file: ConfigFile, run: Execution) -> dict[str, Table]:
+    """The clusters that have a name: those of the file, then the labelled containers as they are now."""
+    found = tables(file, "clusters")
+    if not has_containers(file):
+        return found
+    from hasteward.cli.containers import Containers
+
+    engines = engine_settings(run.plugins.options)
+    for name, table in Containers(file, run).tables(required=not (found or NAME.name in file.values)).items():
+        if name in found:
+            run.warn("containers.hidden", f"{table} is not used: {found[name].origin} has its name")
+        else:
+            found[name] = _usable(table, engines)
+    return found
+
+
+def _usable(table: Table, engines: Mapping[str, Sequence[Setting]]) -> Table:
+    """A wrong label is the problem of its container alone, and must not stop the work on others."""
+    try:
+        cluster_values(table, engines)
+    except InvalidInput as error:
+        where = {key: value for key, value in table.values.items() if key in _WHERE}
+        return replace(table, values=where, problem=table.problem or error)
+    return table
 
 
 def _needs_engine(command: Command, inputs: Inputs) -> bool:
@@ -73,17 +112,17 @@ def cluster_inputs(table: Table, run: Execution) -> Inputs:
     )
 
 
-def _table_values(typed: Settings, run: Execution) -> dict[str, Resolved]:
+def _table_values(typed: Settings, clusters: Mapping[str, Table], run: Execution) -> dict[str, Resolved]:
     """The values of the table that ``--cluster`` names; none if there is no such table, or if another cluster
     of the same name may be meant.
     """
-    table = tables(typed.file, "clusters").get(typed.text(NAME.name))
+    table = clusters.get(typed.text(NAME.name))
     if table is None:
         return {}
     named = cluster_inputs(table, run)
     other = _leads_elsewhere(typed, named)
     if why := f"{other.place} differs" if other else _namesake(typed, named):
-        run.warn("config.table_ignored", f"{table} of {typed.file.path} is not used: {why}")
+        run.warn("config.table_ignored", f"{table.origin} is not used: {why}")
         return {}
     values = {one.setting.name: one for one in named.settings.all() if one.origin is Origin.TABLE}
     if NAMESPACE.name in typed and not named.settings.text(NAMESPACE.name):
@@ -91,7 +130,7 @@ def _table_values(typed: Settings, run: Execution) -> dict[str, Resolved]:
         if not named.namespace:
             raise table.lacks(NAMESPACE.name)
         values[NAMESPACE.name] = replace(values[NAME.name], setting=NAMESPACE, value=named.namespace)
-    run.notes += (f"the cluster is {table} of {typed.file.path}",)
+    run.notes += (f"the cluster is {table.origin}",)
     return values
 
 
@@ -137,11 +176,11 @@ def _namesake(typed: Settings, named: Inputs) -> str:
     return ""
 
 
-def _repository(typed: Settings) -> str:
+def _repository(typed: Settings, clusters: Mapping[str, Table]) -> str:
     """The repository of a named cluster if none is given: the first one that a job names for it, else the
     first of the file; "" if there is none.
     """
-    clusters, repositories = tables(typed.file, "clusters"), tables(typed.file, "repositories")
+    repositories = tables(typed.file, "repositories")
     for job in tables(typed.file, "jobs").values():
         covered = {one.name for one in job.named("clusters", clusters) or clusters.values()}
         if typed.text(NAME.name) in covered and (named := job.named("repositories", repositories)):

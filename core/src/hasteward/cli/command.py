@@ -116,11 +116,18 @@ class Command:
     may_idle: bool = False
     #: the configuration file is not read, so it may be missing or invalid
     without_file: bool = False
+    #: it takes a cluster's options only to choose among its backups, so the cluster may be gone
+    backups_only: bool = False
 
     @property
     def about_cluster(self) -> bool:
         """Whether it works on one cluster, and so accepts the options of engines."""
         return self.every_setting or {ENGINE, NAME, VIA} <= set(self.settings)
+
+    @property
+    def reaches_cluster(self) -> bool:
+        """Whether it needs the cluster itself."""
+        return self.about_cluster and not (self.backups_only or self.every_setting)
 
     def work(self, inputs: Inputs) -> Work:
         """The work for a front that carries it out itself."""

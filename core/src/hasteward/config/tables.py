@@ -10,22 +10,33 @@ from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Origin, Resolved
 from hasteward.config.setting import Setting
 from hasteward.config.values import from_toml
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import HastewardError, InvalidInput
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
     """A table such as ``[clusters.shop]``. Without a name, it stands for the settings at the top of the file,
     which apply if there is no table of this kind.
+
+    That of a cluster can be made from the labels of a `container` instead; a job can then also name it by its
+    `policy`. `problem` is why nothing can be done with the cluster itself now.
     """
 
     file: ConfigFile
     kind: str
     name: str = ""
     values: Mapping[str, object] = field(default_factory=dict)
+    container: str = ""
+    policy: str = ""
+    problem: HastewardError | None = None
 
     def __str__(self) -> str:
-        return f"[{self.kind}.{self.name}]"
+        return f"container {self.container} ({self.name})" if self.container else f"[{self.kind}.{self.name}]"
+
+    @property
+    def origin(self) -> str:
+        """The table and its file, for messages."""
+        return str(self) if self.container else f"{self} of {self.file.path}"
 
     def lacks(self, key: str) -> InvalidInput:
         """The error for a missing setting."""
@@ -36,6 +47,8 @@ class Table:
 
     def wrong(self, key: str, why: str, hint: str, code: str) -> InvalidInput:
         """An error about `key`, or about the whole table if it does not contain the key."""
+        if self.container:
+            return InvalidInput(f"{self}: {why}", hint="correct its labels", code=code)
         keys = [self.kind, self.name, key] if key in self.values else [self.kind, self.name]
         where = self.file.at(*keys) if self.name else str(self.file.path)
         return InvalidInput(f"{where}: {why}", hint=hint, code=code)
@@ -76,10 +89,11 @@ class Table:
             hint = f'write: {key} = ["..."], or remove the line to mean all'
             raise self.wrong(key, f"{key} is not a list of names in quotes", hint, "setting.invalid")
         for name in names:
-            if name not in there:
+            if not any(name in {one.name, one.policy or one.name} for one in there.values()):
                 hint = f"there are: {', '.join(there)}" if there else f"write a table [{key}.{name}]"
                 raise self.wrong(key, f"there is no [{key}.{name}]", hint, "config.unknown_name")
-        return [there[name] for name in names]
+        found = {one.name: one for name in names for one in there.values() if name in {one.name, one.policy}}
+        return list(found.values())
 
 
 def tables(file: ConfigFile, kind: str) -> dict[str, Table]:

@@ -69,6 +69,7 @@ class StandaloneDatabaseSpec(BaseModel):
             "secret_name": secret.name if secret else None,
             "secret_key": secret.key if secret else "password",
             "secret_file": None,
+            "container_login": False,
             "db_user": self.db_user or None,
             "auth_database": self.auth_database or None,
             "db_host": self.host or None,

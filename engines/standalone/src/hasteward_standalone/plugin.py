@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from hasteward import (
         Check,
         ClusterRef,
+        Container,
+        ContainerUse,
         DrillOptions,
         DumpLayout,
         DumpOptions,
@@ -112,6 +114,13 @@ class StandaloneEngine(EngineSpec):
         from hasteward_standalone.collect.survey import survey
 
         return survey(directories)
+
+    @hookimpl
+    def in_container(self, container: Container) -> ContainerUse | None:
+        """Its database, or else its named volumes."""
+        from hasteward_standalone.facts.containers import use_of
+
+        return use_of(container)
 
     @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:

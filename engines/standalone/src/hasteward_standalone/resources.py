@@ -99,6 +99,12 @@ OPTIONS = (
     ),
     OptionSpec("secret_key", "Key of the password in the Secret.", default="password", metavar="KEY"),
     OptionSpec("secret_file", "File on this machine that holds the database password.", metavar="FILE"),
+    OptionSpec(
+        "container_login",
+        "Log in by the container's own variables, such as POSTGRES_USER or MARIADB_ROOT_PASSWORD.",
+        Kind.BOOLEAN,
+        default=False,
+    ),
     OptionSpec("db_user", "Database user; postgres or root if not given.", metavar="NAME"),
     OptionSpec(
         "auth_database", "Database that holds --db-user, for mongo; admin if not given.", metavar="NAME"

@@ -25,17 +25,15 @@ def _repository(inputs: Inputs) -> RepositoryRequest | HastewardError | None:
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.doctor.request import DoctorRequest
     from hasteward.builtin.doctor.text import doctor
-    from hasteward.cli.clusters import cluster_inputs
-    from hasteward.config.tables import tables
+    from hasteward.cli.clusters import cluster_inputs, cluster_tables
 
     repository, name, file = _repository(inputs), inputs.settings.text("cluster"), inputs.settings.file
     if inputs.via is not None:
         return Work(
             DoctorRequest(repository=repository, clusters=(inputs.cluster(),), kubernetes=False), doctor
         )
-    named = (
-        [] if name else [cluster_inputs(one, inputs.execution) for one in tables(file, "clusters").values()]
-    )
+    tables = [] if name else list(cluster_tables(file, inputs.execution).values())
+    named = [cluster_inputs(one, inputs.execution) for one in tables if not one.problem]
     request = DoctorRequest(
         inputs.access,
         repository,
@@ -43,6 +41,7 @@ def _work(inputs: Inputs) -> Work:
         inputs.engine_options(),
         clusters=tuple(one.cluster() for one in named if one.via is not None),
         only=name,
+        unreachable=tuple(one.problem for one in tables if one.problem),
         kubernetes=True if name or any(one.via is None for one in named) else None,
     )
     return Work(request, doctor)

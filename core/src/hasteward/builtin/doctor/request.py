@@ -76,6 +76,8 @@ class DoctorRequest:
     clusters: tuple[ClusterRequest, ...] = ()
     only: str = ""
     kubernetes: bool | None = None
+    #: why clusters that have a name cannot be checked
+    unreachable: tuple[HastewardError, ...] = ()
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
@@ -107,6 +109,7 @@ class DoctorRequest:
             yield CheckData("protection", "ok" if well else "warning", text, hint)
 
     def _hosts(self, run: Execution) -> Iterator[CheckData]:
+        yield from (_problem("cluster", error) for error in self.unreachable)
         for request, checks in zip(
             self.clusters, each(self.clusters, partial(check_cluster, run)), strict=True
         ):

@@ -75,6 +75,7 @@ COMMAND = Command(
         " first, in a temporary scratch server.",
         "force": "Replace the file if it exists.",
     },
+    backups_only=True,
     data="hasteward.builtin.export.request:ExportData",
     examples=(
         "hasteward export -c shop -n db --backups-path /backups -o shop.sql.gz",

@@ -41,14 +41,18 @@ def _text(data: RetireData, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.fleet.retire import RetireRequest
+    from hasteward.builtin.fleet.retire import RetireContainer, RetireRequest
+    from hasteward.cli.clusters import has_containers
     from hasteward.domain.snapshot import SnapshotFilter
 
     chosen = inputs.settings
     wanted = SnapshotFilter(
         chosen.text("engine").lower(), chosen.text("namespace"), chosen.required("cluster")
     )
-    return Work(RetireRequest(inputs.repository(), wanted, chosen.flag("late")), _text)
+    request = RetireRequest(inputs.repository(), wanted, chosen.flag("late"))
+    if has_containers(chosen.file) and not request.late:
+        return Work(RetireContainer(request, chosen.file), _text)
+    return Work(request, _text)
 
 
 COMMAND = Command(

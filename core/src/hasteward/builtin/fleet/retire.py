@@ -12,6 +12,7 @@ from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.request import by_cluster
+from hasteward.cli.containers import Containers
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType, entries
@@ -19,6 +20,7 @@ from hasteward.domain.units import some_of
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.config.file import ConfigFile
     from hasteward.domain.snapshot import SnapshotFilter
     from hasteward.ports.request import RepositoryRequest
 
@@ -104,3 +106,30 @@ class RetireRequest:
         if self.late and any(one.state is rules.State.ON_TIME for one in judged):
             ending = [one.series[0] for one in judged if one.state is rules.State.LATE]
         return list({one.snapshot.tags.selection: one.snapshot for one in reversed(ending)}.values())
+
+
+@dataclass(frozen=True, slots=True)
+class RetireContainer:
+    """The same for what may be a container of `file`, which this machine then no longer misses."""
+
+    command: ClassVar[str] = "retire"
+    request: RetireRequest
+    file: ConfigFile
+
+    def perform(self, run: Execution) -> RetireData:
+        """Retire it, also if it has gone before its first backup."""
+        containers, wanted = Containers(self.file, run), self.request.wanted
+        if not containers.remembers(wanted.namespace, wanted.cluster):
+            data: RetireData = run.perform(self.request)
+            return data
+        try:
+            data = run.perform(self.request)
+        except InvalidInput as error:
+            if error.code != "snapshot.none":
+                raise
+            data = RetireData(
+                ClusterData(wanted.engine, wanted.namespace, wanted.cluster), (), run.dry_run, None
+            )
+        if not run.dry_run:
+            containers.forget(wanted.cluster)
+        return data

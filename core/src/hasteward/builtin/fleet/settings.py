@@ -4,23 +4,21 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.app.results import ClusterData
 from hasteward.builtin.fleet.request import Fleet
 from hasteward.builtin.repositories.command import configured
-from hasteward.cli.clusters import cluster_inputs
+from hasteward.cli.clusters import cluster_inputs, cluster_tables
 from hasteward.config.resolve import Origin
-from hasteward.config.tables import tables
+from hasteward.config.tables import Table, tables
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.retention_policy import SPAN
 from hasteward.domain.saved import without_passwords
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.config.file import ConfigFile
     from hasteward.config.resolve import Settings
     from hasteward.ports.request import RepositoryRequest
 
@@ -45,8 +43,9 @@ def fleet_of(inputs: Inputs) -> Fleet:
             hint="give --backups-path, or write [repositories.NAME] into the configuration file",
             code="setting.missing",
         )
-    clusters = dict(_clusters(inputs))
-    expected = () if only_one else (one for name, one in clusters.items() if _is_backed_up(name, chosen.file))
+    named = cluster_tables(chosen.file, inputs.execution)
+    clusters = {name: _cluster(table, inputs) for name, table in named.items()}
+    expected = () if only_one else (one for name, one in clusters.items() if _is_backed_up(named[name]))
     return Fleet(
         repositories,
         tables={cluster: name for name, cluster in reversed(clusters.items())},
@@ -81,21 +80,23 @@ def _by_name(
     return named
 
 
-def _clusters(inputs: Inputs) -> Iterator[tuple[str, ClusterData]]:
-    for name, table in tables(inputs.settings.file, "clusters").items():
-        own = cluster_inputs(table, inputs.execution)
-        engine, namespace = own.settings.text("engine"), own.namespace
-        if not (engine and namespace):
-            raise table.lacks("namespace" if engine else "engine")
-        yield name, ClusterData(engine, namespace, own.settings.text("cluster"))
+def _cluster(table: Table, inputs: Inputs) -> ClusterData:
+    own = cluster_inputs(table, inputs.execution)
+    engine, namespace = own.settings.text("engine"), own.namespace
+    if not (engine and namespace):
+        raise table.lacks("namespace" if engine else "engine")
+    return ClusterData(engine, namespace, own.settings.text("cluster"))
 
 
-def _is_backed_up(cluster: str, file: ConfigFile) -> bool:
+def _is_backed_up(cluster: Table) -> bool:
     """Whether a table should have backups: all do, unless the file has backup jobs that say otherwise."""
+    file = cluster.file
     jobs = [one for one in tables(file, "jobs").values() if one.text("command", one.name) == "backup"]
     for job in jobs:
-        names = job.values.get("clusters", cluster)
-        covered = cluster in names if isinstance(names, list) else cluster == names
+        names = job.values.get("clusters", cluster.name)
+        covered = any(
+            one in (cluster.name, cluster.policy) for one in (names if isinstance(names, list) else [names])
+        )
         if covered and job.values.get("method", file.values.get("method")) != "native":
             return True
     return not jobs

@@ -22,14 +22,13 @@ from hasteward.builtin.jobs.timing import schedule_of
 from hasteward.builtin.notices import setting as notices_setting
 from hasteward.builtin.notices.programs import MARK, HookPrograms, Moment
 from hasteward.cli.catalog import Catalog
-from hasteward.cli.clusters import cluster_inputs, cluster_values
+from hasteward.cli.clusters import cluster_inputs, cluster_tables, cluster_values
 from hasteward.cli.command import Command
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.repositories import REPOSITORY_SETTINGS, without_access
 from hasteward.cli.shared import CLUSTER, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.around import BACKUP_HOOKS
 from hasteward.cli.suggested import completed
-from hasteward.config.file import TABLES
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
@@ -94,7 +93,8 @@ class Jobs:
         self._run, self._file = inputs.execution, inputs.settings.file
         self._catalog = Catalog(lambda: self._run.plugins)
         engines = engine_settings(self._run.plugins.options)
-        self._clusters, self._repositories, self._jobs = (tables(self._file, kind) for kind in TABLES)
+        self._clusters = cluster_tables(self._file, self._run)
+        self._repositories, self._jobs = tables(self._file, "repositories"), tables(self._file, "jobs")
         self.path, self.names = os.path.realpath(str(self._file.path)), tuple(self._jobs)
         self._top = resolve_job((*TIMING, notices_setting("hook_timeout")), {}, os.environ, self._file)
         #: the values of each table; tables that no job uses are checked too
@@ -231,6 +231,8 @@ class Jobs:
         settings = _with_schedule(planned) if by_schedule or job.scheduled else planned.settings
         request: Request | HastewardError
         try:
+            if job.verb.reaches_cluster and (problem := planned.clusters[0].problem):
+                raise problem
             found = tuple(one for one in map(self.ref, planned.clusters) if one)
             limits = () if job.verb.about_cluster else found
             work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=self._top.text("time_zone")))

@@ -13,6 +13,7 @@ from hasteward.cli.shared.cluster import (
     ALL_NAMESPACES,
     CLUSTER,
     CONFIRM,
+    CONTAINERS,
     DRY_RUN,
     ENGINE,
     FORCE,
@@ -38,6 +39,7 @@ __all__ = [
     "CLUSTER",
     "COMMON",
     "CONFIRM",
+    "CONTAINERS",
     "DATABASE",
     "DRY_RUN",
     "ENGINE",
@@ -59,7 +61,7 @@ __all__ = [
 #: settings whose flags may also precede the command
 COMMON = tuple(dict.fromkeys((*CLUSTER, *REPOSITORY, *BASIC)))
 #: all shared settings by name
-SHARED = {one.name: one for one in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH)}
+SHARED = {one.name: one for one in (*COMMON, YES, SNAPSHOT, ALL_NAMESPACES, WATCH, CONTAINERS)}
 
 
 def secret_variables(plugins: Plugins) -> set[str]:

@@ -73,6 +73,13 @@ VIA = Setting(
     metavar="PREFIX",
     in_file=False,
 )
+CONTAINERS = Setting(
+    "containers",
+    Kind.COMMAND,
+    "Program whose labelled containers are clusters: docker, podman, 'ssh HOST docker'.",
+    env=("HASTEWARD_CONTAINERS",),
+    has_flag=False,
+)
 FORCE = Setting(
     "force",
     Kind.BOOLEAN,

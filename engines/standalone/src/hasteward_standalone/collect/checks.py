@@ -46,11 +46,11 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
     match wanted.db_type:
         case DbType.POSTGRES:
             server = postgresql_server(context, cluster, wanted, where)
-            yield Check("database", f"PostgreSQL {server.release.text} answers to {wanted.user}")
+            yield Check("database", f"PostgreSQL {server.release.text} answers to {server.login.user}")
             yield check_programs(context, where, posixpath.join(server.login.programs, "pg_dump"))
         case DbType.MYSQL | DbType.MARIADB:
             found = mysql_server(context, cluster, wanted, where)
-            yield Check("database", f"{found.flavour} {found.version} answers to {wanted.user}")
+            yield Check("database", f"{found.flavour} {found.version} answers to {found.user}")
             yield Check("programs", f"{where} has {found.client} and {found.dumper}")
         case DbType.MONGO:
             client = mongo_client(context, cluster, wanted, where)

@@ -31,6 +31,7 @@ class Choice(BaseModel):
     secret_name: str = ""
     secret_key: str = "password"  # noqa: S105 - the name of a key
     secret_file: str = ""
+    container_login: bool = False
     db_user: str = ""
     auth_database: str = ""
     db_host: str = ""
@@ -51,6 +52,8 @@ class Choice(BaseModel):
     def _fits(self) -> Self:
         if self.secret_name and self.secret_file:
             raise ValueError("--secret-name and --secret-file exclude each other")
+        if self.container_login and (self.db_host or self.secret_name or self.secret_file):
+            raise ValueError("--container-login excludes --db-host, --secret-name and --secret-file")
         if self.auth_database and self.db_type is not DbType.MONGO:
             raise ValueError("--auth-database is for --db-type mongo")
         self._check_address()

@@ -1,0 +1,65 @@
+"""List the containers that are clusters, or could be."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Result
+from hasteward.app.report import error_data
+from hasteward.app.results import ErrorData
+from hasteward.cli.containers import Containers, Seen
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.config.file import ConfigFile
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerData(Result):
+    """`name` is that of the cluster. `state` is running, stopped, gone, invalid, excluded or unlabelled.
+    `error` is why a labelled one cannot be backed up.
+    """
+
+    name: str
+    container: str
+    what: str
+    policy: str
+    state: str
+    error: ErrorData | None
+
+
+@dataclass(frozen=True, slots=True)
+class ContainersData(Result):
+    """The containers, by name."""
+
+    containers: tuple[ContainerData, ...]
+
+    @property
+    def status(self) -> ExitCode:
+        """UNHEALTHY if one has an error."""
+        return ExitCode.UNHEALTHY if self.errors_within else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """Those of the containers."""
+        return tuple(one.error for one in self.containers if one.error)
+
+
+@dataclass(frozen=True, slots=True)
+class ContainersRequest:
+    """List those of the program that the environment or `file` names."""
+
+    command: ClassVar[str] = "get containers"
+    file: ConfigFile
+
+    def perform(self, run: Execution) -> ContainersData:
+        """List them."""
+        return ContainersData(tuple(map(_data, Containers(self.file, run).seen())))
+
+
+def _data(seen: Seen) -> ContainerData:
+    policy, problem = (seen.table.policy, seen.table.problem) if seen.table else ("", None)
+    error = error_data(problem) if problem else None
+    return ContainerData(seen.name, seen.container, seen.what, policy, seen.state, error)

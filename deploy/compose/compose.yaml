@@ -1,0 +1,35 @@
+# Backs up the labelled containers of this host every night. In this folder:
+#
+#   (umask 077; openssl rand -hex 24 >password)       keep a copy of it somewhere else
+#   docker compose run --rm hasteward init
+#   docker compose up -d
+#
+# Whoever has Docker's socket is root on the host, and so is this container.
+services:
+  hasteward:
+    image: hasteward:0.2.0
+    command: [serve, --local]
+    restart: unless-stopped
+    # time for a run to clean up
+    stop_grace_period: 2m
+    init: true
+    user: "0:0"
+    # restic takes a lock for stale at once only if it is of the same host
+    hostname: hasteward
+    read_only: true
+    environment:
+      HASTEWARD_CONFIG: /config.toml
+      XDG_STATE_HOME: /state
+      XDG_CACHE_HOME: /state/cache
+    tmpfs: [/tmp]
+    volumes:
+      - ./config.toml:/config.toml:ro
+      - ./password:/password:ro
+      - ${BACKUPS:-/srv/backups}:/backups
+      - state:/state
+      # the host's own program fits its daemon
+      - ${DOCKER_PROGRAM:-/usr/bin/docker}:/usr/local/bin/docker:ro
+      - ${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
+
+volumes:
+  state:

@@ -1,0 +1,98 @@
+"""What a container holds, and how its variables log in. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+
+from hasteward import Container, ContainerUse, InvalidInput, Value
+from hasteward_standalone.facts import choice
+from hasteward_standalone.resources import USERS, DbType
+
+#: Variables that the official images set themselves, so images that are built on them have them too. Those of
+#: a login say nothing: an application has them as well.
+_MARKS = {
+    "PG_MAJOR": DbType.POSTGRES,
+    "MARIADB_VERSION": DbType.MARIADB,
+    "MYSQL_MAJOR": DbType.MYSQL,
+    "MONGO_MAJOR": DbType.MONGO,
+}
+_IMAGES = {
+    "postgres": DbType.POSTGRES,
+    "postgresql": DbType.POSTGRES,
+    "mariadb": DbType.MARIADB,
+    "mysql": DbType.MYSQL,
+    "mongo": DbType.MONGO,
+    "mongodb": DbType.MONGO,
+}
+_LABELS = frozenset({"db-type", "db-user", "db-port", "auth-database", "paths", "exclude-paths"})
+_MYSQL = (
+    ("", "MARIADB_ROOT_PASSWORD"),
+    ("", "MYSQL_ROOT_PASSWORD"),
+    ("MARIADB_USER", "MARIADB_PASSWORD"),
+    ("MYSQL_USER", "MYSQL_PASSWORD"),
+)
+RANDOM = ("MARIADB_RANDOM_ROOT_PASSWORD", "MYSQL_RANDOM_ROOT_PASSWORD")
+#: the variables for a user and its password; without the first, it is the usual superuser
+LOGINS = {
+    DbType.POSTGRES: (("POSTGRES_USER", "POSTGRES_PASSWORD"),),
+    DbType.MARIADB: _MYSQL,
+    DbType.MYSQL: _MYSQL,
+    DbType.MONGO: (("MONGO_INITDB_ROOT_USERNAME", "MONGO_INITDB_ROOT_PASSWORD"),),
+}
+
+
+def use_of(container: Container) -> ContainerUse | None:
+    """Its database, or else its named volumes. Raises InvalidInput for a label that is wrong."""
+    kind = _kind(container)
+    paths = container.items("paths") or (_outermost(container.volumes) if kind is DbType.FILES else ())
+    if kind is DbType.FILES and not paths:
+        return None
+    port = container.label("db-port")
+    if not re.fullmatch("[0-9]{0,5}", port):
+        raise InvalidInput(f"the label db-port is {port!r}, not a number", code="option.invalid")
+    options: dict[str, Value] = {
+        "db_type": kind.value,
+        "container_login": kind is not DbType.FILES,
+        "db_user": container.label("db-user"),
+        "db_port": int(port) if port else None,
+        "auth_database": container.label("auth-database"),
+        "path": paths,
+        "exclude_path": container.items("exclude-paths"),
+    }
+    choice(options)
+    # only root can read every file, and give it its owner back
+    user = "0" if kind is DbType.FILES else ""
+    return ContainerUse(kind.value, options, kind is not DbType.FILES, _LABELS, user)
+
+
+def _kind(container: Container) -> DbType:
+    if label := container.label("db-type"):
+        if label.lower() not in set(DbType):
+            raise InvalidInput(
+                f"the label db-type is {label!r}",
+                hint=f"give one of {', '.join(DbType)}",
+                code="option.invalid",
+            )
+        return DbType(label.lower())
+    marked = (kind for name, kind in _MARKS.items() if name in container.variables)
+    image = container.image.partition("@")[0].rpartition("/")[2].partition(":")[0]
+    return next(marked, _IMAGES.get(image, DbType.FILES))
+
+
+def _outermost(paths: tuple[str, ...]) -> tuple[str, ...]:
+    """A volume inside another is saved with that."""
+    return tuple(one for one in paths if not any(one.startswith(f"{other}/") for other in paths))
+
+
+def login_of(kind: DbType, user: str, variables: Mapping[str, str]) -> tuple[str, str]:
+    """User and password; "" for what the variables do not say. `user` is the one that was asked for, if any.
+
+    The application's user sees less than root, so it is taken only if root's password is a random one.
+    """
+    logins = [(variables.get(name) or USERS[kind], variables.get(word, "")) for name, word in LOGINS[kind]]
+    if user:
+        return user, next((word for name, word in logins if name == user and word), "")
+    if not any(variables.get(name) for name in RANDOM):
+        logins = [login for login in logins if login[0] == logins[0][0]]
+    return next((login for login in logins if login[1]), (variables.get(LOGINS[kind][0][0], ""), ""))

@@ -1,0 +1,37 @@
+"""The name of a container's cluster, and its labels."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward.domain.container import LABEL_PREFIX, Container
+
+
+def of_compose(**labels: str) -> Container:
+    named = {f"com.docker.compose.{key.replace('_', '-')}": value for key, value in labels.items()}
+    return Container("f00_shop-db-1", labels=named)
+
+
+@pytest.mark.parametrize(
+    ("container", "name"),
+    [
+        (of_compose(project="shop", service="db", container_number="1"), "shop-db"),
+        (of_compose(project="shop", service="db", container_number="2"), "shop-db-2"),
+        (of_compose(project="My_Shop", service="db.main"), "my-shop-db-main"),
+        (of_compose(project="shop"), "f00-shop-db-1"),
+        (of_compose(project="$(", service="ü"), "container"),
+        (Container("a" * 62 + "_b"), "a" * 62),
+    ],
+)
+def test_a_cluster_is_named_after_project_and_service(container: Container, name: str) -> None:
+    assert container.cluster_name == name
+
+
+def test_a_container_of_compose_run_is_a_one_off() -> None:
+    assert [of_compose(oneoff=value).is_one_off for value in ("True", "False")] == [True, False]
+
+
+def test_a_list_is_separated_by_commas() -> None:
+    container = Container("db", labels={f"{LABEL_PREFIX}databases": " a b, c,, "})
+
+    assert (container.items("databases"), container.items("paths")) == (("a b", "c"), ())
