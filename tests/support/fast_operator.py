@@ -30,6 +30,7 @@ from hasteward.builtin.operator.controller import Controller
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.messenger import Messenger
 from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.repositories import Repositories
@@ -93,7 +94,9 @@ class _Line:
 class FastOperator:
     """A toy cluster with a policy, the repositories `near` and `far`, and a freshly started operator."""
 
-    def __init__(self, *, limit: int = 10, start: datetime = START, **spec: Any) -> None:
+    def __init__(
+        self, *, limit: int = 10, start: datetime = START, notify: Path | None = None, **spec: Any
+    ) -> None:
         self.toy, self.clock = ToyWorld(), VirtualClock(start)
         self.api = self.toy.kubernetes
         self.api.clock = None
@@ -104,6 +107,9 @@ class FastOperator:
         self.jobs: list[Json] = []
         self.scrapes: list[dict[str, float]] = []
         self._limit = limit
+        #: why messages or pings have failed
+        self.unsent: list[str] = []
+        self._messenger = Messenger(notify, self.clock, self.unsent.append) if notify else None
         self._running: dict[str, tuple[Fate, datetime]] = {}
         self._seen = 0
         self._operator: tuple[Controller, Changes, Metrics] | None = None
@@ -166,7 +172,9 @@ class FastOperator:
         world, changes = self._world(line), Changes()
         requests, metrics = Requests(load(self.entries)), Metrics(self.clock, leading=lambda: True)
         events = Events(line, self.clock, "one")
-        announcer = Announcer(line, requests, events, metrics, RecordingReporter(), at_once=1)
+        announcer = Announcer(
+            line, requests, events, metrics, RecordingReporter(), at_once=1, messenger=self._messenger
+        )
         runner = JobRunner(line, requests, JobSettings(NAMESPACE, "hasteward:1"), self.clock)
         controller = Controller(
             clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),

@@ -42,6 +42,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: HOME
               value: /tmp
+            - name: HASTEWARD_NOTIFY_DIR
+              value: /notify
           ports:
             - {name: metrics, containerPort: 8080}
             - {name: health, containerPort: 8081}
@@ -66,9 +68,13 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
+            - {name: notify, mountPath: /notify, readOnly: true}
       volumes:
         - name: tmp
           emptyDir: {}
+        # The URLs for messages and pings. It can be created or changed at any time.
+        - name: notify
+          secret: {secretName: hasteward-notify, optional: true}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

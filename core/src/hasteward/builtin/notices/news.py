@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from hasteward.domain.run import RunPart
@@ -34,6 +34,11 @@ class News:
         """With these results. A failure with the same code as before is no change."""
         latest = {one.key: one for one in (*self.untold, *parts)}.values()
         return News(self.told, tuple(one for one in latest if one.error != self.told.get(one.key, "")))
+
+    def without(self, keys: Collection[str]) -> News:
+        """Without parts that are not done any more."""
+        told = {key: error for key, error in self.told.items() if key not in keys}
+        return News(told, tuple(one for one in self.untold if one.key not in keys))
 
     def sent(self) -> News:
         """After the message was delivered."""

@@ -1,4 +1,4 @@
-"""Publish the state of clusters and tasks: as annotations, Events, status, metrics and in the log."""
+"""Publish the state of clusters and tasks: as annotations, Events, status, metrics, messages and log."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from hasteward.app.document import stamp
 from hasteward.app.execution import Finished
 from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.events import Events
+from hasteward.builtin.operator.messenger import Messenger
 from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.outbox import Failure, Outbox
 from hasteward.builtin.operator.outcomes import RECENT, EventText, annotations_of, event_of, recent_backups
@@ -30,6 +31,7 @@ from hasteward.builtin.triage.verdict import State, verdict
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.report import Health
+from hasteward.domain.run import RunPart
 from hasteward.ports.context import Reporter
 from hasteward.ports.discovery import ClusterObject, FoundCluster
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
@@ -43,6 +45,22 @@ _REASONS = {
 #: Events expire after an hour, so those of broken promises are repeated
 _REPEAT = timedelta(minutes=50)
 _BREACHES = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten"}
+
+
+def _part(subject: Subject, breach: Breach) -> RunPart:
+    """A broken promise, for a message."""
+    if isinstance(subject, str):
+        title, command = f"{subject}: {breach.promise}", ["kubectl", "describe", "backuprepository", subject]
+    else:
+        title = f"{subject}: {breach.promise}" + (
+            f", repository {breach.repository}" if breach.repository else ""
+        )
+        command = ["hasteward", "get", "status", "-n", subject.namespace]
+    # a policy can have several gaps at once
+    key = f"{title} {breach.text}" if breach.promise == POLICY else title
+    return RunPart(
+        key, title, breach.obstacle, (title, f"  {breach.text}", f"    next: {shlex.join(command)}")
+    )
 
 
 class Announcer:
@@ -59,6 +77,7 @@ class Announcer:
         reporter: Reporter,
         *,
         at_once: int = 8,
+        messenger: Messenger | None = None,
     ) -> None:
         self._api = api
         self._requests = requests
@@ -66,6 +85,7 @@ class Announcer:
         self._metrics = metrics
         self._reporter = reporter
         self.at_once = at_once
+        self._messenger = messenger
         self._known: frozenset[ClusterRef] = frozenset()
         #: current problems, which were already published: of the policies of clusters, and all others
         self._policy_problems: set[tuple[ClusterRef, str]] = set()
@@ -120,6 +140,8 @@ class Announcer:
         """Publish the number of managed clusters, and each new problem once."""
         for cluster in self._known - managed.keys():
             self._metrics.forget(cluster)
+            if self._messenger:
+                self._messenger.update(cluster, "health", (), ())
             self._outbox.drop(("status", cluster))
             for known in (self._changes, self._recorded, self._not_repaired, self._results, self._recent):
                 known.pop(cluster, None)
@@ -178,6 +200,12 @@ class Announcer:
         self._metrics.triaged(cluster, state, healthy=healths[Health.HEALTHY], total=healths.total(), at=now)
         before = self._results.get(cluster) or managed.annotations.get(f"{PREFIX}last-triage-result", "")
         self._results[cluster] = state
+        if self._messenger and state is not State.UNKNOWN:
+            text = (f"{cluster} is {state}", f"  {reason}", f"    next: {managed.request.command('triage')}")
+            failing = (
+                [] if state is State.HEALTHY else [RunPart(str(cluster), f"{cluster}: triage", state, text)]
+            )
+            self._messenger.update(cluster, "health", failing, [managed.policy.policy])
         if state != before and (before or state != State.HEALTHY):
             message = f"{reason or 'every member is healthy'}   [{managed.request.command('triage')}]"
             self._publish(managed, EventText(_REASONS[state], message, warning=state != State.HEALTHY))
@@ -243,6 +271,22 @@ class Announcer:
             self._broken[subject] = after
         self._policies_changed |= before.keys() != after.keys()
         self._metrics.judged(subject, (breach for breach, _ in after.values()))
+        if self._messenger and (before or after):
+            failing = [_part(subject, breach) for breach, _ in after.values()]
+            self._messenger.update(subject, "promises", failing, self._policies_of(subject))
+
+    def _policies_of(self, subject: Subject) -> set[str]:
+        """The policies in force for a cluster, or for the clusters that use a repository."""
+        if isinstance(subject, str):
+            using = (one.policy for one in self._managed.values())
+            policies = [one for one in using if subject in {*one.repositories, *one.copy_to}]
+        else:
+            policies = [self._managed[subject].policy] if subject in self._managed else []
+        return {one.policy for one in policies if one.active}
+
+    def _ping(self, task: Task, ending: str) -> None:
+        if self._messenger and task.cluster and (managed := self._managed.get(task.cluster)):
+            self._messenger.backup(task, managed.policy.policy, ending)
 
     def unwritten(self, subject: Subject) -> Failure | None:
         """Why the annotations of a cluster, or the status of a repository, cannot be written."""
@@ -254,12 +298,14 @@ class Announcer:
         """A task was started."""
         about = task.cluster or task.repository
         self._reporter.emit(PhaseStarted(str(task.kind), f"{about} ({task.name})"))
+        self._ping(task, "/start")
 
     def ended(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
         """A task has ended: count it, and write its Event. `managed` is None if it is about a repository, or
         the cluster is no longer managed.
         """
         self._measure(task, outcome, managed)
+        self._ping(task, "" if outcome.succeeded else "/fail")
         if task.kind in {Kind.RESTORE, Kind.PLAN}:
             return  # the Events are on the DatabaseRestore
         found, policy = (managed.found, managed.policy) if managed else (None, None)

@@ -78,6 +78,11 @@ OBJECT_HISTORY = _number(
     "N",
     10,
 )
+NOTIFY_DIR = _text_of(
+    "notify_dir",
+    "Folder with the URLs for messages and pings about policies; a Secret is mounted there.",
+    "DIR",
+)
 METRICS_PORT = _number("metrics_port", "Port of /metrics.", "PORT", 8080)
 HEALTH_PORT = _number("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
 
@@ -137,6 +142,7 @@ def _work(inputs: Inputs) -> Work:
         namespace=inputs.listed_namespace(),
         options=inputs.engine_options(),
         inside=chosen.flag("inside"),
+        notify_dir=chosen.text("notify_dir"),
         runs=chosen.integer("runs") or 1,
         triages=chosen.integer("triages") or 1,
         metrics=chosen.integer("metrics_port") or 0,
@@ -159,6 +165,7 @@ COMMAND = Command(
         RUNS,
         TRIAGES,
         OBJECT_HISTORY,
+        NOTIFY_DIR,
         METRICS_PORT,
         HEALTH_PORT,
         *ACCESS,

@@ -7,6 +7,7 @@ import platform
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, cast
 
 from hasteward.app.document import Result
@@ -23,6 +24,7 @@ from hasteward.builtin.operator.inside import InsideRunner
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.leader import Leader
+from hasteward.builtin.operator.messenger import Messenger
 from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.repositories import Repositories
@@ -56,6 +58,7 @@ class ServeRequest:
     `inside`, tasks are threads of this process instead of Jobs. `runs` and `triages` are the maximum numbers
     at the same time. `metrics` and `health` are ports; 0 selects a free one. `pace` is the time between two
     steps in seconds. `object_history` limits the finished DatabaseBackups and DatabaseRestores of a cluster.
+    `notify_dir` has the URLs for messages and pings.
     """
 
     command: ClassVar[str] = "serve"
@@ -70,6 +73,7 @@ class ServeRequest:
     health: int = 8081
     pace: float = 1.0
     object_history: int = 10
+    notify_dir: str = ""
 
     def perform(self, run: Execution) -> ServeData:
         """Run the operator."""
@@ -112,6 +116,11 @@ class _Operator:
             silent_for=lambda: self._client.silent_for(self._clock.monotonic()),
         )
         self._events = Events(self._api, self._clock, self._leader.identity)
+        self._messenger = None
+        if request.notify_dir:
+            self._messenger = Messenger(
+                Path(request.notify_dir), self._clock, partial(run.warn, "notify.failed")
+            )
         self._announcer = self._create_announcer()
         discovery = Execution("discover", replace(world, kubernetes=lambda _: self._cached), Confirmation())
         self._create_clusters = partial(
@@ -133,6 +142,8 @@ class _Operator:
             elif self._controller is not None:
                 self._controller = None
                 self._metrics.reset()
+                if self._messenger:
+                    self._messenger.reset()
                 self._run.warn("operator.follows", "this replica is no longer the leader")
             self._log_problems()
             self._changes.wake.wait(self._request.pace)
@@ -143,6 +154,8 @@ class _Operator:
         if isinstance(self._runner, InsideRunner):
             self._runner.wait(_GRACE_SECONDS)
         self._leader.stop()
+        if self._messenger:
+            self._messenger.close()
         for listener in self._listeners:
             listener.close()
 
@@ -154,7 +167,14 @@ class _Operator:
         self._problems = problems
 
     def _create_announcer(self) -> Announcer:
-        return Announcer(self._api, self._requests, self._events, self._metrics, self._run.recorder)
+        return Announcer(
+            self._api,
+            self._requests,
+            self._events,
+            self._metrics,
+            self._run.recorder,
+            messenger=self._messenger,
+        )
 
     def _create_runner(self, requests: Requests, world: World) -> InsideRunner | JobRunner:
         jobs = self._request.jobs
