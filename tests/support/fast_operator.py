@@ -83,7 +83,7 @@ class _Line:
 
     def __getattr__(self, name: str) -> Any:
         def call(resource: Resource, *more: Any, **named: Any) -> Any:
-            what = _kind(more[1]) if (name, resource) == ("create", JOBS) else resource.plural
+            what = _kind(more[1]) if (name, resource) == ("create", JOBS) else getattr(resource, "plural", "")
             if error := self._errors.get(f"{name} {what}"):
                 raise error
             return getattr(self._api, name)(resource, *more, **named)
@@ -95,7 +95,13 @@ class FastOperator:
     """A toy cluster with a policy, the repositories `near` and `far`, and a freshly started operator."""
 
     def __init__(
-        self, *, limit: int = 10, start: datetime = START, notify: Path | None = None, **spec: Any
+        self,
+        *,
+        limit: int = 10,
+        start: datetime = START,
+        notify: Path | None = None,
+        triages: int = 0,
+        **spec: Any,
     ) -> None:
         self.toy, self.clock = ToyWorld(), VirtualClock(start)
         self.api = self.toy.kubernetes
@@ -106,7 +112,7 @@ class FastOperator:
         #: the Jobs that were created, and the metrics of each minute
         self.jobs: list[Json] = []
         self.scrapes: list[dict[str, float]] = []
-        self._limit = limit
+        self._limit, self._triages = limit, triages
         #: why messages or pings have failed
         self.unsent: list[str] = []
         self._messenger = Messenger(notify, self.clock, self.unsent.append) if notify else None
@@ -179,7 +185,7 @@ class FastOperator:
         controller = Controller(
             clusters=Clusters(Execution("discover", world, Confirmation()), "", {}),
             runner=runner,
-            triages=TriageSchedule(line, TriagePool(world, 0, changes.wake.set), announcer),
+            triages=TriageSchedule(line, TriagePool(world, self._triages, changes.wake.set), announcer),
             repositories=Repositories(line, line, metrics),
             objects=Objects(line, runner, announcer),
             announcer=announcer,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 
 from fast_operator import FastOperator, Fate
@@ -56,9 +57,12 @@ def test_a_deleted_policy_is_told_once_the_mail_server_answers_and_an_excluded_c
 
 def test_an_unhealthy_cluster_is_told(tmp_path: Path, mailbox: Mailbox) -> None:
     (tmp_path / "notify").write_text(mailbox.url)
-    operator = FastOperator(notify=tmp_path, triageSchedule="* * * * *")
+    operator = FastOperator(notify=tmp_path, triages=1, triageSchedule="* * * * *")
     operator.toy.harm("torn", "box-3")
-    operator.wait(5)
+    while not operator.events():  # triage has a thread of its own
+        time.sleep(0.05)
+        operator.wait(1)
+    operator.wait(2)
 
     ((subject, text),) = mailbox.received
     assert subject == "hasteward operator: toy/db/box: triage failed"

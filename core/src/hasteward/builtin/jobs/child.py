@@ -8,6 +8,7 @@ answer go back the same way. If the socket is closed, also by the death of the p
 from __future__ import annotations
 
 import contextlib
+import os
 import pickle
 import signal
 import socket
@@ -58,7 +59,7 @@ def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callab
             # a process group of its own: the signal comes from us alone, and only once
             child = subprocess.Popen(
                 [sys.executable, "-P", "-m", __name__, str(theirs.fileno())],
-                pass_fds=[theirs.fileno()],
+                pass_fds=[theirs.fileno(), *filter(_is_inherited, range(3, 256))],
                 process_group=0,
             )
         deadline = time.monotonic() + (seconds or float("inf"))
@@ -86,6 +87,13 @@ def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callab
     if answer is None:
         raise RunFailed(f"its process {Finished(status).ending}, without an answer", code="job.killed")
     return answer
+
+
+def _is_inherited(descriptor: int) -> bool:
+    """Whether we were started with it; a password file may be ``/dev/fd/3``."""
+    with contextlib.suppress(OSError):
+        return os.get_inheritable(descriptor)
+    return False
 
 
 def _received(link: Connection, reporter: object) -> Envelope | None:

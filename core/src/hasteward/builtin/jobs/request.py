@@ -229,11 +229,13 @@ class _Progress:
         if cut:
             self._answers[place] = replace(answer, exit_code=ExitCode.INTERRUPTED)
         elif remember and job.key and not outer.dry_run:
-            # --due checks before it begins that this can be written; a run by hand works without
-            with suppress(DependencyError):
+            try:
                 History(job.key).add(
                     job.command, status, code_of(answer), begun=outer.begun, ended=outer.clock.now()
                 )
+            except DependencyError as error:
+                if outer.asked_by:  # a run by hand needs no memory
+                    outer.warn(error.code, f"{error.message}; so jobs are due again although they have run")
         if self._request.shared and not cut:
             self._request.shared.ended(job, answer)
 

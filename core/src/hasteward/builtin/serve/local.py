@@ -96,7 +96,7 @@ class _Service:
     def stop(self) -> None:
         """Interrupt the jobs, and wait until they have cleaned up."""
         self._shared.scheduler.stopping.set()
-        for thread in self._runs:
+        for thread in filter(threading.Thread.is_alive, self._runs):
             thread.join()
 
     def _read(self) -> None:

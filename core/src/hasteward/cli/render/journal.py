@@ -17,6 +17,8 @@ from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Step
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
+#: warnings about hooks, messages and our own state, which no result and no message would tell
+_UNTOLD = ("observer.", "hook.", "state.")
 
 
 class Journal(Recorder):
@@ -43,12 +45,12 @@ class Journal(Recorder):
         #: the text with which each phase has started last; phases can be nested
         self._started: dict[str, str] = {}
         self._previous: Event | None = None
-        #: print only the warnings about hooks and messages, which nothing else would tell
+        #: print only the warnings in `_UNTOLD`
         self.quiet = False
 
     def show(self, event: Event, line: Line) -> None:
         """Print an event in the requested format."""
-        if self.quiet and not (isinstance(event, Warned) and event.code.startswith(("observer.", "hook."))):
+        if self.quiet and not (isinstance(event, Warned) and event.code.startswith(_UNTOLD)):
             return
         if self._console.mode is Mode.JSONL:
             if self._is_due(event, _JSONL_SECONDS):
