@@ -24,7 +24,7 @@ BESIDE_CAPABILITIES = {
     "survey",
     "capture",
 }
-OBSERVERS = {"before_run", "run_started", "phase", "run_finished"}
+OBSERVERS = {"before_run", "run_started", "phase", "event", "run_finished"}
 
 
 def hooks() -> dict[str, object]:

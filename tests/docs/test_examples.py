@@ -42,7 +42,8 @@ def test_jobs_of_a_page_are_understood(tmp_path: Path, monkeypatch: pytest.Monke
     for block in shown:
         (tmp_path / "config.toml").write_text(block)
         settings = resolve(CATALOG.settings_of("run"), {}, os.environ, BY_NAME)
-        entries = Jobs(Session("run", settings, arguments={})).entries([])
+        file = Jobs(session := Session("run", settings, arguments={}))
+        entries = [file.entry(one, session, by_schedule=True) for one in file.planned()]
         assert [one.job.request for one in entries if isinstance(one.job.request, HastewardError)] == []
 
     assert shown
