@@ -45,6 +45,8 @@ if TYPE_CHECKING:
     from hasteward.domain.check import Check as Check
     from hasteward.domain.check import Verdict as Verdict
     from hasteward.domain.cluster import ClusterRef as ClusterRef
+    from hasteward.domain.container import Container as Container
+    from hasteward.domain.container import ContainerUse as ContainerUse
     from hasteward.domain.errors import DependencyError as DependencyError
     from hasteward.domain.errors import ExitCode as ExitCode
     from hasteward.domain.errors import HastewardError as HastewardError
@@ -165,6 +167,7 @@ if TYPE_CHECKING:
     from hasteward.ports.context import TreeSink as TreeSink
     from hasteward.ports.discovery import ClusterObject as ClusterObject
     from hasteward.ports.discovery import FoundCluster as FoundCluster
+    from hasteward.ports.discovery import LocalCluster as LocalCluster
     from hasteward.ports.drill import DrillOptions as DrillOptions
     from hasteward.ports.drill import Inventory as Inventory
     from hasteward.ports.drill import Rewording as Rewording
@@ -235,7 +238,8 @@ _HOMES = {
     "kit.answers": "Answer split_answers",
     "domain.identity": "Identity",
     # discovery of clusters, and the checks of `doctor`
-    "ports.discovery": "ClusterObject FoundCluster",
+    "domain.container": "Container ContainerUse",
+    "ports.discovery": "ClusterObject FoundCluster LocalCluster",
     "kit.clusters": "list_clusters",
     "domain.check": "Check Verdict",
     "kit.programs": "check_programs",

@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from hasteward import (
         Check,
         ClusterRef,
+        Container,
+        ContainerUse,
         DrillOptions,
         DumpLayout,
         DumpOptions,
@@ -39,6 +41,7 @@ if TYPE_CHECKING:
         ExportOptions,
         FoundCluster,
         Identity,
+        LocalCluster,
         Manifest,
         OptionSpec,
         PutBack,
@@ -104,6 +107,20 @@ class StandaloneEngine(EngineSpec):
         from hasteward_standalone.collect.clusters import discover
 
         return discover(context, namespace)
+
+    @hookimpl
+    def survey(self, directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
+        """The database servers of this machine, and the directories."""
+        from hasteward_standalone.collect.survey import survey
+
+        return survey(directories)
+
+    @hookimpl
+    def in_container(self, container: Container) -> ContainerUse | None:
+        """Its database, or else its named volumes."""
+        from hasteward_standalone.facts.containers import use_of
+
+        return use_of(container)
 
     @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
