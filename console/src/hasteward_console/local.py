@@ -94,8 +94,8 @@ class Local(Site):
         elif answer.problem.code == "kubeconfig.missing":
             problems = []
         for key, one in self._found.items():
-            state = ("unread", answer.problem.message) if answer.problem else (one["state"], one["reason"])
-            self._health[key] = Health(*state, answer.time)
+            told = {"state": "unread", "reason": answer.problem.message} if answer.problem else one
+            self._health[key] = Health(told["state"], told["reason"], answer.time)
         self._readings["kubernetes"] = answer.time, problems
         self._compose()
 
