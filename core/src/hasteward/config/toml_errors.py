@@ -6,6 +6,7 @@ Messages quote only the names of settings, because values may be secrets.
 from __future__ import annotations
 
 import re
+import unicodedata
 
 _PLACE = re.compile(r"\(at line (\d+), column (\d+)\)")
 #: ``cluster = box``, ``cluster: box``, ``cluster box``
@@ -16,13 +17,18 @@ _WORDS = {"true": "true", "yes": "true", "on": "true", "false": "false", "no": "
 
 def explain_toml_error(text: str, problem: str) -> tuple[str, str, str]:
     """The place, the reason and the correction for an error message of `tomllib`."""
-    lines = text.splitlines() or [""]
+    lines = text.replace("\r\n", "\n").split("\n")  # as TOML counts them
     place = _PLACE.search(problem)
     number = int(place[1]) if place else _last_with_text(lines)
     where = f"line {number}"
     if "overwrite" in problem:
         return where, "it sets something that is already set", "keep one of the lines"
-    found = _SETTING.fullmatch(lines[min(number, len(lines)) - 1])
+    line = lines[min(number, len(lines)) - 1]
+    if place and (unseen := _invisible(line[int(place[2]) - 1 :][:1])):
+        return f"{where}, column {place[2]}", *unseen
+    if line.startswith("```"):
+        return where, "it is a code fence of Markdown", "remove the lines with backticks"
+    found = _SETTING.fullmatch(line)
     if found is None:
         return (
             where + (f", column {place[2]}" if place else ""),
@@ -31,6 +37,16 @@ def explain_toml_error(text: str, problem: str) -> tuple[str, str, str]:
         )
     name, sign, value = found.groups()
     return (where, *_setting(name, sign, value.strip()))
+
+
+def _invisible(character: str) -> tuple[str, str] | None:
+    """The reason and the correction, if the parser has stopped at something that an editor does not show."""
+    if character == "\r":
+        return "it ends with a carriage return alone", "save the file with Unix line ends"
+    if character.isprintable() or character == "\t":
+        return None
+    name = unicodedata.name(character, "control character").lower()
+    return f"there is an invisible {name} (U+{ord(character):04X})", "type the line again"
 
 
 def _last_with_text(lines: list[str]) -> int:
