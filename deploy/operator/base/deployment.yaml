@@ -42,7 +42,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: HOME
               value: /tmp
-            - name: HASTEWARD_NOTIFY_DIR
+            - name: HASTEWARD_URL_DIR
               value: /notify
           ports:
             - {name: metrics, containerPort: 8080}

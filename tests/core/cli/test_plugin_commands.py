@@ -213,5 +213,8 @@ def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_
 
     hooks = {one.name.rpartition(".")[2]: one.hooks for one in load(entries).loaded}
 
-    assert (hooks["policies"], hooks["notices"]) == (("commands", "repository"), ("observers", "options"))
+    assert (hooks["policies"], hooks["notices"]) == (
+        ("commands", "repository"),
+        ("commands", "observers", "options"),
+    )
     assert all(hooks.values())

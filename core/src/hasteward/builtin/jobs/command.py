@@ -34,6 +34,6 @@ COMMAND = Command(
     notes={"dry_run": "Check and plan every job, print the plans, change nothing."},
     data="hasteward.builtin.jobs.results:JobsData",
     metrics="hasteward.builtin.jobs.text:metrics",
-    examples=("hasteward run --dry-run", "hasteward run backup prune", "hasteward run --due --quiet"),
+    examples=("hasteward run backup prune --dry-run", "hasteward run --due --quiet"),
     may_idle=True,
 )

@@ -85,5 +85,5 @@ COMMAND = Command(
     settings=TIMING,
     exit_codes={ExitCode.INVALID: "the configuration file is invalid"},
     data=ScheduledJobs,
-    examples=("hasteward get jobs",),
+    examples=("hasteward get jobs", "hasteward get jobs --output json"),
 )

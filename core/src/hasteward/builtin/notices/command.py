@@ -78,5 +78,5 @@ COMMAND = Command(
     settings=(setting("notify"), setting("notice_timeout")),
     exit_codes={ExitCode.FAILED: "a message was not sent", ExitCode.INVALID: "no URL is configured"},
     data=NotifyData,
-    examples=("hasteward notify test",),
+    examples=("hasteward notify test", "hasteward notify test --config /etc/hasteward/config.toml"),
 )

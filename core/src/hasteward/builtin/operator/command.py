@@ -78,8 +78,8 @@ OBJECT_HISTORY = _number(
     "N",
     10,
 )
-NOTIFY_DIR = _text_of(
-    "notify_dir",
+URL_DIR = _text_of(
+    "url_dir",
     "Folder with the URLs for messages and pings about policies; a Secret is mounted there.",
     "DIR",
 )
@@ -142,7 +142,7 @@ def _work(inputs: Inputs) -> Work:
         namespace=inputs.listed_namespace(),
         options=inputs.engine_options(),
         inside=chosen.flag("inside"),
-        notify_dir=chosen.text("notify_dir"),
+        url_dir=chosen.text("url_dir"),
         runs=chosen.integer("runs") or 1,
         triages=chosen.integer("triages") or 1,
         metrics=chosen.integer("metrics_port") or 0,
@@ -165,7 +165,7 @@ COMMAND = Command(
         RUNS,
         TRIAGES,
         OBJECT_HISTORY,
-        NOTIFY_DIR,
+        URL_DIR,
         METRICS_PORT,
         HEALTH_PORT,
         *ACCESS,

@@ -58,7 +58,7 @@ class ServeRequest:
     `inside`, tasks are threads of this process instead of Jobs. `runs` and `triages` are the maximum numbers
     at the same time. `metrics` and `health` are ports; 0 selects a free one. `pace` is the time between two
     steps in seconds. `object_history` limits the finished DatabaseBackups and DatabaseRestores of a cluster.
-    `notify_dir` has the URLs for messages and pings.
+    `url_dir` has the URLs for messages and pings.
     """
 
     command: ClassVar[str] = "serve"
@@ -73,7 +73,7 @@ class ServeRequest:
     health: int = 8081
     pace: float = 1.0
     object_history: int = 10
-    notify_dir: str = ""
+    url_dir: str = ""
 
     def perform(self, run: Execution) -> ServeData:
         """Run the operator."""
@@ -117,9 +117,9 @@ class _Operator:
         )
         self._events = Events(self._api, self._clock, self._leader.identity)
         self._messenger = None
-        if request.notify_dir:
+        if request.url_dir:
             self._messenger = Messenger(
-                Path(request.notify_dir), self._clock, partial(run.warn, "notify.failed")
+                Path(request.url_dir), self._clock, partial(run.warn, "notify.failed")
             )
         self._announcer = self._create_announcer()
         discovery = Execution("discover", replace(world, kubernetes=lambda _: self._cached), Confirmation())

@@ -50,5 +50,5 @@ COMMAND = replace(
     details=f"{OPERATOR.details} With --local it needs no Kubernetes: it reads the configuration file every"
     " minute and runs its jobs, and serves metrics only if --metrics-port is given.",
     settings=(LOCAL, *OPERATOR.settings),
-    examples=(*OPERATOR.examples, "hasteward serve --local --metrics-port 9842"),
+    examples=(OPERATOR.examples[0], "hasteward serve --local --metrics-port 9842"),
 )
