@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 NOBODY = 65534
+#: hidden, because `config init` would ask them
+_CONTAINER_PROGRAMS = [os.path.realpath(one) for one in map(shutil.which, ("docker", "podman")) if one]
 
 
 class Machine:
@@ -38,6 +41,7 @@ class Machine:
             *("--ro-bind", "/", "/", "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/run"),
             *("--bind", self.folder, self.folder, "--bind", self.etc, "/etc", "--chdir", self.folder),
             *("--ro-bind-try", "/etc/alternatives", "/etc/alternatives"),
+            *(word for one in _CONTAINER_PROGRAMS for word in ("--ro-bind", "/dev/null", one)),
         ]
         environment = self.environment | variables
         return subprocess.run([*box, *argv], env=environment, capture_output=True, text=True, check=False)

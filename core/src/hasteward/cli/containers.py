@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import shutil
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from hasteward.adapters.host.containers import list_containers
 from hasteward.app.state import StateFile
 from hasteward.cli.shared import CONTAINERS, NAMESPACE
+from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import resolve_job
 from hasteward.config.tables import Table
 from hasteward.config.values import parse_boolean
@@ -24,7 +26,6 @@ from hasteward.ports.host import HostRef
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.config.file import ConfigFile
 
 #: the labels that select a part, and their keys in a table
 _SELECTION = {
@@ -60,7 +61,7 @@ class Containers:
         self._memory = StateFile("containers", *self.program, *daemon)
         self._engines = [one for one in run.plugins.engines.values() if one.supports("in_container")]
 
-    def seen(self) -> list[Seen]:
+    def seen(self, *, remember: bool = True) -> list[Seen]:
         """The labelled ones, those that have gone, and other databases. Raises DependencyError."""
         self._require_engine()
         host, containers = list_containers(self._run.world.host(), HostRef(self.program))
@@ -72,7 +73,7 @@ class Containers:
         now = {name: _to_remember(one, one.table) for name, one in found.items() if one.table}
         settled = {name for name, one in found.items() if one.state != "unlabelled"}
         gone = {name: row for name, row in before.items() if name not in settled}
-        if now | gone != before:
+        if remember and now | gone != before:
             self._remember(now | gone)
         for name, row in gone.items():
             found[name] = self._recalled(name, row, "gone", _gone(name, row["container"]))
@@ -191,6 +192,20 @@ class Containers:
             self._memory.write(rows)
         except DependencyError as error:
             self._run.warn(error.code, f"a container that goes will not be missed: {error.message}")
+
+
+def find_program(run: Execution) -> tuple[str, list[Seen]]:
+    """The first program of this machine that has containers of interest, and these; "" if there is none."""
+    for program in filter(shutil.which, ("docker", "podman")):
+        containers = Containers(ConfigFile(values={CONTAINERS.name: (program,)}), run)
+        try:
+            if seen := containers.seen(remember=False):
+                return shlex.join(containers.program), seen
+        except DependencyError as error:
+            run.warn(error.code, error.message)
+        except InvalidInput:
+            break  # no engine could use them
+    return "", []
 
 
 def _is_excluded(container: Container) -> bool:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from own_machine import Machine as OwnMachine
 
 from hasteward.cli.main import main
 from hasteward.domain.container import LABEL_PREFIX
@@ -141,6 +142,19 @@ def test_a_table_of_the_file_comes_before_a_container_of_its_name(machine: Machi
 
     assert [one["value"] for one in answer["data"]["settings"] if one["name"] == "via"] == ["ssh db1"]
     assert [one["code"] for one in answer["warnings"]] == ["containers.hidden"]
+
+
+@pytest.mark.wide
+def test_config_init_finds_the_containers(tmp_path: Path, machine: Machine) -> None:
+    machine.has(container("shop-db-1", policy="default"), container("blog-db-1"))
+    own = OwnMachine(tmp_path)
+    own.environment["PATH"] = f"{tmp_path}:{own.environment['PATH']}"
+
+    said = own.hasteward("config", "init", "--backups-path", "backups")
+
+    assert "shop-db  a container" in said
+    assert "Not backed up, in containers without a label: blog-db" in said
+    assert "unlabelled" in own.hasteward("get", "containers")
 
 
 def outcomes(answer: dict[str, Any]) -> dict[str, str]:

@@ -7,11 +7,14 @@ import re
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import Value
 from hasteward.ports.request import ClusterRequest
 
 _LONGEST_NAME = 58  # of the 63 characters, the rest is for a number
+_CONTAINERS = f"""
+# Containers with the label {LABEL_PREFIX}policy are backed up too: hasteward get containers"""
 _MAIL = """
 # Who is told of a failure; `hasteward notify test` tries it. With a login and TLS:
 # notify = ["mailtos://USER:PASSWORD@smtp.example.org?from=hasteward@example.org&to=admin@example.org"]"""
@@ -40,10 +43,17 @@ def table_name(wanted: str, taken: Collection[str]) -> str:
     return next(one for one in (name, *numbered) if one not in taken)
 
 
-def text_of(values: Mapping[str, Value], mail: str, clusters: Sequence[tuple[ClusterRequest, str]]) -> str:
+def text_of(
+    values: Mapping[str, Value],
+    mail: str,
+    clusters: Sequence[tuple[ClusterRequest, str]],
+    containers: str = "",
+) -> str:
     """The file, with the repository's `values` and a table for each cluster, below its comment."""
     lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
-    lines += [*_assignments(values), _MAIL, *_assignments({"notify": (mail,)} if mail else {}), _SCHEDULE]
+    lines += _assignments(values)
+    lines += [_CONTAINERS, *_assignments({"containers": containers})] if containers else []
+    lines += [_MAIL, *_assignments({"notify": (mail,)} if mail else {}), _SCHEDULE]
     for request, comment in clusters:
         cluster, via = request.cluster, shlex.join(request.via.prefix if request.via else ())
         # the namespace is written down, so that a new name of the host does not begin a new series

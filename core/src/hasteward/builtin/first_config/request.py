@@ -16,6 +16,7 @@ from hasteward.app import output_file
 from hasteward.app.document import Result
 from hasteward.builtin.doctor.readiness import check_cluster
 from hasteward.builtin.first_config.file import table_name, text_of
+from hasteward.cli.containers import find_program
 from hasteward.config import password
 from hasteward.domain.check import Verdict
 from hasteward.domain.cluster import ClusterRef
@@ -55,6 +56,9 @@ class FirstConfigData(Result):
     clusters: tuple[ConfiguredCluster, ...]
     mail: bool
     dry_run: bool
+    #: the clusters that are labelled containers, and the databases in containers without a label
+    containers: tuple[str, ...] = ()
+    unlabelled: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -84,8 +88,14 @@ class FirstConfigRequest:
                 hint="add --dry-run to see what it would contain now",
                 code="config.exists",
             )
-        found = self._survey(run)
-        text = text_of(self.values, self.mail, found)
+        found, (program, containers) = self._survey(run), find_program(run)
+        if not (found or containers):
+            raise InvalidInput(
+                "no installed engine finds anything to back up on this machine",
+                hint="start the database server, or give --directory",
+                code="config.nothing_found",
+            )
+        text = text_of(self.values, self.mail, found, program)
         repository = run.repository(self.repository)
         missing = _is_missing(repository)
         clusters = tuple(_checked(run, *one) for one in found)
@@ -100,13 +110,15 @@ class FirstConfigRequest:
         shown = without_passwords(self.repository.location)
         return FirstConfigData(
             str(self.file),
-            text_of({**self.values, "backups_path": shown}, self.mail, found),
+            text_of({**self.values, "backups_path": shown}, self.mail, found, program),
             shown,
             missing,
             password_file,
             clusters,
             bool(self.mail),
             run.dry_run,
+            tuple(one.name for one in containers if one.table),
+            tuple(one.name for one in containers if one.state == "unlabelled"),
         )
 
     def _survey(self, run: Execution) -> list[tuple[ClusterRequest, str]]:
@@ -118,12 +130,6 @@ class FirstConfigRequest:
                 name = table_name(one.name, found)
                 cluster = ClusterRef(engine_name, namespace, name)
                 found[name] = ClusterRequest(cluster, via=HostRef(one.prefix), options=one.options), one.about
-        if not found:
-            raise InvalidInput(
-                "no installed engine finds anything to back up on this machine",
-                hint="start the database server, or give --directory",
-                code="config.nothing_found",
-            )
         return list(found.values())
 
     def _make_folder(self) -> None:

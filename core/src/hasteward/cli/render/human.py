@@ -41,5 +41,5 @@ def flags(cluster: ClusterData) -> str:
 def facts(pairs: Iterable[tuple[str, str]]) -> list[str]:
     """One line for each name and value. Names without a value are left out."""
     pairs = list(pairs)
-    widest = max(len(name) for name, _ in pairs)
+    widest = max((len(name) for name, _ in pairs), default=0)
     return [f"  {name:<{widest}}  {value}" for name, value in pairs if value]
