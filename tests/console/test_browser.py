@@ -21,7 +21,12 @@ from running_console import HOSTILE, started, without_settings
 
 from hasteward_lab.demo import console as demo
 
-pytestmark = [pytest.mark.wide, pytest.mark.servers, pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.wide,
+    pytest.mark.servers,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(not shutil.which("chromium"), reason="needs Chromium, which tools/setup installs"),
+]
 PICTURE = Path(__file__).parents[2] / "docs" / "console.png"
 WIDE, PHONE = {"width": 1200, "height": 800}, {"width": 360, "height": 740}
 ROWS = "SELECT count(*), md5(string_agg(o::text, '' ORDER BY id)) FROM orders o"

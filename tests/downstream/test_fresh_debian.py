@@ -25,6 +25,7 @@ pytestmark = [
     pytest.mark.long,
     pytest.mark.timeout(3600),
     pytest.mark.skipif(os.geteuid() != 0, reason="only root can install Debian into a folder"),
+    pytest.mark.skipif(not shutil.which("debootstrap"), reason="needs debootstrap"),
 ]
 
 ROOT = Path(__file__).parents[2]
