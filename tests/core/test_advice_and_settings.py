@@ -49,6 +49,10 @@ PROSE = {
     "hasteward mount",
     "hasteward export writes any snapshot to a file",
     "hasteward export writes the snapshot to a file",
+    "hasteward on 1",
+    "hasteward operator",
+    "hasteward has not written this timer",
+    "hasteward has not written 1",
     "hasteward run report",
     "hasteward runs on Linux only",
 }

@@ -128,7 +128,8 @@ def test_the_values_reach_the_objects(tmp_path: Path) -> None:
         container = pod["containers"][0]
         assert container["image"] == "registry.example.com/hasteward:7"
         assert container["imagePullPolicy"] == "Always"
-        assert [one["name"] for one in pod["volumes"] + container["volumeMounts"]] == ["tmp", "tmp"]
+        mounts = ["tmp", "notify"] if pod is operator["spec"] else ["tmp"]
+        assert [one["name"] for one in pod["volumes"] + container["volumeMounts"]] == mounts * 2
     container = operator["spec"]["containers"][0]
     assert container["args"] == ["serve", "--job-label=identity=true", "--job-memory=2Gi"]
     assert job["metadata"]["labels"]["identity"] == "true"

@@ -26,7 +26,7 @@ backups_path = "{--backups-path}"
 [jobs.backup]
 """
 
-#: These commands call restic, S3, Docker or a scratch server directly, so they cannot run on fakes.
+#: These commands call restic, S3, Docker, mail or a scratch server directly, so they cannot run on fakes.
 OF_REAL_REPOSITORIES = {
     "check",
     "config init",
@@ -38,8 +38,10 @@ OF_REAL_REPOSITORIES = {
     "key remove",
     "key rotate",
     "mount",
+    "notify test",
     "prune",
     "recover",
+    "retire",
     "stats",
     "verify",
 }
