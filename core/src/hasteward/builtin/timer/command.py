@@ -23,8 +23,11 @@ SCHEDULER = Setting(
     choices=("systemd", "cron"),
     in_file=False,
 )
-#: these say where programs, our restic and our state are; none holds a secret
-_KEPT = ("HOME", "PATH", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "KUBECONFIG")
+#: these say where programs, our restic, our state and the clusters are; none holds a secret
+_KEPT = (
+    *("HOME", "PATH", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"),
+    *("KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"),
+)
 _LOST = ("HASTEWARD_", "RESTIC_", "AWS_", "B2_", "AZURE_", "GOOGLE_", "RCLONE_")
 _DATA = "hasteward.builtin.timer.request:TimerData"
 _FOREIGN = "Also replace or remove units and cron files that hasteward has not written."
