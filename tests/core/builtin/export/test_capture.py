@@ -87,7 +87,7 @@ def test_raw_needs_a_member_and_an_engine_that_captures(
 
     assert done.code == ExitCode.INVALID
     assert "--raw is for the captured files of one member" in done.err
-    assert list(tmp_path.iterdir()) == []
+    assert set(tmp_path.iterdir()) <= {tmp_path / "home"}
 
 
 @pytest.mark.usefixtures("capture")
@@ -98,7 +98,7 @@ def test_a_dry_run_of_an_export_shows_how_the_dump_is_made(
 
     assert done.code == 0, done.err
     assert "Plan: make a dump of the files" in done.out
-    assert list(tmp_path.iterdir()) == []
+    assert set(tmp_path.iterdir()) <= {tmp_path / "home"}
     assert len(cli.repository.listed) == 2
 
 
@@ -114,7 +114,7 @@ def test_rights_for_the_scratch_server_are_asked_for_first(
 
     assert done.code == ExitCode.DEPENDENCY
     assert "get boxes.toys.example.com" in done.err
-    assert list(tmp_path.iterdir()) == []
+    assert set(tmp_path.iterdir()) <= {tmp_path / "home"}
     assert cli.kubernetes.writes == []
 
 

@@ -14,7 +14,8 @@ from hasteward.domain.errors import InvalidInput, RunFailed
 
 
 def names(folder: Path) -> list[str]:
-    return sorted(path.name for path in folder.iterdir())
+    """Without the home, where the run is recorded."""
+    return sorted(path.name for path in folder.iterdir() if path.name != "home")
 
 
 @pytest.fixture
