@@ -56,6 +56,7 @@ def test_the_chart_gives_the_same_objects_as_kustomize() -> None:
     # kustomize gives a namespace to every kind that it does not know
     repository = expected.pop(("BackupRepository", "hasteward", "local-backups"))
     del repository["metadata"]["namespace"]
+    repository["metadata"]["labels"] = {"clinic.hasteward.prplanit.com/operator": "hasteward"}
     expected["BackupRepository", "", "local-backups"] = repository
 
     assert without_helm(chart("--include-crds", "--set", "policy.enabled=false")) == expected

@@ -18,7 +18,7 @@
 
 {{/* The metadata by which other operators know that a policy or repository is not theirs. */}}
 {{- define "hasteward.owned" -}}
-{{- if eq .Values.scope "namespace" }}labels: {clinic.hasteward.prplanit.com/operator: {{ quote .Release.Namespace }}}{{ end -}}
+labels: {clinic.hasteward.prplanit.com/operator: {{ quote .Release.Namespace }}}
 {{- end }}
 
 {{- define "hasteward.passwordSecret" -}}
