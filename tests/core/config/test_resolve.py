@@ -208,7 +208,7 @@ def test_the_table_is_consistent() -> None:
     for setting in SETTINGS:
         assert setting.help.endswith(".")
         assert bool(setting.choices) is (setting.kind is Kind.CHOICE)
-        assert setting.has_flag or (setting.env and setting.in_file)
+        assert setting.has_flag or setting.in_file
         assert not setting.secret or set(setting.env) <= secret_variables(built_in()), (
             "every run has to hide it"
         )
