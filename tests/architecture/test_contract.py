@@ -16,13 +16,15 @@ BESIDE_CAPABILITIES = {
     "worker",
     "options",
     "layout",
+    "in_container",
     "put_back",
     "export",
     "plan_stop",
     "identify",
+    "survey",
     "capture",
 }
-OBSERVERS = {"before_run", "run_started", "phase", "run_finished"}
+OBSERVERS = {"before_run", "run_started", "phase", "event", "run_finished"}
 
 
 def hooks() -> dict[str, object]:

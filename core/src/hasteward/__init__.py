@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.jobs.listing import scheduled_jobs as scheduled_jobs
     from hasteward.builtin.runs.records import RunRecord as RunRecord
     from hasteward.builtin.runs.records import Runs as Runs
+    from hasteward.cli.clusters import named_clusters as named_clusters
     from hasteward.cli.command import Argument as Argument
     from hasteward.cli.command import Command as Command
     from hasteward.cli.command import Work as Work
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from hasteward.cli.shared import DRY_RUN as DRY_RUN
     from hasteward.cli.shared import REPOSITORY as REPOSITORY
     from hasteward.cli.shared import YES as YES
+    from hasteward.cli.suggested import pasteable as pasteable
     from hasteward.config.setting import Setting as Setting
     from hasteward.domain.capability import Capability as Capability
     from hasteward.domain.capability import DumpLayout as DumpLayout
@@ -43,6 +45,8 @@ if TYPE_CHECKING:
     from hasteward.domain.check import Check as Check
     from hasteward.domain.check import Verdict as Verdict
     from hasteward.domain.cluster import ClusterRef as ClusterRef
+    from hasteward.domain.container import Container as Container
+    from hasteward.domain.container import ContainerUse as ContainerUse
     from hasteward.domain.errors import DependencyError as DependencyError
     from hasteward.domain.errors import ExitCode as ExitCode
     from hasteward.domain.errors import HastewardError as HastewardError
@@ -166,6 +170,7 @@ if TYPE_CHECKING:
     from hasteward.ports.context import TreeSink as TreeSink
     from hasteward.ports.discovery import ClusterObject as ClusterObject
     from hasteward.ports.discovery import FoundCluster as FoundCluster
+    from hasteward.ports.discovery import LocalCluster as LocalCluster
     from hasteward.ports.drill import DrillOptions as DrillOptions
     from hasteward.ports.drill import Inventory as Inventory
     from hasteward.ports.drill import Rewording as Rewording
@@ -202,6 +207,8 @@ _HOMES = {
     # commands and observers of a plugin
     "cli.command": "Argument Command Work",
     "cli.inputs": "Inputs",
+    "cli.clusters": "named_clusters",
+    "cli.suggested": "pasteable",
     "cli.shared": "CLUSTER DRY_RUN REPOSITORY YES",
     "config.setting": "Setting",
     "app.document": "Result",
@@ -234,7 +241,8 @@ _HOMES = {
     "kit.answers": "Answer split_answers",
     "domain.identity": "Identity",
     # discovery of clusters, and the checks of `doctor`
-    "ports.discovery": "ClusterObject FoundCluster",
+    "domain.container": "Container ContainerUse",
+    "ports.discovery": "ClusterObject FoundCluster LocalCluster",
     "kit.clusters": "list_clusters",
     "domain.check": "Check Verdict",
     "kit.programs": "check_programs",

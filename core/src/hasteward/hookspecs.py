@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
+    from hasteward.domain.container import Container, ContainerUse
     from hasteward.domain.events import PhaseStarted
     from hasteward.domain.identity import Identity
     from hasteward.domain.manifest import Manifest
@@ -49,7 +50,7 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
     )
-    from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.discovery import FoundCluster, LocalCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.request import Access, RepositoryRequest, Worker
@@ -228,6 +229,25 @@ class EngineSpec(PluginSpec):
         change anything. An empty result means that no cluster exists, so a list that could not be read MUST
         be Unread, or Forbidden if the right is missing; `list_clusters` does this. Optional: without this
         hook, users have to name their clusters.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def survey(self, directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
+        """List the servers of this engine that run on this machine, for ``hasteward config init``.
+
+        `directories` are those that the user wants backed up; an engine that saves directories lists them
+        too. MUST NOT change anything or log in: core calls `checks` on each. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def in_container(self, container: Container) -> ContainerUse | None:
+        """Say how to back up a container of Docker or podman through ``--via``; None if it holds nothing for
+        this engine. Core asks about every container, and uses those that have opted in by their label.
+
+        MUST NOT connect to anything. Labels are data: none may become a command, or a path or address on this
+        machine. Raises InvalidInput for one that is wrong. Optional.
         """
         raise NotImplementedError
 

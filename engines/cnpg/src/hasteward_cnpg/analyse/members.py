@@ -13,7 +13,7 @@ from hasteward import (
     Reading,
     Unread,
 )
-from hasteward_cnpg.analyse.authority import Standing, Verdict, cluster_of
+from hasteward_cnpg.analyse.authority import Standing, Verdict, cluster_of, needs_comparison, reference_of
 from hasteward_cnpg.analyse.grace import recovery_reason
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS
 from hasteward_cnpg.analyse.remedy import remediation as remedy
@@ -66,7 +66,7 @@ def assess(
         health=health,
         evidence=(*notes, *more, *_standing_evidence(standing, verdict.branches.get(member.name))),
         missing=missing,
-        details=_details(member, reference),
+        details=_details(member, reference) | _history(member, reference_of(evidence), standing),
         ordinal=ordinal_of(member.name),
         remediation=found.remediation,
         reason=found.reason,
@@ -311,6 +311,15 @@ def _details(member: MemberEvidence, reference: ServerFacts | None) -> dict[str,
         "lagBytes": lag,
         "lastReplayedTransaction": server.last_replay or None,
     }
+
+
+def _history(member: MemberEvidence, reference: MemberEvidence | None, standing: Standing) -> dict[str, Any]:
+    """JSON: `follows` is the member whose history it is on, `fork` the position at which it has left that."""
+    if reference is not None and standing in {Standing.REFERENCE, Standing.COMPLETE, Standing.BEHIND}:
+        return {"follows": reference.name}
+    apart = standing in {Standing.WITHOUT_COMMITS, Standing.AHEAD, Standing.DIVERGED}
+    relation = needs_comparison(member, reference) if apart and reference is not None else None
+    return {"fork": str(relation.fork)} if relation is not None else {}
 
 
 def _text(value: object) -> str | None:
