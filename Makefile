@@ -31,7 +31,7 @@ setup:  ## install what is missing: Debian packages, restic, .venv (says what; a
 demo: setup  ## a database on this machine: triage, backup, damage, restore (ENGINE=cnpg, galera, vault, standalone, console)
 	@hasteward lab demo --engine $(ENGINE)
 
-test: setup  ## under 5 minutes, with coverage (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process)
+test: setup  ## the quick tests, with coverage (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process)
 ifeq ($(PYTEST_ARGS),)
 	@$(PYTEST) -m "not long and not wide" --cov --cov-report=
 	@coverage report --precision=1 --fail-under=99.5 --include="$$(python tests/support/contracts.py)"

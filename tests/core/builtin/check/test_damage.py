@@ -61,6 +61,12 @@ def test_each_cluster_counts_its_intact_and_its_total_backups() -> None:
     assert [one.id for one in left.whole] == ["backup1"]
 
 
+def test_a_backup_without_its_manifest_still_counts() -> None:
+    (cluster,) = by_cluster([*_backup(1), _snapshot("backup", 2)], [])
+
+    assert cluster.count == 2
+
+
 def test_a_backup_of_which_only_the_manifest_is_left_is_counted_and_not_whole() -> None:
     there = [*_backup(1), _snapshot("manifest", 2)]
 

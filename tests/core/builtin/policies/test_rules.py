@@ -397,4 +397,6 @@ def test_a_selection_that_contradicts_itself_backs_up_everything() -> None:
 
     assert found is not None
     assert not found.selection
-    assert "everything is backed up" in found.problems[0]
+    assert found.problems == (
+        f"annotation {PREFIX}exclude-databases: 'shop' names a selected database; everything is backed up",
+    )
