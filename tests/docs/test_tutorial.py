@@ -16,7 +16,7 @@ from pages import Step, steps, typed_in, untrue
 ROOT = Path(__file__).parents[2]
 TUTORIAL = ROOT / "docs" / "tutorial" / "first-backup-and-restore.md"
 #: It needs 20 s of CPU time; allow for a busy machine.
-TIMEOUT = 240
+TIMEOUT = 600
 
 
 @pytest.fixture

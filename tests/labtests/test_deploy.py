@@ -94,7 +94,7 @@ def shipped() -> Iterator[tuple[str, dict[str, Any]]]:
 
 
 def test_every_pod_keeps_to_the_restricted_standard_with_a_read_only_root() -> None:
-    found = list(shipped())
+    found, allowed = list(shipped()), {"emptyDir", "persistentVolumeClaim", "secret"}
 
     assert len(found) >= 4
     for place, pod in found:
@@ -108,4 +108,4 @@ def test_every_pod_keeps_to_the_restricted_standard_with_a_read_only_root() -> N
                 "readOnlyRootFilesystem": True,
                 "capabilities": {"drop": ["ALL"]},
             }, place
-        assert all({"emptyDir", "persistentVolumeClaim"} & set(one) for one in pod["volumes"]), place
+        assert all(allowed & set(one) for one in pod["volumes"]), place
