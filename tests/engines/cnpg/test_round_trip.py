@@ -162,15 +162,15 @@ def test_the_manifest_and_the_argv_hold_no_password(
     single: LocalKubernetes, primary: Server, dump: Dump
 ) -> None:
     primary.psql("CREATE ROLE a PASSWORD 'x'; CREATE ROLE b PASSWORD 'y'; CREATE DATABASE d OWNER a")
-    hashes = primary.psql("SELECT rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL").splitlines()
+    passwords = "SELECT rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL ORDER BY rolname"
+    hashes = primary.psql(passwords).splitlines()
     source = dump(single)
     primary.psql("DROP DATABASE d; DROP ROLE a; DROP ROLE b")
 
     restore(single, source)
 
     assert len(hashes) == 2
-    after = primary.psql("SELECT rolpassword FROM pg_authid WHERE rolpassword IS NOT NULL").splitlines()
-    assert after == hashes
+    assert primary.psql(passwords).splitlines() == hashes
     text = json.dumps(source.manifest.catalog) + json.dumps(single.execs)
     assert not [found for found in hashes if found in text or found.split("$")[-1] in text]
     assert all(found in source.data.decode() for found in hashes)
