@@ -125,9 +125,8 @@ def test_a_repository_on_a_claim_is_not_created_locally(hasteward: Hasteward, tm
     asked = RepositoryRequest(str(decoy), PasswordText(PASSWORD), name="kubernetes:main", claim="local")
 
     for request in (InitRequest(asked, force=True), KeyListRequest(asked)):
-        with pytest.raises(
-            InvalidInput, match="kubernetes:main is on the PersistentVolumeClaim local"
-        ) as told:
+        # It would run in a Job.
+        with pytest.raises(InvalidInput, match="no Kubernetes cluster is configured") as told:
             run(request).result()
         assert "hasteward init" not in told.value.hint
     assert not decoy.exists()
