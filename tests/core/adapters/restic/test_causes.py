@@ -19,7 +19,7 @@ from fault_sweep.rest_server import Backend
 from hasteward.adapters.restic.failures import Outcome
 from hasteward.adapters.restic.password import from_file
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.app.front import InitRequest, PasswordText, RepositoryRequest, run
+from hasteward.app.front import Access, InitRequest, PasswordText, RepositoryRequest, run
 from hasteward.builtin.keys.request import KeyListRequest
 from hasteward.builtin.prune.restic import prune
 from hasteward.builtin.s3 import strays
@@ -120,13 +120,20 @@ def test_the_hint_for_a_missing_target_creates_it_with_its_own_password(
 
 
 @pytest.mark.wide
-def test_a_repository_on_a_claim_is_not_created_locally(hasteward: Hasteward, tmp_path: Path) -> None:
+@pytest.mark.usefixtures("hasteward")
+def test_a_repository_on_a_claim_is_not_created_locally(tmp_path: Path) -> None:
     decoy = tmp_path / "backups"
-    asked = RepositoryRequest(str(decoy), PasswordText(PASSWORD), name="kubernetes:main", claim="local")
+    # Never the Kubernetes of whoever runs the tests: the keys would be listed by a Job there.
+    nowhere = Access(kubeconfig=tmp_path / "no-kubeconfig")
+    asked = RepositoryRequest(
+        str(decoy), PasswordText(PASSWORD), name="kubernetes:main", claim="local", access=nowhere
+    )
 
-    for request in (InitRequest(asked, force=True), KeyListRequest(asked)):
-        # It would run in a Job.
-        with pytest.raises(InvalidInput, match="no Kubernetes cluster is configured") as told:
+    for request, why in (
+        (InitRequest(asked, force=True), "kubernetes:main is on the PersistentVolumeClaim local"),
+        (KeyListRequest(asked), "no-kubeconfig"),
+    ):
+        with pytest.raises(InvalidInput, match=why) as told:
             run(request).result()
         assert "hasteward init" not in told.value.hint
     assert not decoy.exists()
