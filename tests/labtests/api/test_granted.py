@@ -87,8 +87,11 @@ def story(lab: Lab, tool: Tool) -> Story:
     return Story(lab, tool)
 
 
-#: Permissions that triage tries under every role but can do without.
-TRIED = {"get pods/exec", "create pods/exec", "get pods/log", "get configmaps"}
+#: Permissions that triage tries but can do without, by the roles that lack them.
+TRIED = {
+    "view": {"get pods/exec", "create pods/exec", "get pods/log", "get configmaps"},
+    "backup": {"get configmaps"},
+}
 #: Only needed for a full primary, a promotion and a DatabaseRestore, which other tests run under this role.
 RARE = {
     "create persistentvolumeclaims",
@@ -150,7 +153,7 @@ def test_the_three_roles_are_what_is_used_and_no_more(
         assert looked.returncode == (20 if role == "view" else 0), looked.stdout + looked.stderr
         assert "not listed" not in looked.stdout
         found = story.difference(role)
-        assert {str(right) for right in found.not_granted} == (TRIED if role == "view" else set()), role
+        assert {str(right) for right in found.not_granted} == TRIED.get(role, set()), role
         assert {str(right) for right in found.not_used} == (RARE if role == "repair" else set()), role
 
 
