@@ -57,10 +57,12 @@ def podman(folder: Path) -> Iterator[tuple[tuple[str, ...], tuple[str, ...]]]:
     """The command prefix, and the final arguments of `run`."""
     if not shutil.which("podman"):
         pytest.skip("no podman: apt-get install podman runc")
-    yield (
-        ("podman", f"--root={folder}/images", f"--runroot={folder}/exec", "--storage-driver=vfs"),
-        ("--rootfs", str(make_root(folder))),
-    )
+    # podman refuses a run root of more than 50 characters
+    with tempfile.TemporaryDirectory(dir="/tmp", ignore_cleanup_errors=True) as short:
+        yield (
+            ("podman", f"--root={folder}/images", f"--runroot={short}", "--storage-driver=vfs"),
+            ("--rootfs", str(make_root(folder))),
+        )
 
 
 @contextmanager
