@@ -97,7 +97,8 @@ class Stage:
         since = self.next(0) if since is None else since
         self.until(lambda: self.succeeded("backup", since))
         self.until(lambda: self.succeeded("copy", since))
-        made = [one for one in self.site.snapshots("near") if one.time >= since]
+        # one that was made while the clock was ahead is dated in the future
+        made = [one for one in self.site.snapshots("near") if since <= one.time <= self.clock.now()]
         assert len(made) == 1, (made, self.replicas.words())
         cluster = self.api.get(CLUSTERS, self.lab.namespace, self.lab.cluster)["metadata"]["annotations"]
         assert not {"cnpg.io/fencedInstances", "cnpg.io/reconciliationLoop"} & cluster.keys()
