@@ -140,7 +140,12 @@ def test_a_deleted_claim_means_a_new_clone(lab: Lab) -> None:
 
 
 def test_a_full_volume_is_really_full(lab: Lab) -> None:
-    write = ["dd", "if=/dev/zero", "of=/var/lib/postgresql/data/big", "bs=1M", "count=5"]
+    write = ["dd", "if=/dev/zero", "of=/var/lib/postgresql/data/big", "bs=1M", "count=40"]
+    # A new replica that still makes its WAL files would crash on the full volume.
+    lab.psql("pg-1", "CHECKPOINT")
+    caught_up = f"SELECT pg_last_wal_replay_lsn() >= '{lab.psql('pg-1', 'SELECT pg_current_wal_lsn()')}'"
+    eventually(lambda: lab.psql("pg-3", caught_up) == "t")
+    lab.psql("pg-3", "CHECKPOINT")
     try:
         assert lab.fill("pg-3", 1 << 20) <= 1 << 20
         done = lab.exec("pg-3", write)

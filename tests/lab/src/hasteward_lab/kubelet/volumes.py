@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 from pathlib import Path
@@ -59,15 +60,18 @@ class Volumes:
         path = self.path(namespace, claim)
         ballast = path / _BALLAST
         ballast.unlink(missing_ok=True)
-        if leave >= 0:
-            free = _free(path)
-            descriptor = os.open(ballast, os.O_WRONLY | os.O_CREAT, 0o600)
-            try:
-                if free > leave:
-                    os.posix_fallocate(descriptor, 0, free - leave)
-            finally:
-                os.close(descriptor)
-        return _free(path)
+        if leave < 0:
+            return _free(path)
+        ballast.touch(0o600)
+        with ballast.open("wb") as filler:
+            # The server may take or give back room meanwhile, so look again until it fits.
+            while (free := _free(path)) > leave:
+                try:
+                    os.posix_fallocate(filler.fileno(), ballast.stat().st_size, free - leave)
+                except OSError as error:
+                    if error.errno != errno.ENOSPC or _free(path) == free:
+                        raise
+        return free
 
 
 def _free(path: Path) -> int:
