@@ -23,6 +23,10 @@ ROW_BYTES, PART = 420, 25_000
 
 def fill(site: Site, megabytes: int) -> None:
     site.sql("db-0", "CREATE DATABASE big CHARACTER SET utf8mb4")
+    # more names than fit into the URL of one exec
+    for number in range(0, 120, 40):
+        names = [f"{'n' * 60}{one}" for one in range(number, number + 40)]
+        site.sql("db-0", "".join(f"CREATE TABLE big.{name} (n INT PRIMARY KEY);" for name in names))
     rows = megabytes * 1_000_000 // ROW_BYTES // len(TABLES)
     for table in TABLES:
         site.sql("db-0", f"CREATE TABLE {table} (n BIGINT PRIMARY KEY, a CHAR(34), b VARCHAR(400), KEY (a))")

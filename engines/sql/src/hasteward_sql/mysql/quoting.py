@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 
 from hasteward import InvalidInput
 
-#: Linux limits one argument to 128 KiB; `kubectl exec` also puts it in the URL, where escaping makes it
-#: longer
-_BATCH_BYTES = 32 * 1024
+#: An exec has its arguments in the URL. Proxies take 8 KiB, and the wrapper and the client need half of that.
+_BATCH_BYTES = 3500
+#: takes three characters in a URL
+_ESCAPED = re.compile(rb"[^\w .-]")
 
 
 def identifier(name: object) -> str:
@@ -61,14 +63,15 @@ def option_file(password: str) -> str:
 
 
 def batches(statements: Iterable[str]) -> Iterator[list[str]]:
-    """Group `statements` so that each group, joined into one statement, fits into one program argument."""
+    """Group `statements` so that each group, joined into one statement, fits into the URL of an exec."""
     batch: list[str] = []
     size = 0
     for statement in statements:
-        if batch and size + len(statement.encode()) > _BATCH_BYTES:
+        length = len(_ESCAPED.sub(b"%00", f"{statement}; ".encode()))
+        if batch and size + length > _BATCH_BYTES:
             yield batch
             batch, size = [], 0
         batch.append(statement)
-        size += len(statement.encode()) + 2
+        size += length
     if batch:
         yield batch
