@@ -128,6 +128,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
     require_in_reach(request)
     if request.require_mount:
         require_mount(request.location)
+    known = known_repositories()
     repository = ResticRepository(
         request.location,
         Password(lambda: secret.value, secret.source, exact=secret.exact),
@@ -137,8 +138,8 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         named=request.words,
         options=request.options,
         files=request.files,
+        witness=known.witness(request.location),
     )
-    known = known_repositories()
     check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))
     return cast("Repository", PinnedRepository(repository, request.location, check, require_new))
 

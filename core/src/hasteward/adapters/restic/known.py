@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import os
 import tempfile
@@ -20,6 +21,32 @@ def default_state_file(environment: Mapping[str, str]) -> Path | None:
     if home := environment.get("HOME"):
         return Path(home) / ".local" / "state" / "hasteward" / "repositories.json"
     return None
+
+
+class Witness:
+    """A repository's id, and that of one of its snapshots. The latter is the hash of an encrypted file, so no
+    other repository has it: a listing that shows it tells the id, without one more start of restic.
+    """
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        try:
+            self.repository, self.snapshot = file.read_text(encoding="ascii").split()
+        except (OSError, ValueError):
+            self.repository = self.snapshot = ""
+
+    def is_in(self, listing: bytes) -> bool:
+        """`listing` is restic's JSON. A copy names the snapshot too, but under another key."""
+        return f'"id":"{self.snapshot}"'.encode() in listing
+
+    def keep(self, repository: str, snapshot: str) -> None:
+        """For the next run. It only saves time, so it may be lost."""
+        if (repository, snapshot) == (self.repository, self.snapshot):
+            return
+        with contextlib.suppress(OSError):
+            self._file.parent.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._file.parent.mkdir(mode=0o700, exist_ok=True)
+            self._file.write_text(f"{repository} {snapshot}\n", encoding="ascii")
 
 
 class KnownRepositories:
@@ -65,6 +92,11 @@ class KnownRepositories:
         known = self._load()
         if known.pop(place_of(location), None) is not None:
             self._store(known)
+
+    def witness(self, location: str) -> Witness | None:
+        """That of the repository at `location`."""
+        name = hashlib.sha256(os.fsencode(place_of(location))).hexdigest()
+        return Witness(self._file.with_name("witnesses") / name) if self._file else None
 
     def _load(self) -> dict[str, str]:
         if self._file is None:

@@ -10,10 +10,11 @@ import contextlib
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal, Protocol, cast
 
+from hasteward.adapters.restic.known import Witness
 from hasteward.adapters.restic.location import backend_of, redact_location
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
@@ -43,12 +44,26 @@ class Pending(Protocol):
         """End the command."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Answered:
+    """A `Pending` whose output has been read."""
+
+    output: bytes
+
+    def answer(self) -> bytes:
+        return self.output
+
+    def close(self) -> None:
+        pass
+
+
 class ResticRepository:
     """A restic repository at `location`.
 
     `environment` is added to our own environment. If `credentials` (the variables of the backend) are given,
     none are taken from there. `patience` is the stall timeout in seconds of calls that have no parameter for
     it. `named` are the flags that lead to it, for suggested commands. `files` are certificates and keys.
+    With a `witness`, a listing that is under way can take the place of opening it.
 
     Reads take no lock, because a read-only or append-only repository cannot store one, and because they must
     not wait for a prune or for the lock of a dead process.
@@ -66,6 +81,7 @@ class ResticRepository:
         named: Sequence[str] = (),
         options: ResticOptions | None = None,
         files: Mapping[str, str] | None = None,
+        witness: Witness | None = None,
     ) -> None:
         if not location:
             raise InvalidInput("no repository was given", hint="set --backups-path or HASTEWARD_BACKUPS_PATH")
@@ -82,6 +98,8 @@ class ResticRepository:
             files=opened.descriptors,
         )
         self._pending: dict[tuple[str, ...], Pending] = {}
+        self._witness = witness
+        self._id = ""
 
     def __repr__(self) -> str:
         return f"ResticRepository({redact_location(self.launcher.location)!r})"
@@ -111,7 +129,8 @@ class ResticRepository:
     def prefetch(self, question: Literal["open", "snapshots", "read_small"], *arguments: str) -> None:
         """Start a query in the background; see the port."""
         key = (question, *arguments)
-        if key not in self._pending:
+        needless = question == "open" and self._witness and self._witness.snapshot
+        if key not in self._pending and not needless:
             self._pending[key] = self._ask(question, *arguments)
 
     def close(self) -> None:
@@ -137,6 +156,8 @@ class ResticRepository:
         """Check that the repository exists and the password is correct."""
         from hasteward.adapters.restic.messages import ConfigDocument
 
+        if known := self._witnessed():
+            return self._info(known)
         answer = self._answer("open")
         try:
             return self._info(ConfigDocument.model_validate_json(answer).id)
@@ -144,6 +165,20 @@ class ResticRepository:
             raise RunFailed(
                 f"restic's answer about {self._where} was not understood", code="restic.answer"
             ) from error
+
+    def _witnessed(self) -> str:
+        """The id, if a listing is under way and shows the witness. That listing stays for `snapshots`."""
+        witness = self._witness
+        if not (witness and witness.snapshot and ("snapshots",) in self._pending):
+            return ""
+        try:
+            listing = self._answer("snapshots")
+        except HastewardError as error:
+            if error.code == "restic.stalled":
+                raise
+            return ""  # it may open nevertheless, as with a damaged snapshot
+        self._pending["snapshots",] = _Answered(listing)
+        return witness.repository if witness.is_in(listing) else ""
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:
         """Create it, with the chunker of `like`; InvalidInput if one is already there."""
@@ -169,6 +204,7 @@ class ResticRepository:
         return self._info(message.id) if message else self.open()
 
     def _info(self, repository_id: str) -> RepositoryInfo:
+        self._id = repository_id
         return RepositoryInfo(repository_id, self._where, self.launcher.program.version)
 
     def snapshots(self) -> list[Snapshot]:
@@ -177,11 +213,15 @@ class ResticRepository:
 
         answer = self._answer("snapshots")
         try:
-            return [document.to_snapshot() for document in parse_snapshots(answer) if document.ours]
+            found = [document.to_snapshot() for document in parse_snapshots(answer) if document.ours]
         except ValueError as error:
             raise RunFailed(
                 f"restic's list of the snapshots in {self._where} was not understood", code="restic.answer"
             ) from error
+        if self._witness and self._id and found:
+            # the newest is the last that a prune removes
+            self._witness.keep(self._id, max(found, key=lambda one: one.time).id)
+        return found
 
     def save(
         self, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float

@@ -45,12 +45,10 @@ def listing(run: Execution, request: RepositoryRequest) -> Listing:
     last = _load(file)
     if last and fingerprint and last.fingerprint == fingerprint:
         return last
-    # not `run.repository`, which always starts a second restic for the id
+    # not `run.repository`, which stays open until the run ends
     with closing(run.world.repository(request, run.secret(request.password, request.access))) as repository:
-        snapshots = repository.snapshots()
-        # the id of a snapshot is the hash of its encrypted file, so no other repository has it
-        same = last and not {one.id for one in last.snapshots}.isdisjoint(one.id for one in snapshots)
-        found = Listing(last.id if last and same else repository.open().id, snapshots, fingerprint)
+        repository.prefetch("snapshots")
+        found = Listing(repository.open().id, repository.snapshots(), fingerprint)
     if file and found != last:
         with suppress(OSError, HastewardError):
             file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

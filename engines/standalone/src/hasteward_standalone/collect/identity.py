@@ -13,7 +13,6 @@ from hasteward import (
     PodRef,
     short,
 )
-from hasteward_sql.mysql.identity import read_identity as read_mysql
 from hasteward_sql.postgresql.collect.identity import read_identity as read_postgresql
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mysql_server, postgresql_server
@@ -33,6 +32,8 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     if wanted.db_type is DbType.POSTGRES:
         found = read_postgresql(context, postgresql_server(context, cluster, wanted, where).login)
     else:
+        from hasteward_sql.mysql.identity import read_identity as read_mysql
+
         found = read_mysql(context, mysql_server(context, cluster, wanted, where))
     if wanted.db_host:
         return found  # one pod with client programs may serve many servers

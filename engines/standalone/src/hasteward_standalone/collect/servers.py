@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward import ClusterRef, EngineContext, InvalidInput, Place, capture
-from hasteward_sql import mysql
 from hasteward_sql.login import login_hint
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.collect.server import Server, connect
@@ -16,6 +15,7 @@ from hasteward_standalone.facts import Choice
 from hasteward_standalone.facts.containers import LOGINS, RANDOM, login_of
 
 if TYPE_CHECKING:
+    from hasteward_sql import mysql
     from hasteward_standalone.collect.mongo.client import Client
 
 #: Prints each variable that is named, or the content of its NAME_FILE, as the official images read them.
@@ -50,7 +50,9 @@ def postgresql_server(context: EngineContext, cluster: ClusterRef, wanted: Choic
 
 
 def mysql_server(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> mysql.Server:
-    """The MySQL or MariaDB server."""
+    """The MySQL or MariaDB server. Its modules are imported late, like MongoDB's."""
+    from hasteward_sql import mysql
+
     wanted, variables = inherit(context, wanted, where)
     wanted, secret = _login(context, cluster, wanted, where)
     secret = variables.get("MYSQL_PWD") or secret

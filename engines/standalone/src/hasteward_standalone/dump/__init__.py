@@ -1,12 +1,10 @@
-"""Backs up a database or directory, depending on ``--db-type``."""
+"""Backs up a database or directory, depending on ``--db-type``. Only what that needs is imported."""
 
 from __future__ import annotations
 
 from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, InvalidInput
-from hasteward_sql import mysql
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
-from hasteward_standalone.dump import files, postgres
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
 
@@ -21,9 +19,13 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
+            from hasteward_sql import mysql
+
             server = mysql_server(context, cluster, wanted, where)
             return mysql.dump(context, cluster, server, sink, options.selection)
         case DbType.FILES:
+            from hasteward_standalone.dump import files
+
             return files.dump(
                 context, cluster, where, sink, wanted.path, exclude=wanted.exclude_path, trees=options.trees
             )
@@ -32,5 +34,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
 
             return mongo.dump(context, cluster, mongo_client(context, cluster, wanted, where), sink)
         case DbType.POSTGRES:
+            from hasteward_standalone.dump import postgres
+
             found = postgresql_server(context, cluster, wanted, where)
             return postgres.dump(context, cluster, found, sink, options.selection)

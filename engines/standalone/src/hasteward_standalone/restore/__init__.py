@@ -1,4 +1,4 @@
-"""Restores a database or directory, depending on ``--db-type``."""
+"""Restores a database or directory, depending on ``--db-type``. Only what that needs is imported."""
 
 from __future__ import annotations
 
@@ -9,12 +9,10 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
 )
-from hasteward_sql import mysql
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
 from hasteward_standalone.facts import check_superuser, choice
 from hasteward_standalone.resources import DbType
-from hasteward_standalone.restore import files, postgres
 
 
 def restore(
@@ -26,6 +24,8 @@ def restore(
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
+            from hasteward_standalone.restore import files
+
             return files.restore(
                 context,
                 cluster,
@@ -44,8 +44,12 @@ def restore(
                 context, cluster, mongo_client(context, cluster, wanted, where), source, options
             )
         case DbType.POSTGRES:
+            from hasteward_standalone.restore import postgres
+
             found = postgresql_server(context, cluster, wanted, where)
             return postgres.restore(context, cluster, found, source, options)
         case DbType.MYSQL | DbType.MARIADB:
+            from hasteward_sql import mysql
+
             server = mysql_server(context, cluster, wanted, where)
             return mysql.restore(context, cluster, server, source, options)
