@@ -56,6 +56,7 @@ type: setup  ## mypy, strict
 	@mypy $(SOURCES)
 
 bench: setup  ## ratios against the raw tools, and time to healthy; no test (BENCH_ARGS=--write keeps the pages)
+	@command -v mydumper >/dev/null || { echo 'make bench needs mydumper: apt-get install mydumper' >&2; exit 4; }
 	@python bench/run.py $(BENCH_ARGS)
 	@python bench/peers_postgresql.py $(BENCH_ARGS)
 	@python bench/heal.py $(BENCH_ARGS)

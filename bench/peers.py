@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from measure import RATIO, keep, machine, run
+from measure import RATIO, hasteward, keep, machine, run
 
 #: one large table with five indexes, a few middling ones, foreign keys; then the others, as they are named
 SHAPES = ("large", "50 databases", "2,000 tables", "3 MB")
@@ -52,12 +52,19 @@ class Repositories:
         }
 
     def fresh(self, name: str) -> dict[str, str]:
-        """The same, after it was made anew. All have one key, because restic adapts a new one to the load."""
-        empty = self.folder / "empty"
-        if not empty.exists():
-            run(["restic", "init", "-q"], **self.at("empty"))
+        """The same, after it was made anew. All have one key, because restic adapts a new one to the load,
+        and one earlier backup of a small file.
+        """
+        first, small = self.folder / "first", self.folder / "small"
+        if not first.exists():
+            small.mkdir()
+            (small / "file").write_text("small")
+            run(["restic", "init", "-q"], **self.at(name))
+            where = ("-e", "standalone", "-c", "small", "--db-type", "files", "--via", "env")
+            hasteward("backup", *where, f"--path={small}", **self.at(name))
+            (self.folder / name).rename(first)
         run(["rm", "-rf", str(self.folder / name), f"{self.folder}/cache"])
-        run(["cp", "-a", str(empty), str(self.folder / name)])
+        run(["cp", "-a", str(first), str(self.folder / name)])
         return self.at(name)
 
 

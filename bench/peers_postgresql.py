@@ -175,7 +175,7 @@ def critical_path(on: Server) -> Iterator[Row]:
     )
     on.psql("SELECT pg_reload_conf()")
     report = stored.folder / "report.json"
-    wall = hasteward(*on.ours("--parallel=2", f"--report={report}"), **stored.at("ours")).wall
+    taken = hasteward(*on.ours("--parallel=2", f"--report={report}"), **stored.at("ours"))
     on.psql("ALTER SYSTEM RESET ALL; SELECT pg_reload_conf()")
     stages: dict[str, list[tuple[str, float]]] = {}
     for event in json.loads(report.read_text())["events"]:
@@ -207,8 +207,9 @@ def critical_path(on: Server) -> Iterator[Row]:
     for kind in ("statements", "rows", "keys", "indexes", "foreign"):
         times = ", ".join(f"{seconds:.2f}" for seconds in sorted(of(kind), reverse=True))
         yield f"measured: {kind.replace('foreign', 'foreign keys')}", f"{times} s", ""
-    fixed = wall - ours(2)
+    fixed = taken.wall - ours(2)
     yield "measured: start, checks and swap; restic restore", f"{fixed:.2f} s", f"{fetching:.2f} s"
+    yield "measured: our memory", f"{taken.mib:.0f} MiB", ""
     for cores in CORES:
         yield f"**calculated** for {cores} cores", f"{fixed + ours(cores):.1f} s", f"{theirs(cores):.1f} s"
 
