@@ -121,7 +121,8 @@ def test_the_schema_describes_every_line_and_the_report(
     assert {line["type"] for line in lines} == set(kinds)
     for line in lines:
         kind = kinds[line["type"]]
-        assert set(line) == set(kind["properties"]) == set(kind["required"])
+        # a field that was added is not required, so that earlier logs still fit
+        assert set(line) == set(kind["properties"]) >= set(kind["required"])
     report, schema = json.loads(path.read_text()), report_schema()
     assert set(report) == set(schema["properties"]) == set(schema["required"])
 

@@ -48,7 +48,8 @@ _AS_THEY_ARE = frozenset(
     }
 )
 _PROVIDE = (
-    "provide what the message names: --scratch-setting, --scratch-image and --programs set up the server"
+    "provide what the message names: --scratch-setting, --scratch-image and --programs set up the server;"
+    " its space is in TMPDIR, or of --scratch-storage-class"
 )
 _TELL_BYTES = 4 * 1024 * 1024
 

@@ -131,10 +131,11 @@ def test_a_full_scratch_disk_fails_the_drill_and_a_full_repository_loses_the_ver
             pass
 
     # Simulates another process that fills the disk after the drill has checked for space.
-    failed = desk.does("verify", *desk.where, *store, status=1, TMPDIR=str(small_repository.parent))
+    failed = desk.does("verify", *desk.where, *store, status=4, TMPDIR=str(small_repository.parent))
     untold = desk.does("verify", *desk.where, *store)
 
-    assert "No space left on device" in failed["errors"][0]["message"]
+    assert "no space left on device" in failed["errors"][0]["message"].lower()
+    assert "TMPDIR" in failed["errors"][0]["hint"]
     assert untold["data"]["verdict"] == "verified"
     assert [one["code"] for one in untold["warnings"]] == ["verify.not_stored"]
     ballast.unlink()
