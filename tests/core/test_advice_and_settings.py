@@ -117,5 +117,5 @@ def test_no_deadline_that_a_large_database_could_miss_is_fixed() -> None:
     }
 
     assert set(theirs.values()) <= names
-    # The lock timeout does not depend on a database's size.
-    assert {field.name for field in fields(Tuning)} - set(theirs) == {"lock_seconds"}
+    # The lock timeout does not depend on a database's size, and `parallel` is no deadline.
+    assert {field.name for field in fields(Tuning)} - set(theirs) == {"lock_seconds", "parallel"}

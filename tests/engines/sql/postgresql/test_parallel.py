@@ -111,10 +111,10 @@ def content(server: Postgres) -> dict[str, list[str]]:
     return {name: sorted(lines) for name, lines in look(server).items()}
 
 
-def is_as_it_was(shop: Any) -> bool:
+def assert_as_it_was(shop: Any) -> None:
     server, _, before = shop
     assert list(differences(before, content(server))) == []
-    return not server.psql(OURS)
+    assert server.psql(OURS) == ""
 
 
 def pieces(keeper: Any) -> list[str]:
@@ -131,7 +131,7 @@ def test_it_is_the_same_through_one_session_and_through_four(
 
     keeper.restore(keep_old=False, as_superuser=as_superuser)
 
-    assert is_as_it_was(shop)
+    assert_as_it_was(shop)
     shares = [one.share for one in keeper.reporter.events if isinstance(one, Progress)]
     assert (shares[0], shares[-1]) == (0, 1)
     wanted = ["rows", "indexes of public.big", "keys of public.big", "foreign key of public.big"]
@@ -155,7 +155,7 @@ def test_a_changed_byte_anywhere_keeps_it_from_going_live(
     with pytest.raises(Unproven, match="database:shop in the repository does not match its digest"):
         keeper.restore("shop")
 
-    assert is_as_it_was(shop)
+    assert_as_it_was(shop)
 
 
 def test_a_session_that_fails_ends_one_that_would_never_end(shop: Any, keeper: Any) -> None:
@@ -184,7 +184,7 @@ def test_a_session_that_fails_ends_one_that_would_never_end(shop: Any, keeper: A
     with pytest.raises(RunFailed, match=r"the load of database shop .* terminating connection"):
         keeper.restore("shop")
 
-    assert is_as_it_was(shop)
+    assert_as_it_was(shop)
 
 
 @pytest.mark.sweep(2)
@@ -203,4 +203,4 @@ def test_killed_among_its_sessions_it_leaves_no_half_and_the_next_run_cleans_up(
     keeper.host = host
     keeper.restore(keep_old=False)
 
-    assert is_as_it_was(shop)
+    assert_as_it_was(shop)

@@ -38,7 +38,7 @@ _STANDBY_SECONDS = 60.0
 _IN_USE = "55006"
 #: object in use, lock not available, deadlock: everything was rolled back
 _RETRYABLE = (_IN_USE, "55P03", "40P01")
-_ROLE = "swap"
+_ROLE, _ENDER = "swap", "ender"
 
 #: $1 connection string, $2 SQL of the session ender, $3 its application name, then the login options. The
 #: swap itself arrives on stdin. With a password, that is the first line; both psql processes need it, and the
@@ -135,14 +135,14 @@ def swapped(context: EngineContext, swap_context: SwapContext, exchanges: Sequen
     """Whether the transaction was committed. Ends its session if it still exists, then compares the names."""
     name = literal(application_name(context, _ROLE))
     login = swap_context.destination.login
-    others = f"FROM pg_stat_activity WHERE application_name = {name} AND pid <> pg_backend_pid()"
+    end = "SELECT to_json(count(pg_terminate_backend(pid))) FROM pg_stat_activity WHERE application_name = "
+    # the ender outlives its client for seconds if the swap was too quick for it to see
+    asked = (end + name, end + literal(application_name(context, _ENDER)), _LOADING)
     for attempt in range(_CHECK_TRIES):
         if attempt:
             context.clock.sleep(min(2.0**attempt / 8, 5.0))
         try:
-            ended = f"SELECT to_json(count(pg_terminate_backend(pid))) {others}"
-            asked = (ended, _LOADING)
-            remaining, names = query_all(short(context), login, asked, database=login.home)
+            remaining, _, names = query_all(short(context), login, asked, database=login.home)
         except HastewardError:
             continue
         if remaining:
@@ -208,7 +208,7 @@ def _try(
         *("sh", "-c", _SCRIPT, "swap"),
         conninfo(swap_context.session_database),
         session_ender(name),
-        application_name(context, "ender"),
+        application_name(context, _ENDER),
         *login.options,
     ]
     sql = swap(exchanges, swap_context, record)
