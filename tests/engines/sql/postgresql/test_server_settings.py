@@ -127,8 +127,9 @@ def wrapped(server: Postgres, program: str, script: str) -> Iterator[str]:
 
 
 #: rows that load only with a setting of the server; the manifest does not record the second one
+#: (a restore raises the first one up to the size of the buffers, so it is larger)
 NEEDS = """
-CREATE DOMAIN roomy AS bytea CHECK (current_setting('maintenance_work_mem') = '65MB');
+CREATE DOMAIN roomy AS bytea CHECK (current_setting('maintenance_work_mem') = '200MB');
 CREATE DOMAIN tenant AS text CHECK (VALUE = current_setting('app.tenant'));
 SET app.tenant = 'shop'; CREATE TABLE needs (a roomy, b tenant); INSERT INTO needs VALUES ('\\x00ff', 'shop');
 """
@@ -139,7 +140,7 @@ SET app.tenant = 'shop'; CREATE TABLE needs (a roomy, b tenant); INSERT INTO nee
 def test_the_scratch_server_is_set_up_like_the_source_and_an_option_adds_the_rest(
     app: Any, keeper: Any
 ) -> None:
-    with configured(app, maintenance_work_mem="'65MB'", bytea_output="escape"):
+    with configured(app, maintenance_work_mem="'200MB'", bytea_output="escape"):
         app.psql(NEEDS, "app")
         keeper.backup()
 
