@@ -17,6 +17,7 @@ from typing import Any
 
 from fault_sweep import points as table
 from fault_sweep.gates import Door, Gate, LockGate, StoreGate, StreamGate, processes, wait_for
+from hasteward.adapters.restic.known import default_state_file
 
 WHERE = ("-e", "cnpg", "-c", "pg", "-n", "db")
 PASSWORD = "correct horse battery"
@@ -130,6 +131,11 @@ class LabWorld:
     def run(self, verb: str, *extra: str) -> Done:
         """Run a command to its end; if a gate is set, call `act` when the run reaches it."""
         argv = [*verb.split(), *(() if verb == "get backups" else WHERE), *VERBS.get(verb, ()), *extra]
+        if self.backend.accident is not None:
+            # `STEPS` count the starts of restic on a machine that remembers no snapshot.
+            state = default_state_file(self.environment)
+            assert state is not None
+            shutil.rmtree(state.with_name("witnesses"), ignore_errors=True)
         pid = self.forks.start(argv, self.environment | self.changed, self.folder, self.clock)
         try:
             if self.gate is not None and self.act is not None:
