@@ -95,7 +95,7 @@ def require(
     *capabilities: Capability,
     repository: Repository | None = None,
 ) -> None:
-    """Check the API and our rights. Changes nothing. An error of the `repository` takes precedence."""
+    """Check the API, our rights, and the repository if there is one. Changes nothing."""
     try:
         if missing := _missing(run, request, engine, *capabilities):
             hint = f"{GRANT}, then: hasteward doctor -n {request.cluster.namespace}"
@@ -108,6 +108,7 @@ def require(
         # import the engine's code while the repository opens in the background
         for capability in capabilities:
             engine.load(capability)
+        repository.open()
 
 
 def require_scratch(run: Execution, request: ClusterRequest, namespace: str) -> None:

@@ -215,7 +215,7 @@ def backup(
     """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
     engine.require(Capability.DUMP)
     _require_selectable(engine, context, options.selection)
-    found = identify(engine, context, cluster)  # while restic derives the key
+    found = identify(engine, context, cluster)
     info = repository.open()
     context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
     if context.via is not None:

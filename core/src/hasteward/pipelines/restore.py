@@ -70,8 +70,8 @@ def restore(
     engine.require_features(elsewhere.features_of(request.options), context.options)
     elsewhere.require_consistent(request.options)
     request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
-    identity = identify(engine, context, cluster)  # while restic derives the key
     repository.open()
+    identity = identify(engine, context, cluster)
     entry, context = _choose_snapshot(engine, context, cluster, repository, request, identity=identity)
     begun = context.clock.monotonic()
     if is_capture(engine, entry):

@@ -84,7 +84,6 @@ class VerifyRequest:
         repository.prefetch("snapshots")
         if self.cluster.via is None and not self.options.programs:
             rights.require(run, self.cluster, engine, Capability.DRILL, repository=repository)
-            repository.open()
             rights.require_scratch(run, self.cluster, self.options.namespace)
         request = operation.VerifyRequest(self.snapshot, self.instance, self.options, self.selection)
         result = operation.verify(
