@@ -78,3 +78,15 @@ def test_a_copy_at_the_same_place_is_another_repository(
 
     assert found != before
     assert commands == ["cat", "snapshots"]
+
+
+def test_a_repository_that_has_grown_large_is_opened_without_waiting_for_its_listing(
+    opened: Opened, repository: ResticRepository, location: Path, tmp_path: Path
+) -> None:
+    found, _ = opened()
+    witness = KnownRepositories(tmp_path / "state" / "repositories.json").witness(str(location))
+    assert witness is not None
+
+    witness.keep(found, repository.snapshots() * 1001)
+
+    assert opened() == (found, ["cat", "snapshots"])

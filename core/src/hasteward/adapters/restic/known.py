@@ -12,6 +12,10 @@ from pathlib import Path
 
 from hasteward.adapters.restic.location import command_for, local_path, redact_location
 from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.snapshot import Snapshot
+
+#: More snapshots get no witness: a backup would wait for their listing, which otherwise runs during the dump.
+_QUICKLY_LISTED = 1000
 
 
 def default_state_file(environment: Mapping[str, str]) -> Path | None:
@@ -39,8 +43,12 @@ class Witness:
         """`listing` is restic's JSON. A copy names the snapshot too, but under another key."""
         return f'"id":"{self.snapshot}"'.encode() in listing
 
-    def keep(self, repository: str, snapshot: str) -> None:
+    def keep(self, repository: str, listed: Sequence[Snapshot]) -> None:
         """For the next run. It only saves time, so it may be lost."""
+        # the newest is the last that a prune removes
+        snapshot = max(listed, key=lambda one: one.time).id
+        if len(listed) > _QUICKLY_LISTED:
+            repository = snapshot = ""
         if (repository, snapshot) == (self.repository, self.snapshot):
             return
         with contextlib.suppress(OSError):

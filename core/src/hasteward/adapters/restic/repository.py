@@ -219,8 +219,7 @@ class ResticRepository:
                 f"restic's list of the snapshots in {self._where} was not understood", code="restic.answer"
             ) from error
         if self._witness and self._id and found:
-            # the newest is the last that a prune removes
-            self._witness.keep(self._id, max(found, key=lambda one: one.time).id)
+            self._witness.keep(self._id, found)
         return found
 
     def save(
