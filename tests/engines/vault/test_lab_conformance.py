@@ -80,8 +80,7 @@ def taken_out(site: BaoSite) -> Iterator[BaoSite]:
     """A standby that was removed as a peer but keeps running."""
     leader = site.bao.leader()
     stray = next(pod for pod in site.lab.pods if pod != leader)
-    site.bao.call("POST", "sys/storage/raft/remove-peer", {"server_id": stray}, leader)
-    site.bao.until(lambda found: any(d.member == stray for d in found.diagnoses))
+    site.bao.take_out(stray)
     try:
         yield site
     finally:

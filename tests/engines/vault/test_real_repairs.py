@@ -48,8 +48,7 @@ def test_a_member_that_was_taken_out_is_captured_made_anew_and_follows_again(bao
     leader = bao.leader()
     stray = next(f"bao-{number}" for number in range(3) if f"bao-{number}" != leader)
     bao.put("before", "yes", leader)
-    bao.call("POST", "sys/storage/raft/remove-peer", {"server_id": stray}, leader)
-    bao.until(lambda found: any(d.member == stray for d in found.diagnoses))
+    bao.take_out(stray)
     report = bao.triage()
     assert report.authority is Authority.PROVABLE
     store = FakeRepository()

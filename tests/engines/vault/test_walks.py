@@ -41,9 +41,7 @@ def all_sealed(bao: Bao) -> None:
 
 
 def taken_out(bao: Bao) -> None:
-    stray = standbys(bao)[0]
-    bao.call("POST", "sys/storage/raft/remove-peer", {"server_id": stray}, bao.leader())
-    bao.until(lambda report: any(one.member == stray for one in report.diagnoses))
+    bao.take_out(standbys(bao)[0])
 
 
 def dead_peer(bao: Bao) -> None:

@@ -77,6 +77,13 @@ class Bao:
             clock.sleep(0.5)
         return report
 
+    def take_out(self, stray: str) -> None:
+        """Remove a standby from the peers, and leave it running."""
+        # autopilot would bring back one that it is about to give a vote
+        self.until(lambda found: all(one.details.get("voter") for one in found.assessments), seconds=120)
+        self.call("POST", "sys/storage/raft/remove-peer", {"server_id": stray}, self.leader())
+        self.until(lambda found: any(one.member == stray for one in found.diagnoses))
+
     def repair(self, store: FakeRepository, **request: Any) -> RepairResult:
         """Run a repair under the repair role."""
         return repair(ENGINE, self.context(), CLUSTER, store, RepairRequest(**request))
