@@ -167,22 +167,6 @@ def test_a_command_on_the_repository_selects_the_backups_of_that_host_only(cli: 
     assert cli("get", "backups", "-c", "wiki", "--output", "json").data["backups"] == []
 
 
-@pytest.mark.parametrize(
-    ("prefix", "name"),
-    [
-        ("", "web-1"),
-        ("docker exec -i shop", "web-1"),
-        ("ssh -p 2222 admin@DB1.example.org docker exec -i shop", "db1"),
-        ("ssh ssh://admin@db_2:2222", "db-2"),
-        ("ssh 192.0.2.7", "192-0-2-7"),
-        ("ssh 2001:db8::7", "2001-db8-7"),
-        (f"ssh {'a' * 62}-b", "a" * 62),
-    ],
-)
-def test_without_kubernetes_the_namespace_is_the_name_of_the_host(prefix: str, name: str) -> None:
-    assert host_name(prefix.split(), "Web-1.example.org") == name
-
-
 def test_doctor_checks_the_clusters_of_plain_servers_without_kubernetes(cli: Any) -> None:
     cli.toy.checked = (Check("database", "it answers"),)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.prefix import place_name
+from hasteward.domain.prefix import host_name, place_name
 
 
 @pytest.mark.parametrize(
@@ -25,3 +25,22 @@ from hasteward.domain.prefix import place_name
 )
 def test_a_place_is_named_by_its_container_or_host(prefix: str, name: str) -> None:
     assert place_name(prefix.split()) == name
+
+
+@pytest.mark.parametrize(
+    ("prefix", "name"),
+    [
+        ("", "web-1"),
+        ("docker exec -i shop", "web-1"),
+        ("ssh -p 2222 admin@DB1.example.org docker exec -i shop", "db1"),
+        ("ssh ssh://admin@db_2:2222", "db-2"),
+        ("ssh joe@corp@db1", "db1"),
+        ("ssh ssh://db1", "db1"),
+        ("ssh 192.0.2.7", "192-0-2-7"),
+        ("ssh 2001:db8::7", "2001-db8-7"),
+        (f"ssh {'a' * 62}-b", "a" * 62),
+        (f"ssh {'a' * 64}", "a" * 63),
+    ],
+)
+def test_without_kubernetes_the_namespace_is_the_name_of_the_host(prefix: str, name: str) -> None:
+    assert host_name(prefix.split(), "Web-1.example.org") == name

@@ -27,4 +27,5 @@ def test_the_plan_of_a_repair_says_what_why_and_what_is_given_up() -> None:
             "be patient",
         ),
     )
+    assert words("repair db/box", repair).about == ("repair db/box", "box-2: reseed", "box-3: restart")
     assert words("nothing", RepairPlan(())) == Plan("nothing", ())

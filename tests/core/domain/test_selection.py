@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.tags import selection_of, selection_tag
+from hasteward.domain.tags import selection_of, selection_tag, text_tag
 
 
 def test_any_name_survives_the_tag() -> None:
@@ -31,3 +31,18 @@ def test_directories_select_no_databases() -> None:
 )
 def test_what_it_lacks(held: Selection, wanted: Selection, lacking: tuple[str, ...]) -> None:
     assert held.lacks(wanted) == lacking
+
+
+def test_any_one_flag_makes_a_selection() -> None:
+    assert all((Selection(("a",)), Selection((), ("a",)), Selection((), (), ("a",))))
+
+
+def test_databases_that_are_asked_for_replace_those_of_the_selection() -> None:
+    usual = Selection(("a",), ("b",), ("log*",))
+
+    assert usual.only(()) == usual
+    assert usual.only(("b",)) == Selection(("b",), (), ("log*",))
+
+
+def test_a_text_becomes_a_tag_without_a_comma_even_if_it_is_not_unicode() -> None:
+    assert text_tag(" */5 1,2 \udcff ") == "*/5 1%2C2 %3F"

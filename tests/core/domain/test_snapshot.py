@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.manifest import Section, covers
+from hasteward.domain.selection import Selection
 from hasteward.domain.snapshot import (
     PROOF,
     Snapshot,
@@ -24,6 +25,7 @@ from hasteward.domain.snapshot import (
     manifest_path,
     newest_proven,
 )
+from hasteward.domain.tags import selection_tag
 from hasteward.domain.verdict import Verdict, VerdictResult, subject, verdict_path
 
 EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
@@ -44,6 +46,14 @@ def test_a_filter_may_name_several_clusters(names: tuple[str, ...], matches: boo
     wanted = SnapshotFilter(clusters=tuple(ClusterRef("toy", "ns", name) for name in names))
 
     assert wanted.matches(snap(1)) is matches
+
+
+def test_a_snapshot_misses_what_it_leaves_out_unless_that_is_not_wanted() -> None:
+    left_out = selection_tag((), (*Selection((), ("a", "b")).excluded, "cache", "tmp"))
+    partial = replace(snap(1), tags=replace(snap(1).tags, selection=left_out))
+    wanted = SnapshotFilter(excluded=("tmp",), selected=Selection((), ("a",)))
+
+    assert wanted.misses(partial) == ("database b", "cache")
 
 
 def test_a_snapshot_without_its_manifest_is_unproven() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.units import counted, duration, size
+from hasteward.domain.units import counted, duration, size, some_of
 
 
 @pytest.mark.parametrize(
@@ -39,3 +39,8 @@ def test_a_duration_is_said_in_two_units_at_most(seconds: float, said: str) -> N
 
 def test_one_is_singular_and_all_other_numbers_are_plural() -> None:
     assert [counted(number, "backup") for number in range(3)] == ["0 backups", "1 backup", "2 backups"]
+
+
+def test_a_long_list_is_cut_after_five_names() -> None:
+    assert some_of(list("abcde")) == "a, b, c, d, e"
+    assert some_of(list("abcdef"), "; ") == "a; b; c; d; e and 1 more"

@@ -4,9 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.capability import Capability, EngineInfo, Right, Supported, Unsupported
+from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Right, Supported, Unsupported
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, PermissionDenied, Refused
+from hasteward.domain.errors import (
+    DependencyError,
+    ExitCode,
+    HastewardError,
+    InvalidInput,
+    PermissionDenied,
+    Refused,
+)
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.report import Assessment, Authority, Health, TriageReport
@@ -115,3 +122,17 @@ def test_an_error_carries_its_exit_code_and_the_next_command() -> None:
     )
     assert (str(named), named.message, named.code, named.hint) == ("no", "no", "gate.own", "try this")
     assert (DependencyError("x").retryable, PermissionDenied("x").retryable) == (True, False)
+
+
+def test_a_cluster_is_named_with_or_without_its_engine() -> None:
+    assert ClusterRef.parse("db/box", "toy") == ClusterRef.parse("Toy/db/box", "cnpg") == CLUSTER
+    with pytest.raises(InvalidInput, match=r"^'box' is not \[ENGINE/\]NAMESPACE/CLUSTER") as refused:
+        ClusterRef.parse("box", "toy")
+    assert refused.value.code == "setting.invalid"
+
+
+def test_a_layout_reads_its_stream_and_its_tree() -> None:
+    layout = DumpLayout("files.tar", "tar", tree_format="tree")
+
+    assert [layout.reads(one) for one in ("tar", "tree", "sql")] == [True, True, False]
+    assert not DumpLayout("dump.sql", "sql").reads("")

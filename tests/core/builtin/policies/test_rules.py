@@ -17,6 +17,7 @@ from hasteward.builtin.policies.rules import (
     Method,
     Mode,
     PolicySpec,
+    belongs_to,
     cluster_policy,
     lost_policy,
 )
@@ -126,6 +127,7 @@ def test_all_that_a_policy_says_is_taken_over() -> None:
         time_zone="europe/berlin",
         keep_within="1y",
         verify_namespace="drill",
+        verify_pull_secrets=("registry",),
         heal_timeout=1,
         delete_timeout=2,
         check_schedule="",
@@ -141,6 +143,7 @@ def test_all_that_a_policy_says_is_taken_over() -> None:
         triage=Schedule("*/15 * * * *", **berlin),
         verify=Schedule("0 4 * * 0", **berlin),
         verify_namespace="drill",
+        verify_pull_secrets=("registry",),
         time_zone="Europe/Berlin",
         upkeep=(Maintenance("local"), Maintenance("offsite")),
         retention=Retention(last=3, within="1y"),
@@ -400,3 +403,10 @@ def test_a_selection_that_contradicts_itself_backs_up_everything() -> None:
     assert found.problems == (
         f"annotation {PREFIX}exclude-databases: 'shop' names a selected database; everything is backed up",
     )
+
+
+def test_a_label_reserves_an_object_for_the_operator_of_one_namespace() -> None:
+    reserved = {f"{PREFIX}operator": "shop"}
+
+    assert [belongs_to(operator, reserved) for operator in ("shop", "other", "")] == [True, False, True]
+    assert belongs_to("other", {})
