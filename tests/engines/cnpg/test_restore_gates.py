@@ -208,6 +208,7 @@ def test_the_plan_says_what_is_given_up(single: LocalKubernetes, small: Server, 
     text = "\n".join([*(step.text for step in plan.steps), *plan.notes])
     assert "drop what an interrupted run left: hasteward_new_dead" in text
     assert "left as they are: hasteward_new_mine" in text
-    assert "not in the snapshot, left as they are:" in text
-    assert "other" in text
+    (untouched,) = (note for note in plan.notes if note.startswith("not in the snapshot, left as they are:"))
+    assert "other" in untouched
+    assert "hasteward_new_dead" not in untouched
     assert "in the snapshot, but not restored: template1, postgres" in text

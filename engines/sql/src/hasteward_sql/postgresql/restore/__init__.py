@@ -129,7 +129,7 @@ def prepare(
     whole = not options.databases or set(manifest.catalog["databases"]) <= set(options.databases)
     whole &= not options.rename and not manifest.selected.databases
     more, of_server = server_settings(manifest.catalog, found, new_roles, whole=whole)
-    notes += _notes(manifest, found, wanted, foreign)
+    notes += _notes(manifest, found, wanted, foreign, left.names)
     if options.from_cluster and new_roles and "unseen" not in manifest.catalog:
         notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
     keys = [f"{kind}:{name}" for kind in ("role", "role-settings") for name in new_roles]
@@ -390,7 +390,9 @@ def session_database(context: EngineContext, found: Survey, renamed: Collection[
     return f"{NEW_PREFIX}{context.run.job}_0"
 
 
-def _notes(manifest: Manifest, found: Survey, wanted: Sequence[str], foreign: Sequence[str]) -> list[str]:
+def _notes(
+    manifest: Manifest, found: Survey, wanted: Sequence[str], foreign: Sequence[str], dropped: Sequence[str]
+) -> list[str]:
     catalog = manifest.catalog
     notes = []
     if manifest.type == "diverged":
@@ -399,7 +401,7 @@ def _notes(manifest: Manifest, found: Survey, wanted: Sequence[str], foreign: Se
     if skipped:
         notes.append(f"in the snapshot, but not restored: {', '.join(skipped)} (name them to restore them)")
     known = {*catalog.get("databases", {}), "template0", *catalog.get("excluded", [])}
-    others = [name for name in found.databases if name not in known]
+    others = [name for name in found.databases if name not in known and name not in dropped]
     if others:
         notes.append(f"not in the snapshot, left as they are: {', '.join(sorted(others))}")
     if foreign:
