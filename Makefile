@@ -62,6 +62,7 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 	@python bench/heal.py $(BENCH_ARGS)
 	@python bench/galera.py $(BENCH_ARGS)
 	@python bench/peers_mariadb.py $(BENCH_ARGS)
+	@python bench/growth.py $(BENCH_ARGS)
 	@python bench/many.py
 	@python bench/fleet.py $(BENCH_ARGS)
 	@python bench/small.py $(BENCH_ARGS)

@@ -70,6 +70,10 @@ class Server:
         """Run statements, and wait until all members have applied them."""
         words = ["sh", "-c", f"{self.client}mariadb"]
         subprocess.run(words, input=text, text=True, env=os.environ | self.variables, check=True)
+        self.settle()
+
+    def settle(self) -> None:
+        """Wait until all members have applied everything."""
         if self.lab:
             settled(self.lab)
 
