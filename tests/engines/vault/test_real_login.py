@@ -109,10 +109,13 @@ def test_a_leader_that_slept_through_a_failover_is_not_believed_when_it_wakes(ba
             assert (kinds, bao.triage().details["leader"] != old) == ({"diverged"}, True)
     assert ends <= {"dump.not_active", "proof.leader_lost", "dump.failed", "stream.failed"}, ends
     patience = time.monotonic() + 45
-    if not bao.until(lambda found: found.healthy or time.monotonic() > patience, seconds=120).healthy:
+    report = bao.until(lambda found: found.healthy or time.monotonic() > patience, seconds=120)
+    if old in report.primaries:
         # on a busy machine it may never step down
-        treated = bao.repair(FakeRepository()).treated
-        assert [(one.member, one.remediation) for one in treated] == [(old, "restart")]
+        assert any(f"kubectl delete pod {old} " in one.remedy for one in report.diagnoses), report
+        bao.lab.delete_pod(old)
+    elif not report.healthy:
+        assert {one.member for one in bao.repair(FakeRepository()).treated} <= {old}
     bao.until(lambda found: found.healthy, seconds=120)
     store = FakeRepository()
     assert bao.backup(store).member == bao.leader() != old

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.report import Authority, Health, TriageReport
+from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.ports.kubernetes import ApiUnavailable
 from hasteward_vault.facts.answers import host_of
 from hasteward_vault.plugin import plugin
@@ -105,6 +105,10 @@ def test_after_a_failover_the_old_leaders_claim_does_not_hide_the_new_one() -> N
 
     assert (report.authority, report.details["leader"]) == (Authority.PROVABLE, "bao-1")
     assert health(report)["bao-0"] is Health.NOT_STREAMING
+    # a repair refuses whoever claims to lead, so it is not what is advised
+    assert report.assessments[0].remediation is Remediation.WAIT
+    (advice,) = (one.remedy for one in report.diagnoses if one.member == "bao-0")
+    assert advice.endswith(": kubectl delete pod bao-0 -n vault")
 
 
 def test_two_members_that_both_mark_themselves_prove_nothing() -> None:

@@ -235,6 +235,13 @@ def _about_member(
             case Health.LAGGING:
                 summary = f"{member.name} lags behind the leader"
                 found.append(("vault-lagging", Severity.WARNING, summary, logs))
+            case Health.NOT_STREAMING if status is not None and status.active and not repairable:
+                # a server that was frozen during an election may never step down
+                summary = f"{member.name} still claims to lead, but {analysis.leader} leads"
+                remedy = (
+                    f"if that stays so, restart it: kubectl delete pod {member.name} -n {cluster.namespace}"
+                )
+                found.append(("vault-not-following", Severity.CRITICAL, summary, remedy))
             case Health.NOT_STREAMING:
                 summary = f"{member.name} runs, but does not follow the leader"
                 remedy = f"hasteward repair {cluster.flags}" if repairable else logs

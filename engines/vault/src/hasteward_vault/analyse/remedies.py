@@ -68,6 +68,8 @@ def _unsealed(status: Status, entry: PeerMatch | None, health: Health) -> Remedy
         why = "it is not a peer of the cluster and does not rejoin by itself"
         return Remedy(Remediation.RESEED, why, Branch(text, None))
     match health:
+        case Health.NOT_STREAMING if status.active:
+            return Remedy(Remediation.WAIT, "it still claims to lead, so it is left alone")
         case Health.NOT_STREAMING:
             return Remedy(Remediation.RESTART, "its server runs, but does not follow the leader")
         case Health.LAGGING:
