@@ -66,7 +66,6 @@ class Store:
             capture_output=True,
             text=True,
             check=False,
-            timeout=110,
         )
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)["data"]

@@ -85,7 +85,7 @@ def environment(tmp_path_factory: pytest.TempPathFactory, toy: Path) -> Path:
 
 @pytest.fixture
 def run(environment: Path, tmp_path: Path) -> Run:
-    """Run a program of the fresh environment in an empty folder."""
+    """Run a program of the fresh environment in an empty folder. The time limit is that of the test."""
 
     def run(program: str, *argv: object, **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
@@ -95,7 +95,6 @@ def run(environment: Path, tmp_path: Path) -> Run:
             capture_output=True,
             text=True,
             check=False,
-            timeout=110,
         )
 
     return run
