@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from pydantic import TypeAdapter
@@ -34,7 +34,6 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiNotFound, Js
 
 SCHEMA = 2
 _KEY = "journal"
-_DOCUMENT = TypeAdapter(dict[str, Any])
 _RECORDS = TypeAdapter(tuple[Record, ...])
 
 
@@ -53,7 +52,9 @@ def journal_name(cluster: ClusterRef) -> str:
 
 
 def _encode(records: Sequence[Record]) -> str:
-    return _DOCUMENT.dump_json({"schema": SCHEMA, "treatments": records}, indent=1).decode()
+    # not with pydantic, which turns a Ctrl-C into an error of its own; the repair would not be undone then
+    document = {"schema": SCHEMA, "treatments": records}
+    return json.dumps(document, default=asdict, ensure_ascii=False, indent=1)
 
 
 def _decode(cluster: ClusterRef, body: Json) -> tuple[Record, ...]:

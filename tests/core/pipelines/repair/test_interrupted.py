@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import itertools
+import sys
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from hasteward.domain.events import Warned
-from hasteward.domain.repair import RepairRequest
+from hasteward.domain.repair import Entry, Record, RepairRequest, Target
+from hasteward.domain.report import Remediation
+from hasteward.kit.journal import start
 from hasteward.pipelines.repair.run import repair
 from hasteward.testing import ToyEngine, ToyWorld
+from hasteward.testing.toy.heal import fence
 
 ENDS_IT = "hasteward repair -e toy -c box -n db"
 
@@ -95,3 +99,28 @@ def test_approving_the_repair_but_not_the_pending_acts_leaves_them_in_the_journa
 
     assert ([one.member for one in result.treated], result.dry_run) == (["box-2"], True)
     assert state(world) == (["box-3"], ["box-2"], "box-9", True)
+
+
+def test_ctrl_c_in_any_function_that_writes_the_journal_stays_ctrl_c(cluster: Any) -> None:
+    """If a library wraps it in an error of its own, the repair is not undone."""
+    target = Target("box-2", 2, Remediation.RESEED, "it is torn")
+    records = (Record("run", "job", target, {}, (Entry(fence("box-2")),)),)
+    journal = start(ToyWorld().context(), cluster, records)
+    left = 0
+
+    def on_call(_frame: object, event: str, _argument: object) -> None:
+        nonlocal left
+        if event == "call" and (left := left - 1) == 0:
+            raise KeyboardInterrupt
+
+    for k in itertools.count(1):
+        left = k
+        sys.setprofile(on_call)
+        try:
+            journal.set(records)
+        except KeyboardInterrupt:
+            continue
+        finally:
+            sys.setprofile(None)
+        break
+    assert left > 0, f"Ctrl-C in call {k} was swallowed"
