@@ -95,11 +95,11 @@ def test_a_scaled_set_is_put_back_unless_the_operator_is_suspended(site: Any) ->
     hand.suspend(lab)
     lab.wait(lambda: hand.condition(lab, "Ready", "reason") == "Suspended", 10)
     lab.client.call("PATCH", scale, {"spec": {"replicas": 4}})
+    lab.wait(lambda: "db-3" in lab.pods, 10)
     time.sleep(1.0)
     assert site.stateful_set()["replicas"] == 4
-    lab.client.call("PATCH", scale, {"spec": {"replicas": 3}})
     hand.suspend(lab, on=False)
-    lab.wait(lambda: set(lab.pods) == {"db-0", "db-1", "db-2"}, 20)
+    lab.wait(lambda: set(lab.pods) == {"db-0", "db-1", "db-2"}, 60)
 
 
 def test_the_status_tells_what_a_healthy_cluster_is(site: Any) -> None:

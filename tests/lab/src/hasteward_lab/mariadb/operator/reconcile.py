@@ -232,7 +232,10 @@ class Pass:
         if found is None or condition(found, "GaleraReady") != "True" or found["spec"].get("maxScaleRef"):
             return
         primary = found["spec"]["galera"]["primary"]
-        ready = [ordinal(pod["metadata"]["name"]) for pod in self._desk.pods() if is_ready(pod)]
+        try:
+            ready = [ordinal(pod["metadata"]["name"]) for pod in self._desk.pods() if is_ready(pod)]
+        except ValueError:
+            return  # a controller of its own in the real operator, so its errors hold up no other phase
         if primary.get("autoFailover") and ready and int(primary["podIndex"]) not in ready:
             current = int(found.get("status", {}).get("currentPrimaryPodIndex", 0))
             target = current if current in ready else min(ready)
