@@ -74,7 +74,8 @@ class Line:
         def call(*where: Any, **more: Any) -> Any:
             self._race.meanwhile()
             answer = act(*where, **more)
-            if name in {"create", "patch", "delete"} and self._race.happens(0.03):
+            lost = self._race.loses and name == "create" and where[0] == JOBS
+            if lost or (name in {"create", "patch", "delete"} and self._race.happens(0.03)):
                 raise ApiUnavailable("the response was lost")
             return answer
 
@@ -98,6 +99,8 @@ class Race:
         named = {"metadata": {"annotations": {f"{PREFIX}policy": "default"}}}
         self.api.patch(BOXES, CLUSTER.namespace, CLUSTER.name, named)
         self.acting = 0
+        #: whether the response is lost whenever a Job is created
+        self.loses = False
         self.replicas = [self.replica(), self.replica()]
 
     def replica(self, namespace: str = NAMESPACE) -> tuple[Controller, Changes]:
@@ -207,6 +210,28 @@ def test_a_repository_of_the_chart_is_first_opened_when_its_own_job_has_had_time
     assert not opened()
     race.clock.sleep(60)
     assert opened()
+
+
+def test_a_lost_response_does_not_count_against_the_start_of_the_next_backup() -> None:
+    race = Race(0)
+    race.step(0)
+    race.clock.sleep(600)
+    race.loses = True
+    race.step(0)
+    race.loses = False
+    end = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-03-01T12:10:00Z"}
+    for _ in range(10):
+        for body in race.api.list(JOBS, NAMESPACE):
+            race.api.add(JOBS, body | {"status": {"conditions": [end]}})
+        race.replicas[0][1].mark(JOBS)
+        race.step(0)
+
+    race.clock.sleep(600)
+    race.loses = True
+    race.step(0)
+
+    assert any(line.startswith("create jobs backup") and line.endswith("1220") for line in race.api.writes)
+    assert "kubernetes.unavailable" not in str(race.api.objects)
 
 
 class Chaos(Race):

@@ -100,6 +100,7 @@ class Controller:
         if self._clusters_stale or self._policies_stale:
             self._update_clusters(now)
         self._update_tasks()
+        self._forget_accepted()
         for task in (
             *self._triages.repairs(now, self._queue),
             *self._timetable.due(now),
@@ -271,6 +272,12 @@ class Controller:
                 del self._missing[task]
             elif now - since >= _LOST_SECONDS:
                 self._fail(task, None, "operator.lost", f"{task.name} was deleted")
+
+    def _forget_accepted(self) -> None:
+        """A task that waits no longer was started after all, or dropped. The next one gets the whole time."""
+        for series in tuple(self._unaccepted):
+            if series not in self._queue or self._queue.runs(series):
+                del self._unaccepted[series]
 
     def _start(self, task: Task, now: datetime) -> None:
         if not self._leading():
