@@ -75,7 +75,7 @@ class Line:
             self._race.meanwhile()
             answer = act(*where, **more)
             lost = self._race.loses and name == "create" and where[0] == JOBS
-            if lost or (name in {"create", "patch", "delete"} and self._race.happens(0.03)):
+            if lost or (name in {"create", "patch", "delete"} and self._race.fails(0.03)):
                 raise ApiUnavailable("the response was lost")
             return answer
 
@@ -98,7 +98,10 @@ class Race:
         self.api.add(POLICIES, {"metadata": {"name": "default"}, "spec": SPEC})
         named = {"metadata": {"annotations": {f"{PREFIX}policy": "default"}}}
         self.api.patch(BOXES, CLUSTER.namespace, CLUSTER.name, named)
-        self.acting = 0
+        #: the replicas that are in the middle of a step
+        self.acting: list[int] = []
+        #: when each replica ended its last step
+        self.stepped = [0.0, 0.0]
         #: whether the response is lost whenever a Job is created
         self.loses = False
         self.replicas = [self.replica(), self.replica()]
@@ -130,20 +133,24 @@ class Race:
         # Only in this thread, because the order of events in others is not reproducible.
         return not self.quiet and threading.get_ident() == self.thread and self.dice.random() < chance
 
+    def fails(self, chance: float) -> bool:
+        # Not after a long pause: two failures around it look like an outage, after which a retry is right.
+        return self.happens(chance) and self.clock.monotonic() - self.stepped[self.acting[-1]] < 60
+
     def meanwhile(self) -> None:
         """What happens before a request is executed."""
         if self.happens(0.01):
             raise Killed
-        if self.happens(0.02):
+        if self.fails(0.02):
             raise ApiUnavailable("too many requests")
-        if self.happens(0.1) and self.acting < 2:
-            self.step(self.dice.randrange(2))
+        if self.happens(0.1) and len(self.acting) == 1:
+            self.step(1 - self.acting[0])
 
     def step(self, number: int) -> None:
         controller, changes = self.replicas[number]
         if self.happens(0.8):
             changes.mark(JOBS)
-        self.acting += 1
+        self.acting.append(number)
         try:
             controller.step()
         except HastewardError:
@@ -151,7 +158,8 @@ class Race:
         except Killed:
             self.replicas[number] = self.replica()
         finally:
-            self.acting -= 1
+            self.acting.pop()
+            self.stepped[number] = self.clock.monotonic()
 
     def end_jobs(self) -> None:
         """End some of the running Jobs."""

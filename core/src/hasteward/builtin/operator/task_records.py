@@ -100,7 +100,7 @@ class TaskRecords:
         # without a label selector, because the cache answers `get` only if the kind was listed without one
         if names is None:
             yield from self._api.list(self._resource, self._namespace)
-        for name in names or ():
+        for name in sorted(names or ()):
             with contextlib.suppress(ApiNotFound):
                 yield self._api.get(self._resource, self._namespace, name)
 

@@ -56,7 +56,8 @@ class Timetable:
         if after:
             self._entries[cluster] = after
         known = {series for series, _ in before}
-        for series, schedule in after - before:
+        # sorted, so that tasks which are due together start in the same order in every process
+        for series, schedule in sorted(after - before, key=lambda entry: str(entry[0])):
             self._add(series, schedule, now if series in known else since, now)
         for entry in before - after:
             self._remove(entry)
