@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import itertools
 import sys
 from dataclasses import replace
@@ -115,6 +116,7 @@ def test_ctrl_c_in_any_function_that_writes_the_journal_stays_ctrl_c(cluster: An
 
     for k in itertools.count(1):
         left = k
+        gc.disable()  # or the Ctrl-C may hit the finalizer of what another test has left
         sys.setprofile(on_call)
         try:
             journal.set(records)
@@ -122,5 +124,6 @@ def test_ctrl_c_in_any_function_that_writes_the_journal_stays_ctrl_c(cluster: An
             continue
         finally:
             sys.setprofile(None)
+            gc.enable()
         break
     assert left > 0, f"Ctrl-C in call {k} was swallowed"
