@@ -242,6 +242,43 @@ def test_a_lost_response_does_not_count_against_the_start_of_the_next_backup() -
     assert "kubernetes.unavailable" not in str(race.api.objects)
 
 
+def test_a_copy_that_another_leader_has_finished_unseen_is_owed_no_longer() -> None:
+    race = Race(0)
+
+    def step(number: int, *, ending: bool = False) -> None:
+        end = {"type": "Complete", "status": "True", "lastTransitionTime": f"{race.clock.now():%FT%TZ}"}
+        for body in race.api.list(JOBS, NAMESPACE) if ending else ():
+            race.api.add(JOBS, {"status": {"conditions": [end]}} | body)
+        race.replicas[number][1].mark(JOBS)
+        race.step(number)
+
+    def show(jobs: Iterable[Any]) -> None:
+        for body in race.api.list(JOBS, NAMESPACE):
+            race.api.remove(JOBS, NAMESPACE, body["metadata"]["name"])
+        for body in jobs:
+            race.api.add(JOBS, body)
+
+    def copies() -> list[str]:
+        return [line for line in race.api.writes if line.startswith("create jobs copy")]
+
+    step(0)
+    race.clock.sleep(600)
+    while not copies():
+        earlier = race.api.list(JOBS, NAMESPACE)
+        step(0, ending=True)
+    # The second one reads in the annotations that the copy is owed, while its view of the Jobs lags behind.
+    jobs = race.api.list(JOBS, NAMESPACE)
+    show(earlier)
+    step(1)
+    show(jobs)
+    for _ in range(8):
+        race.clock.sleep(60)
+        step(0, ending=True)
+        step(1)
+
+    assert len(copies()) == 1
+
+
 class Chaos(Race):
     """A `Race` after an hour in which the clock, the API server and the objects were disturbed."""
 

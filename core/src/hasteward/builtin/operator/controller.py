@@ -181,7 +181,12 @@ class Controller:
                     self._queue.add_running(task)
             elif task in self._unmarked:
                 continue
-            elif first or not outcome.published or task in self._queue.running:
+            elif (
+                first
+                or not outcome.published
+                or task in self._queue.running
+                or self._ledger.missed(task, outcome)
+            ):
                 ended.append((outcome.ended, task.name, task, outcome))
         rows = [(task, outcome) for *_, task, outcome in sorted(ended, key=lambda row: row[:2])]
         self._publish([row for row in rows if not row[1].published])

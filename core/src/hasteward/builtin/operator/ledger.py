@@ -80,6 +80,14 @@ class Ledger:
         """A task was started."""
         self._begun[task.series] = now
 
+    def missed(self, task: Task, outcome: Outcome) -> bool:
+        """Whether this run did what still counts as owed: another leader began and ended it unseen."""
+        record = self._records.get(task.subject, {}).get(task.promise)
+        if not outcome.succeeded or record is None or record.due is None or record.error:
+            return False
+        ended = outcome.ended.replace(microsecond=0)
+        return record.due <= ended and (record.succeeded is None or record.succeeded < ended)
+
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> bool:
         """Record an outcome. False if it is not about a promise, or a later one was recorded before."""
         begun = self._begun.pop(task.series, outcome.begun)
