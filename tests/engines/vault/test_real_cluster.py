@@ -98,6 +98,22 @@ def test_the_token_shows_in_no_process_and_no_file_of_the_pod(bao: Bao) -> None:
     assert left == b""
 
 
+def test_the_folders_of_killed_runs_are_removed_and_those_of_running_ones_stay(bao: Bao) -> None:
+    leader = bao.triage().details["leader"]
+    # An orphan, which stays a zombie; a run that died before it made its link; and one that lives.
+    orphan = "sleep 0.5; mkdir hasteward.$$; ln -s /proc/self/fd/9 hasteward.$$/.vault-token"
+    made = f"cd /dev/shm; mkdir hasteward.99999999 hasteward.1; sh -c '{orphan}' &"
+    bao.lab.exec(leader, ["sh", "-c", made])
+    try:
+        assert len(bao.lab.exec(leader, ["ls", "/dev/shm"]).stdout.split()) == 3
+
+        bao.backup(FakeRepository())
+
+        assert bao.lab.exec(leader, ["ls", "/dev/shm"]).stdout == b"hasteward.1\n"
+    finally:
+        bao.lab.exec(leader, ["rmdir", "/dev/shm/hasteward.1"])
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("token", "words"),

@@ -3,7 +3,8 @@
 The token arrives over standard input, or is read or requested in the pod, and stays in a shell variable. The
 CLI gets it through its token file, ``.vault-token`` in the home folder: here a link to file descriptor 9, in
 a temporary folder that is removed at the end. So the token is in no argument, no environment variable and no
-file. A killed run leaves only a dangling link, which the next run removes.
+file. A killed run leaves only that folder, which the next run removes. Its shell may stay a zombie, because a
+server that is process 1 reaps none.
 
 The CLI uses the address in the container's environment. It is reported, because it may belong to another
 server.
@@ -25,11 +26,13 @@ say() { s=$1; shift; o=$("$@" 2>&1); r=$?; printf '@@ %s %s\n%s\n' "$s" "$r" "$o
 # $1 and following: the token's source, one of: given FD, file PATH, kubernetes ROLE MOUNT
 _LOGIN = r"""
 if [ "$(command -v printf)" != printf ]; then echo 'printf is not a builtin of this shell' >&2; exit 125; fi
+alive() { [ -d "/proc/$1" ] && ! grep -qs '^State:.Z' "/proc/$1/status"; }
 d=
 for r in /dev/shm "${HOME:-/}" /tmp; do
   set +f
-  for o in "$r"/hasteward.*; do
-    if [ -L "$o/.vault-token" ] && ! [ -d "/proc/${o##*.}" ]; then rm -rf "$o"; fi
+  for o in "$r"/hasteward.[0-9]*; do
+    if ! [ -d "$o" ] || alive "${o##*.}"; then continue; fi
+    if [ -L "$o/.vault-token" ]; then rm -rf "$o"; else rmdir "$o" 2>/dev/null; fi
   done
   set -f
   if mkdir -m 700 "$r/hasteward.$$" 2>/dev/null; then d=$r/hasteward.$$; break; fi
