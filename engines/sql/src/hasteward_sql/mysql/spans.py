@@ -24,10 +24,11 @@ _LONGEST = 4 * _MIB
 #: of the largest tables of a schema, because a manifest is read into memory
 _MOST = 1000
 
-_NAME = rb"(?:`[^`\n]*+`)++"
+# Atomic groups, because Python before 3.11.5 loses its place after a possessive repeat of a group.
+_NAME = rb"(?>(?:`[^`\n]*+`)+)"
 _END = b";\n"
-_COMMENTS = re.compile(rb"(?:\n|--[^\n]*\n|/\*M?!999999\\- enable the sandbox mode \*/ *\n)*+")
-_STATEMENT = re.compile(rb"(?!--)(?:%b|'(?:[^'\\\n]++|\\.)*+'|[^`'\";]++)++;\n" % _NAME)
+_COMMENTS = re.compile(rb"(?>(?:\n|--[^\n]*\n|/\*M?!999999\\- enable the sandbox mode \*/ *\n)*)")
+_STATEMENT = re.compile(rb"(?!--)(?>(?:%b|'(?>(?:[^'\\\n]++|\\.)*)'|[^`'\";]++)+);\n" % _NAME)
 _ROWS = (b"INSERT ", b"REPLACE ")
 _SETTING = re.compile(rb"/\*M?!\d+ SET ")
 _CREATE = re.compile(rb"CREATE TABLE (%b) \(\n" % _NAME)
