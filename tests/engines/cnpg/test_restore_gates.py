@@ -189,6 +189,7 @@ def test_force_does_not_go_past_two_primaries(
 
     with pytest.raises(Refused, match="two members accept writes: pg-1, pg-2"):
         plugin.restore(context_for(api, run="run2"), CLUSTER, small_dump, RestoreOptions(force=True))
+    fresh.psql("CREATE TABLE its_own ()")  # until then, a dump of pg-1 would lack nothing
     with pytest.raises(Refused, match="two members accept writes"):
         dump(api)
 

@@ -49,6 +49,13 @@ class Analysis:
     recovering: Mapping[str, str] = field(default_factory=dict)
     illegible: tuple[str, ...] = ()
 
+    @property
+    def doubt(self) -> str:
+        """Why the primary may lack data; "" if it cannot."""
+        if self.authority is Authority.PROVABLE:  # a second primary may commit at any moment
+            return "; ".join(question.text for question in self.questions)
+        return self.reason
+
     def assessment(self, member: str) -> Assessment | None:
         """The assessment of one member."""
         return next((found for found in self.assessments if found.member == member), None)

@@ -42,7 +42,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         why=choice.why,
         databases=databases.sizes,
         excluded=databases.excluded,
-        doubt=analysis.reason if analysis.questions else "",
+        doubt=analysis.doubt,
     )
     if not context.approve(plan):
         return DumpProof(choice.member, choice.server.version, (), planned_only=True)

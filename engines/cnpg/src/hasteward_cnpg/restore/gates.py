@@ -70,7 +70,7 @@ def _check_authority(cluster: ClusterRef, analysis: Analysis, *, force: bool) ->
     rule = "a restore needs proof that the primary has the latest data"
     if down_only:
         rule += "; --force only ignores members that are down"
-    raise Refused(f"{analysis.reason}; {rule}", hint=triage_command(cluster), code="restore.authority")
+    raise Refused(f"{analysis.doubt}; {rule}", hint=triage_command(cluster), code="restore.authority")
 
 
 def check_space(
