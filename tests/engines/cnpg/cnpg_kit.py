@@ -109,6 +109,8 @@ class Server:
         return self
 
     def follow(self, primary: Server) -> Server:
+        # As in CloudNativePG. Otherwise a checkpoint removes WAL that a slow sender has yet to read.
+        primary.psql("ALTER SYSTEM SET wal_keep_size = '512MB'; SELECT pg_reload_conf()")
         source = ("-h", str(primary.folder), "-p", str(primary.port), "-U", "postgres")
         run("pg_basebackup", "-D", str(self.data), *source, "-c", "fast")
         (self.data / "standby.signal").touch()
@@ -138,6 +140,13 @@ class Server:
         return self.tool(
             "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-d", conninfo(database), "-f", "-", sql=sql
         )
+
+    def wait_for(self, sql: str) -> None:
+        """Wait until the query answers true; fails with the end of the server's log."""
+        deadline = time.monotonic() + 90
+        while self.psql(sql) != "t":
+            assert time.monotonic() < deadline, (sql, (self.folder / "log").read_bytes()[-2000:])
+            time.sleep(0.05)
 
     def tool(self, program: str, *argv: str, sql: str = "") -> str:
         text = run(
@@ -513,10 +522,4 @@ def stored(sink: MemorySink, proof: DumpProof, run_id: str = "run1") -> Stored:
 
 def caught_up(servers: dict[str, Server]) -> None:
     """Wait until the replica has replayed everything."""
-    for _ in range(200):
-        primary = servers["pg-1"].psql("SELECT pg_current_wal_lsn()")
-        rows = servers["pg-1"].psql(f"SELECT bool_and(replay_lsn >= '{primary}') FROM pg_stat_replication")  # noqa: S608  a position
-        if rows == "t":
-            return
-        time.sleep(0.05)
-    raise AssertionError("the replica does not follow")
+    servers["pg-1"].wait_for("SELECT bool_and(replay_lsn >= pg_current_wal_lsn()) FROM pg_stat_replication")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import time
 from dataclasses import replace
 
 import pytest
@@ -167,10 +166,7 @@ def test_a_real_archive_that_fails_is_seen_until_it_works_again(fresh: Server) -
 
     def archived(until: str) -> Severity | None:
         fresh.psql("SELECT txid_current(), pg_switch_wal()")
-        deadline = time.monotonic() + 90
-        while fresh.psql(f"SELECT {until} FROM pg_stat_archiver") != "t":  # noqa: S608  our own text
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
+        fresh.wait_for(f"SELECT {until} FROM pg_stat_archiver")  # noqa: S608  our own text
         return findings(plugin.triage(context_for(api), CLUSTER)).get("cnpg-archive-failing")
 
     api.cluster["status"]["conditions"] = [{"type": "ContinuousArchiving", "status": "False"}]

@@ -284,16 +284,15 @@ def follower(pristine: Path) -> Iterator[Server]:
     second = Server("pg-2").follow(first).start()
     try:
         # Wait for streaming first: if it is paused earlier, it never starts receiving.
-        while second.psql("SELECT status FROM pg_stat_wal_receiver") != "streaming":
-            time.sleep(0.05)
+        second.wait_for("SELECT status = 'streaming' FROM pg_stat_wal_receiver")
         second.psql("SELECT pg_wal_replay_pause()")
+        second.wait_for("SELECT pg_get_wal_replay_pause_state() = 'paused'")
         first.psql("INSERT INTO ledger VALUES (2); SELECT pg_switch_wal()")
         end = first.psql("INSERT INTO ledger VALUES (3); SELECT pg_current_wal_flush_lsn()").split()[-1]
-        while second.psql(f"SELECT pg_last_wal_receive_lsn() >= '{end}'") != "t":
-            time.sleep(0.05)
+        second.wait_for(f"SELECT pg_last_wal_receive_lsn() >= '{end}'")
         assert second.psql("SELECT count(*) FROM ledger") == "1"
-        second.stop()
     finally:
+        second.stop()
         first.remove()
     yield second
     second.remove()

@@ -77,10 +77,7 @@ def test_statistics_are_gathered_where_the_server_does_not_do_it_by_itself(
     small.psql(f"ALTER SYSTEM SET autovacuum = {autovacuum}")
     try:
         small.psql("SELECT pg_reload_conf()")
-        deadline = time.monotonic() + 10
-        while small.psql("SHOW autovacuum") != autovacuum:
-            assert time.monotonic() < deadline
-            time.sleep(0.02)
+        small.wait_for(f"SELECT current_setting('autovacuum') = '{autovacuum}'")
         restore(single, source)
     finally:
         small.psql("ALTER SYSTEM RESET autovacuum")
@@ -346,10 +343,7 @@ def test_a_lost_lease_stops_the_swap(single: LocalKubernetes, small: Server, sou
 
 def test_a_replica_that_lags_is_a_warning(api: LocalKubernetes, small: Server, source: Stored) -> None:
     replica = api.servers["pg-2"]
-    for _ in range(100):
-        if replica.psql("SELECT 1 FROM pg_database WHERE datname = 'app'"):
-            break
-        time.sleep(0.05)
+    replica.wait_for("SELECT true FROM pg_database WHERE datname = 'app'")
     paused: list[bool] = []
 
     def pause(verb: str, what: str, argv: Sequence[str]) -> None:

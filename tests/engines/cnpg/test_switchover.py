@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import time
 from dataclasses import replace
 from pathlib import Path
 
@@ -87,15 +86,10 @@ def test_a_standby_without_a_receiver_is_on_the_timeline_that_it_has_replayed(pr
         primary.stop()
         (primary.data / "standby.signal").touch()
         primary.start().psql("SELECT pg_promote(); CREATE TABLE t AS SELECT 1")
-        deadline = time.monotonic() + 60
-        while standby.psql("SELECT to_regclass('t') IS NOT NULL") != "t":
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
+        standby.wait_for("SELECT to_regclass('t') IS NOT NULL")
         caught_up(servers)
         standby.psql("ALTER SYSTEM SET primary_conninfo = ''; SELECT pg_reload_conf()")
-        while standby.psql("SELECT count(*) FROM pg_stat_wal_receiver") != "0":
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
+        standby.wait_for("SELECT count(*) = 0 FROM pg_stat_wal_receiver")
         primary.psql("INSERT INTO t VALUES (2)")
         assert standby.psql("SELECT min_recovery_end_timeline FROM pg_control_recovery()") == "1"
 

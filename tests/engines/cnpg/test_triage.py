@@ -358,6 +358,7 @@ def test_a_cluster_that_is_not_there(api: LocalKubernetes) -> None:
 @pytest.mark.wide
 def test_two_primaries(api: LocalKubernetes, fresh: Server) -> None:
     api.servers["pg-2"] = fresh
+    fresh.psql("CREATE TABLE its_own ()")
 
     answer = triage(api)
 
@@ -388,29 +389,19 @@ def test_a_replica_that_no_longer_follows_the_primary(
     replica = api.servers["pg-2"]
     replica.psql("ALTER SYSTEM SET primary_conninfo = 'host=/nowhere'; SELECT pg_reload_conf()")
     try:
-        wait_for(replica, "SELECT count(*) = 0 FROM pg_stat_wal_receiver")
+        replica.wait_for("SELECT count(*) = 0 FROM pg_stat_wal_receiver")
         answer = triage(api)
     finally:
         replica.psql("ALTER SYSTEM RESET primary_conninfo")
         primary = api.servers["pg-1"]
         conninfo = f"host={primary.folder} port={primary.port} user=postgres application_name=pg-2"
         replica.psql(f"ALTER SYSTEM SET primary_conninfo = '{conninfo}'; SELECT pg_reload_conf()")
-        wait_for(replica, "SELECT count(*) = 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'")
+        replica.wait_for("SELECT count(*) = 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'")
 
     assert answer.assessments[1].health is Health.NOT_STREAMING
     (finding,) = answer.diagnoses
     assert finding.id == "cnpg-replica-not-streaming"
     assert finding.remedy == "hasteward repair -e cnpg -c pg -n db"
-
-
-def wait_for(server: Server, sql: str) -> None:
-    import time
-
-    for _ in range(300):
-        if server.psql(sql) == "t":
-            return
-        time.sleep(0.05)
-    raise AssertionError(sql)
 
 
 @pytest.mark.parametrize(
