@@ -120,6 +120,14 @@ def of(act: str) -> Callable[[str], bool]:
     return lambda line: line.startswith(f"heal: {act}")
 
 
+def update_status(lab: Lab, **fields: str) -> None:
+    """Stand in for an idle operator. No repair starts while the status lists a member as healthy that has
+    been down for half a minute, and any may still stop.
+    """
+    status = {"instancesStatus": {"healthy": []}, **fields}
+    lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": status})
+
+
 @contextmanager
 def operator_returns(lab: Lab, *, late: bool) -> Iterator[None]:
     """The network heals and the operator comes back: at once, or `late`, once reconciliation is paused."""
@@ -209,6 +217,7 @@ def _returns(lab: Lab, over: threading.Event, *, after_helper: bool) -> None:
 
 @contextmanager
 def returning(lab: Lab, *, after_helper: bool = False) -> Iterator[None]:
+    update_status(lab)
     over = threading.Event()
     back = threading.Thread(target=_returns, args=(lab, over), kwargs={"after_helper": after_helper})
     back.start()

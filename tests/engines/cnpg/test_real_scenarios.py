@@ -140,9 +140,6 @@ def healed(lab: Lab, scenario: Scenario, end: Healed, folder: Path) -> None:
     before, others, primary = picture(lab), pods(lab, end.by), primary_of(lab)
     hasteward, writer = tool(lab, folder), Writer(lab, primary)
     treated: dict[str, str] = {}
-    if end.full:
-        # Otherwise, on a slow machine, the repair starts late enough to report the operator as down.
-        lab.operator_up()
     with contextlib.nullcontext() if end.full or end.relieved else writer.at_work():
         for flags in end.asked:
             command = ("repair", *CLUSTER, "--yes", "--heal-timeout", "120", *flags)

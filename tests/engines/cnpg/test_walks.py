@@ -8,9 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from real_kit import SETTLES_WITHIN, returning
+from real_kit import SETTLES_WITHIN, returning, update_status
 
-from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.scenarios.patient import patient_of
@@ -47,23 +46,13 @@ def unhurried(scenario: Scenario) -> Scenario:
     return scenario.model_copy(update={"time_scale": TIME_SCALE, "steps": steps})
 
 
-def update_status(lab: Lab, scenario: Scenario) -> None:
-    """Update the status: no repair starts while it lists a stopped member as healthy, and any may
-    still stop.
-    """
-    status: dict[str, object] = {"instancesStatus": {"healthy": []}}
-    if primary := PROMOTED.get(scenario.name):
-        status |= {"currentPrimary": primary, "targetPrimary": primary}
-    lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": status})
-
-
 @contextlib.contextmanager
 def broken(scenario: Scenario, folder: Path) -> Iterator[Patient]:
     """Reach the scenario, then restore network, nodes and operator, which no command can fix."""
     with patient_of(unhurried(scenario), folder) as (lab, patient), contextlib.ExitStack() as stack:
         lab.clear_faults()
-        if scenario.name in SPLIT | PROMOTED.keys():
-            update_status(lab, scenario)
+        if primary := PROMOTED.get(scenario.name):
+            update_status(lab, currentPrimary=primary, targetPrimary=primary)
         if scenario.name in SPLIT:
             stack.enter_context(returning(lab, after_helper=True))
         else:
