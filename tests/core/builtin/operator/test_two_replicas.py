@@ -80,9 +80,13 @@ class Stage:
     def until(self, holds: Callable[[], bool], seconds: float = TAKEOVER) -> None:
         until(holds, seconds, lambda: (self.site.runs(), self.replicas.words()))
 
+    def is_since(self, since: datetime, moment: datetime) -> bool:
+        """What was done while the clock was ahead is dated in the future, and does not count."""
+        return since <= moment <= self.clock.now()
+
     def succeeded(self, kind: str, since: datetime) -> bool:
         found = filter(None, self.tasks(kind).values())
-        return any(one.status is ExitCode.OK and one.ended >= since for one in found)
+        return any(one.status is ExitCode.OK and self.is_since(since, one.ended) for one in found)
 
     def next(self, minute: int) -> datetime:
         """Set the clock to the next time with this minute."""
@@ -97,8 +101,7 @@ class Stage:
         since = self.next(0) if since is None else since
         self.until(lambda: self.succeeded("backup", since))
         self.until(lambda: self.succeeded("copy", since))
-        # one that was made while the clock was ahead is dated in the future
-        made = [one for one in self.site.snapshots("near") if since <= one.time <= self.clock.now()]
+        made = [one for one in self.site.snapshots("near") if self.is_since(since, one.time)]
         assert len(made) == 1, (made, self.replicas.words())
         cluster = self.api.get(CLUSTERS, self.lab.namespace, self.lab.cluster)["metadata"]["annotations"]
         assert not {"cnpg.io/fencedInstances", "cnpg.io/reconciliationLoop"} & cluster.keys()
