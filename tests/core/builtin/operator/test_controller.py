@@ -261,6 +261,28 @@ def test_a_failed_backup_is_published_and_retried() -> None:
     assert stage.annotations["last-backup"] == "2026-03-01T13:10:00Z"
 
 
+@pytest.mark.parametrize("new_leader", [False, True])
+@pytest.mark.parametrize("status", [ExitCode.OK, ExitCode.FAILED])
+def test_a_run_that_is_dated_in_the_future_does_not_cancel_a_retry(
+    status: ExitCode, new_leader: bool
+) -> None:
+    stage = Stage()
+    stage.wait(hours=1, minutes=59)
+    ahead = START + timedelta(days=365)
+    misdated = Task(Kind.BACKUP, ahead, CLUSTER, "near")
+    stage.runs.found[misdated] = Outcome(status, ahead, ahead, facts=stage.runs.facts, published=True)
+    stage.runs.ends = lambda _task: ExitCode.FAILED
+    stage.wait(minutes=2)
+    stage.runs.ends = lambda _task: ExitCode.OK
+
+    if new_leader:
+        stage.begin()
+    stage.wait(minutes=30)
+
+    assert stage.begun(Kind.BACKUP) == ["01 13:00", "01 14:00", "01 14:10"]
+    assert stage.annotations["last-backup"] == "2026-03-01T14:10:00Z"
+
+
 def test_a_repository_that_is_created_later_becomes_ready() -> None:
     stage = Stage()
     stats: list[Task] = []

@@ -7,6 +7,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -238,8 +239,7 @@ def test_backups_go_on_after_wrong_clocks_secrets_and_annotations(stage: Stage) 
     for hours in (24, -24):
         stage.clock.jump(stage.clock.now() + timedelta(hours=hours))
         time.sleep(5)
-        stage.next(0)
-        time.sleep(5)
+        stage.until(partial(stage.succeeded, "backup", stage.next(0)))
     stage.until(lambda: None not in stage.tasks("backup").values())
     stage.goes_on()
     password = stage.api.get(SECRETS, NAMESPACE, "restic")["data"]["password"]

@@ -6,7 +6,7 @@ import contextlib
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import partial
 
 from hasteward.app.clusters import each
@@ -38,6 +38,8 @@ _LOST_SECONDS = 120.0
 _START_SECONDS = 120.0
 #: running tasks are read this often although they have not changed, because a Job that cannot start does not
 _POLL_SECONDS = 30.0
+#: how far the clock of another node may be ahead of ours
+_SKEW = timedelta(minutes=5)
 
 
 class Controller:
@@ -182,16 +184,22 @@ class Controller:
             elif task in self._unmarked:
                 continue
             elif (
-                first
-                or not outcome.published
+                not outcome.published
                 or task in self._queue.running
-                or self._ledger.missed(task, outcome)
+                or ((first or self._ledger.missed(task, outcome)) and not self._is_misdated(task, outcome))
             ):
                 ended.append((outcome.ended, task.name, task, outcome))
         rows = [(task, outcome) for *_, task, outcome in sorted(ended, key=lambda row: row[:2])]
         self._publish([row for row in rows if not row[1].published])
         for task, outcome in rows:
             self._finish(task, outcome, tasks)
+
+    def _is_misdated(self, task: Task, outcome: Outcome) -> bool:
+        """Whether it ran while a clock was ahead. As the latest run, it would hide all that came after it.
+
+        A repair always counts, so that a wrong clock cannot shorten the delay after a failed one.
+        """
+        return task.kind is not Kind.REPAIR and outcome.ended > self._clock.now() + _SKEW
 
     def _publish(self, rows: Collection[tuple[Task, Outcome]]) -> None:
         """Publish the outcomes of these tasks. A task has ended even if that fails.
