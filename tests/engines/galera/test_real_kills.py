@@ -76,6 +76,9 @@ def test_a_dead_cluster_starts_wherever_its_repair_is_killed(tmp_path: Path) -> 
     with broken(
         load.scenario("galera-stale-safe-flag").model_copy(update={"spec": NO_RECOVERY}), tmp_path
     ) as site:
+        # Each undone stop starts the servers. If both that were killed had their last view, they would at
+        # times form it again under the zero UUID, where only a person can decide.
+        site.lab.chaos.lose("db-1", "gvwstate.dat")
         site.lab.operator_up()
         declared = site.declared()
 

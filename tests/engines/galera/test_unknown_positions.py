@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from galera_kit import OTHER, ZERO, Stage, U, found, grastate, ids
+from galera_kit import OTHER, ZERO, Server, Stage, U, found, grastate, ids
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Reversal
@@ -166,6 +166,31 @@ def test_under_the_zero_uuid_writes_end_before_the_stop_and_all_are_captured(sta
     assert stage.planned.kinds()[1] == Kind.REJECT
     assert stage.approval.plans[-1].steps[2].reversal is Reversal.FORWARD_ONLY
     assert captured(stage) == ["db-0", "db-1", "db-2"]
+
+
+def joins_the_zero_uuid(stage: Stage) -> Server:
+    """db-0 and db-1 serve under the zero UUID. The server of db-2 runs, and has no socket yet."""
+    stage.world.among("db-0", "db-1")
+    *serving, joiner = stage.world.servers.values()
+    for server in serving:
+        server.uuid, server.seqno = ZERO, 7
+    joiner.answers = joiner.ready = False
+    return joiner
+
+
+def test_a_member_that_cannot_join_the_zero_uuid_is_captured_with_the_others(stage: Stage) -> None:
+    joins_the_zero_uuid(stage)
+
+    assert choices(stage) == ["--promote 0 --force", "--promote 1 --force"]
+    stage.plan(promote=1, force=True)
+    assert captured(stage) == ["db-0", "db-1", "db-2"]
+
+
+def test_there_is_no_choice_under_the_zero_uuid_while_a_silent_member_may_serve(stage: Stage) -> None:
+    joins_the_zero_uuid(stage).ready = True
+
+    with pytest.raises(Refused, match="--force does not override this"):
+        stage.plan(promote=1, force=True)
 
 
 @pytest.mark.parametrize("uuid", [U, OTHER])

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from hasteward import Absent, Authority, Known, Reading, Unread
 from hasteward_galera.analyse.components import (
     Component,
+    cannot_accept_writes,
     components,
     new_and_empty,
     server_of,
@@ -77,9 +78,13 @@ def _illegible(evidence: Evidence, verdict: Verdict) -> tuple[str, ...]:
     members = [member for member in unknown if member is not None]
     if len(members) < len(unknown) or any(one.view is None for one in verdict.components):
         return ()
-    if verdict.components and any(map(serves_without_history, members)):
+    zero = any(map(serves_without_history, members))
+    if verdict.components and zero:
         return ()
-    return tuple(member.name for member in members) if all(map(_was_read, members)) else ()
+    # A server that tries to join those under the zero UUID never gets there. Its files can be read only when
+    # all are stopped, and then they are captured.
+    known = all(_was_read(member) or (zero and cannot_accept_writes(member)) for member in members)
+    return tuple(member.name for member in members) if known else ()
 
 
 def _was_read(member: MemberEvidence) -> bool:
