@@ -384,7 +384,7 @@ class KubernetesApi:
                 if last or not error.retryable or asked_to_wait > RETRY_AFTER_LIMIT:
                     raise
             # Random delays prevent many clients from retrying at the same time.
-            self._sleep(max(asked_to_wait, 0.2 * 2**attempt * random.uniform(0.5, 1.5)))  # noqa: S311  jitter, not a secret
+            self._sleep(max(asked_to_wait, 0.2 * 2**attempt * random.SystemRandom().uniform(0.5, 1.5)))
         raise AssertionError("the last try returns or raises")
 
     def _parsed(self, request: Request, status: int, body: bytes) -> Json:

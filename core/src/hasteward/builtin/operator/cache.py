@@ -246,7 +246,7 @@ class Cache:
 
 def _jitter() -> float:
     """A random factor, so that many clients do not retry at the same time."""
-    return random.uniform(0.6, 1.0)  # noqa: S311  not a secret
+    return random.SystemRandom().uniform(0.6, 1.0)
 
 
 def _namespace_and_name(meta: Mapping[str, Any]) -> tuple[str, str]:
