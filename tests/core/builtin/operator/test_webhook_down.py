@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -20,6 +21,7 @@ CLUSTERS = Resource("postgresql.cnpg.io", "v1", "clusters")
 
 def test_backups_are_made_and_the_outdated_status_is_reported(tmp_path: Path) -> None:
     midnight = (datetime.now(UTC) + timedelta(days=1)).replace(hour=0, minute=0, second=0, microsecond=0)
+    threads = set(threading.enumerate())
     with Lab.up(members=1) as lab:
         policy = {"backupSchedule": "0 * * * *", "pruneSchedule": "30 9 * * *", "timeZone": "Asia/Tokyo"}
         site = Site(lab, tmp_path, repositories=["near"], **policy)
@@ -48,6 +50,8 @@ def test_backups_are_made_and_the_outdated_status_is_reported(tmp_path: Path) ->
         assert [one.tags.zone for one in site.snapshots("near")] == ["+0900[Asia/Tokyo]"] * 2
         (pruned,) = site.api.get(REPOSITORIES, "", "near")["status"]["promises"]
         assert pruned["succeeded"] < pruned["due"]
+    # a program that has run the operator keeps none of its threads
+    until(lambda: set(threading.enumerate()) <= threads, 120, threading.enumerate)
 
 
 def made(serving: Serving) -> float:

@@ -73,7 +73,7 @@ class InsideRunner:
         self._ended: dict[Task, Summary] = {}
         #: those of them whose result is not saved yet
         self._unsaved: dict[Task, Summary] = {}
-        self._clock.every(BEAT_SECONDS, self._beat)
+        self._stop_beating = self._clock.every(BEAT_SECONDS, self._beat)
 
     def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
         """Start the task in a thread; False if it was started before. Raises the Api* errors."""
@@ -118,6 +118,12 @@ class InsideRunner:
         until = self._clock.monotonic() + seconds
         for thread in list(self._threads.values()):
             thread.join(max(0.0, until - self._clock.monotonic()))
+
+    def close(self) -> None:
+        """Stop the heartbeats. Waits for running tasks, which another replica would take for dead."""
+        for thread in list(self._threads.values()):
+            thread.join()
+        self._stop_beating()
 
     def _outcome(self, record: TaskRecord) -> Outcome | None:
         task = record.task

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import platform
+import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -158,6 +159,14 @@ class _Operator:
             self._messenger.close()
         for listener in self._listeners:
             listener.close()
+        # tasks and watches can take minutes to end, which must not delay a process that exits
+        threading.Thread(target=self._stop_threads, name="close", daemon=True).start()
+
+    def _stop_threads(self) -> None:
+        self._triage_pool.close()
+        if isinstance(self._runner, InsideRunner):
+            self._runner.close()
+        self._client.close()
 
     def _log_problems(self) -> None:
         """Log once for each reason why the Lease or an Event could not be written."""

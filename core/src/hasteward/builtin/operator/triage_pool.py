@@ -29,7 +29,7 @@ class TriagePool:
     def __init__(self, world: World, size: int, notify: Callable[[], None]) -> None:
         self._world = world
         self._notify = notify
-        self._waiting: queue.SimpleQueue[ClusterRequest] = queue.SimpleQueue()
+        self._waiting: queue.SimpleQueue[ClusterRequest | None] = queue.SimpleQueue()
         self._ended: queue.SimpleQueue[FinishedTriage] = queue.SimpleQueue()
         self._running: set[ClusterRef] = set()
         for _ in range(size):
@@ -49,10 +49,14 @@ class TriagePool:
             self._running.discard(found[-1].cluster)
         return found
 
+    def close(self) -> None:
+        """Let the threads end after the triages that were started. Does not wait for them."""
+        self._waiting.put(None)
+
     def _work(self) -> None:
-        while True:
-            request = self._waiting.get()
+        while (request := self._waiting.get()) is not None:
             # without `warn`, because checking the rights would send a request for each right
             finished = run(TriageRequest(request, warn=False), world=self._world)
             self._ended.put(FinishedTriage(request.cluster, finished))
             self._notify()
+        self._waiting.put(None)  # for the next thread
