@@ -91,6 +91,21 @@ def test_streams_of_other_runs_are_ended_and_those_of_other_containers_are_not(
     assert [streams[name].poll() for name in ("ours", "elsewhere")] == [None, None]
 
 
+def test_the_last_sleep_of_a_wrapper_ends_by_itself(host: HostProcesses) -> None:
+    """It belongs to process 1 by then, and PostgreSQL would take its death for a crash."""
+    argv = ["sh", "-c", "read never", f"{stream_mark(HERE, host)}:dead:nonce"]
+    last = ["sh", "-c", "trap 'exec sleep 5' TERM; echo; while :; do sleep .1; done"]
+    with (
+        subprocess.Popen(argv, stdin=subprocess.PIPE, process_group=0) as stream,
+        subprocess.Popen(last, stdout=subprocess.PIPE, process_group=stream.pid) as sleep,
+    ):
+        assert sleep.stdout is not None
+        sleep.stdout.readline()
+        end_orphans(context_of(FakeKubernetes(), host), HERE)
+
+    assert (stream.returncode, sleep.returncode) == (-15, 0)
+
+
 def test_each_run_that_was_ended_is_named_once() -> None:
     said = Result(b"hasteward-stream:b:1\nhasteward-stream:a:1\nhasteward-stream:b:2\n")
     context = context_of(FakeKubernetes(lambda *_: said), NoHost())

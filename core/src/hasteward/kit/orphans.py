@@ -17,18 +17,19 @@ from hasteward.ports.host import Place
 # $0 of our wrappers is "<mark>:<run>:<nonce>". Field 5 of /proc/PID/stat is the process group, which is the
 # exec's own. POSIX sh and /proc only: not every image has ps and pkill. A process in another PID namespace is
 # visible only from a host; it is a stream in some container and not ours.
-_END = r"""
-n=$(readlink /proc/self/ns/pid 2>/dev/null)
-for f in $(grep -ls "$1[-:]" /proc/[0-9]*/cmdline); do
-  m=$(tr '\0' '\n' <"$f" 2>/dev/null | grep "^$1[-:]" | head -n 1)
+_END = r"""trap 'exit 143' TERM
+n=$(exec readlink /proc/self/ns/pid 2>/dev/null)
+for f in $(exec grep -ls "$1[-:]" /proc/[0-9]*/cmdline); do
+  m=$(trap : TERM; tr '\0' '\n' <"$f" 2>/dev/null | grep "^$1[-:]" | head -n 1)
   case $m in ''|*":$2:"*) continue ;; esac
-  [ "$(readlink "${f%/*}/ns/pid" 2>/dev/null)" = "$n" ] || continue
-  s=$(cat "${f%/*}/stat" 2>/dev/null) || continue
+  [ "$(exec readlink "${f%/*}/ns/pid" 2>/dev/null)" = "$n" ] || continue
+  s=$(exec cat "${f%/*}/stat" 2>/dev/null) || continue
   set -- "$1" "$2" ${s##*)}
   g=$5
   # TERM first: children are then reaped by their parents, not by a database server that is process 1
   kill -TERM "-$g" 2>/dev/null && echo "$m"
-  for w in 1 2 3; do kill -0 "-$g" 2>/dev/null && sleep 1; done
+  # the wrapper leaves a sleep of five seconds to process 1, which must end by itself
+  for w in 1 2 3 4 5 6 7; do kill -0 "-$g" 2>/dev/null && sleep 1; done
   kill -KILL "-$g" 2>/dev/null
   set -- "$1" "$2"
 done

@@ -25,7 +25,7 @@ The wrapper writes nothing in the pod: no temporary file, no FIFO.
 A killed process of ours must be reaped by its own parent. Otherwise it becomes a child of process 1, and if
 that is PostgreSQL, it takes the process for a crashed backend and ends every session. So each process is
 ended while its parent is alive and waits for it (`trap : TERM` in each), and the watcher of the input before
-the trailer.
+the trailer. A wrapped script must do the same: a trap in it and in each subshell with children, or `exec`.
 """
 
 from __future__ import annotations

@@ -15,7 +15,8 @@ _UNKNOWN_CORES = 2
 #: what a session, its client and its digest need before anything is sorted
 _SESSION_BYTES = 64 * MIB
 #: one value on a line, after its name; the limits of a container are those of cgroup v2
-_SCRIPT = """echo cores "$(nproc)"; grep MemAvailable: /proc/meminfo
+_SCRIPT = """trap 'exit 143' TERM
+echo cores "$(exec nproc)"; grep MemAvailable: /proc/meminfo
 cd /sys/fs/cgroup || exit 0
 for f in cpu.max memory.max memory.current; do read -r v <$f && echo $f "$v"; done
 grep '^inactive_file ' memory.stat"""

@@ -19,9 +19,10 @@ if TYPE_CHECKING:
     from hasteward_standalone.collect.mongo.client import Client
 
 #: Prints each variable that is named, or the content of its NAME_FILE, as the official images read them.
-_VARIABLES = r"""for n; do
+_VARIABLES = r"""trap 'exit 143' TERM
+for n; do
   eval "v=\${$n-} f=\${${n}_FILE-}"
-  [ -n "$v" ] || [ -z "$f" ] || v=$(cat -- "$f") || exit
+  [ -n "$v" ] || [ -z "$f" ] || v=$(exec cat -- "$f") || exit
   printf '%s\0' "$v"
 done"""
 

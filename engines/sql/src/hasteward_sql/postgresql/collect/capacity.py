@@ -20,7 +20,8 @@ from hasteward import (
 from hasteward_sql.postgresql.collect.client import one_line
 from hasteward_sql.postgresql.facts.capacity import Volume, parse_df, parse_memory
 
-_MEMORY = "cd /sys/fs/cgroup && cat memory.max memory.current && grep '^inactive_file ' memory.stat"
+_MEMORY = """trap 'exit 143' TERM
+cd /sys/fs/cgroup && cat memory.max memory.current && grep '^inactive_file ' memory.stat"""
 #: pg_wal may be a symbolic link to a volume of its own
 DISK = 'd=${PGDATA:-$1}; exec df -Pk "$d" "$d/pg_wal/."'
 

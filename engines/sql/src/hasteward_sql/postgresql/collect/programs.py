@@ -13,16 +13,17 @@ OLDEST = 14
 #: PATH; the others, where Debian, Red Hat, Alpine and `make install` put them, only if $1 is set.
 #: Debian's wrapper on the PATH takes four times as long as psql. If a host is named, it chooses no cluster
 #: and just runs the newest version, so that folder takes its place.
-_LIST = r"""w() { case $(readlink -f "$(command -v "$1")") in */pg_wrapper) ;; *) false ;; esac; }
+_LIST = r"""trap 'exit 143' TERM
+w() { p=$(command -v "$1"); case $(exec readlink -f "$p") in */pg_wrapper) ;; *) false ;; esac; }
 if [ -n "$1" ]; then
   set -- /usr/lib/postgresql/*/bin/ /usr/pgsql-*/bin/ /usr/libexec/postgresql*/ /usr/local/pgsql/bin/
 elif [ -n "$2$PGHOST" ] && w psql && w pg_dump; then
-  d=$(ls -v /usr/lib/postgresql/*/bin/psql | tail -n 1); set -- "${d%psql}"
+  d=$(trap : TERM; ls -v /usr/lib/postgresql/*/bin/psql | tail -n 1); set -- "${d%psql}"
 else
   set -- ""
 fi 2>/dev/null
 for d do
-  v=$("${d}psql" --version) && printf '%s\t%s\t%s\n' "${d%/}" "$v" "$("${d}pg_dump" --version)"
+  v=$(exec "${d}psql" --version) && printf '%s\t%s\t%s\n' "${d%/}" "$v" "$(exec "${d}pg_dump" --version)"
 done 2>/dev/null
 exit 0"""
 _VERSION = re.compile(r"\) ((\d+)(?:\.(\d+))?.*)")

@@ -50,7 +50,7 @@ if [ "$1" = -W ]; then
   IFS= read -r w
   printf '%s\\n' "$w" | PGAPPNAME="$n" psql -X -A -t -q -d "$c" "$@" -c "$e" >/dev/null 2>&1 &
   k=$!
-  { printf '%s\\n' "$w"; cat; } | p "$@"
+  { printf '%s\\n' "$w"; exec cat; } | { trap : TERM; p "$@"; }
 else
   PGAPPNAME="$n" psql -X -A -t -q -d "$c" "$@" -c "$e" </dev/null >/dev/null 2>&1 &
   k=$!
