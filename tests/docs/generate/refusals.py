@@ -44,6 +44,7 @@ GROUPS = {
     "scratch": "there is no isolated scratch server",
     "snapshot": "the snapshot is not a backup of this cluster that can be restored",
     "sql": "the server is not supported, or the user lacks a privilege",
+    "timer": "the timer's files are not hasteward's, or another user could change what root runs",
     "undo": "it cannot be undone as asked",
 }
 
