@@ -100,9 +100,14 @@ def against_pipe(folder: Path, client: str, via: tuple[str, ...], rounds: int) -
         yield f"| {words[0]} | {times} | {raw_cpu:.2f} s | {cpu:.2f} s |"
 
 
-def on_s3(folder: Path, via: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+def on_s3(folder: Path, via: tuple[str, ...], megabytes: int) -> Iterator[tuple[str, str]]:
     """Each command, with an empty cache and then with the one that it has left."""
-    commands = {"backup": via, "restore": (*via, "--yes"), "get backups": ()}
+    commands = {
+        "backup": via,
+        "backup --usual-size": (str(megabytes * 10**6), *via),
+        "restore": (*via, "--yes"),
+        "get backups": (),
+    }
     with bucket(folder, DELAY) as served:
         for command, words in commands.items():
             cache = tempfile.mkdtemp(dir=folder.parent)
@@ -136,9 +141,9 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
             f" | {SNAPSHOTS:,} snapshots: time | processor time | requests |"
         )
         yield "| --- | --- | --- | --- | --- | --- | --- |"
-        empty = dict(on_s3(folder, via))
+        empty = dict(on_s3(folder, via, megabytes))
         crowd(folder, key)
-        for title, figures in on_s3(folder, via):
+        for title, figures in on_s3(folder, via, megabytes):
             yield f"| {title} | {empty[title]} | {figures} |"
 
 

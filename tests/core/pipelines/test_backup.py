@@ -280,3 +280,16 @@ def test_the_usual_size_comes_from_the_same_path_and_its_absence_is_reported(
     world.repository.on_call = fail
     assert run_backup(world, cluster).shrunk_from is None
     assert "backup.not_compared" in world.reporter.warnings()
+
+
+@pytest.mark.parametrize(("factor", "listings"), [(1, 0), (2, 0), (3, 1)])
+def test_a_usual_size_saves_the_listing_and_is_no_alarm_by_itself(
+    world: Any, cluster: Any, factor: int, listings: int
+) -> None:
+    size = run_backup(world, cluster).size
+    calls: list[str] = []
+    world.repository.on_call = calls.append
+
+    result = run_backup(world, cluster, usual_size=size * factor)
+
+    assert (calls.count("snapshots"), result.shrunk_from) == (listings, None)

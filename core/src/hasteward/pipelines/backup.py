@@ -54,7 +54,7 @@ class BackupOptions:
     """`type` is ``backup`` or ``diverged``; for the latter, `instance` is the ordinal of the member.
 
     `source` is the member to dump for a backup of the whole cluster; None lets the engine choose. `schedule`
-    and `schedule_name` are recorded; see `SnapshotTags`.
+    and `schedule_name` are recorded; see `SnapshotTags`. `usual_size` is as in `save`.
     """
 
     type: SnapshotType = SnapshotType.BACKUP
@@ -64,6 +64,7 @@ class BackupOptions:
     selection: Selection = WHOLE
     schedule: str = ""
     schedule_name: str = ""
+    usual_size: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,8 +162,8 @@ class _Sink:
             walk, tags, self._time, stall_seconds=self._context.tuning.stall_seconds, tell=tell
         )
 
-    def commit(self, proof: DumpProof) -> tuple[Saved, Saved, Sequence[Snapshot]]:
-        """Make it a backup. Returns the data, the manifest, and the snapshots of the repository."""
+    def commit(self, proof: DumpProof) -> tuple[Saved, Saved, Sequence[Snapshot] | None]:
+        """Make it a backup. Returns the data, the manifest, and all snapshots if they had to be listed."""
         context, manifest = self._context, _manifest(self._context, self._tags, self._path, proof)
         if self._tree is not None:
             saved, listed = self._tree, self._repository.snapshots()
@@ -178,7 +179,7 @@ class _Sink:
         context.reporter.emit(Progress("dump", self.position, self.position))
         context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
         proven = self._prove(manifest)
-        return self._data.commit(), proven, _listed(context, self._repository)
+        return self._data.commit(), proven, None
 
     def _prove(self, manifest: Manifest) -> Saved:
         self._proving.write(encode(manifest))
@@ -288,10 +289,10 @@ def save_dump(
 
     for _ in range(_RESTARTS if member is None else 0):
         try:
-            return save(context, repository, path, tags, produce)
+            return save(context, repository, path, tags, produce, usual=options.usual_size)
         except SourceLost as error:
             context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
-    return save(context, repository, path, tags, produce)
+    return save(context, repository, path, tags, produce, usual=options.usual_size)
 
 
 def save(
@@ -302,22 +303,28 @@ def save(
     produce: Callable[[_Sink], DumpProof],
     *,
     time: datetime | None = None,
+    usual: int | None = None,
 ) -> BackupResult:
     """Save what `produce` writes as a snapshot at `path`, which exists only if all of it was proven.
 
-    Its time is the start of the run, or `time` if the data is older.
+    Its time is the start of the run, or `time` if the data is older. If the caller knows the `usual` size,
+    the earlier snapshots are listed only for a dump that is much smaller; they alone can raise the alarm.
     """
     time = time or context.run.started
     tags = replace(tags, zone=tags.zone or context.run.zone)
     begun = context.clock.monotonic()
     with contextlib.ExitStack() as stack:
-        repository.prefetch("snapshots")
+        if usual is None:
+            repository.prefetch("snapshots")
         sink = _Sink(context, repository, stack, path=path, tags=tags, time=time)
         proof = produce(sink)
         if proof.planned_only:
             return BackupResult("", "", path, proof.member, 0, 0, 0, 0.0, dry_run=True)
         saved, manifest, listed = sink.commit(proof)
         context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
+        if listed is None:
+            is_usual = usual is not None and not has_shrunk(saved.size, usual)
+            listed = () if is_usual else _listed(context, repository)
         seconds = context.clock.monotonic() - begun
         shrunk_from = _shrunk_from(context, listed, tags, path, saved)
         _warn_of_damage(context, listed)

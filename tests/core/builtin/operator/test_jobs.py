@@ -131,6 +131,28 @@ def test_a_job_runs_the_command_under_the_restricted_standard(api: FakeKubernete
     }
 
 
+@pytest.mark.parametrize(
+    ("recent", "damaged", "flags"),
+    [
+        ('[{"size": 5}, {"size": 900}, {"size": 70}]', "far", ["--usual-size=900"]),
+        ('[{"size": 900}]', "near", []),
+        ('[{"size": "900"}, {"size": -1}, {"size": true}, {}, 3]', "", []),
+        ("[3, no", "", []),
+    ],
+)
+def test_a_backup_is_told_the_largest_recent_size_unless_its_repository_is_damaged(
+    recent: str, damaged: str, flags: list[str], api: FakeKubernetes, runner: JobRunner
+) -> None:
+    for name in ("near", "far"):
+        status = {"damage": "a pack is missing" if name == damaged else ""}
+        api.add(REPOSITORIES, {"metadata": {"name": name}, "status": status})
+    meta = {"namespace": "db", "name": "box", "annotations": {f"{PREFIX}recent-backups": recent}}
+
+    runner.start(BACKUP, FoundCluster.of("toy", PODS, {"metadata": meta}), POLICY)
+
+    assert [one for one in container(job(api, BACKUP))["args"] if "usual" in one] == flags
+
+
 def test_a_job_uses_the_image_and_the_nodes_of_the_operator(api: FakeKubernetes) -> None:
     tolerations = [{"key": "backups", "operator": "Exists"}]
     own = {

@@ -202,6 +202,19 @@ def test_the_last_backups_are_on_the_cluster_and_finished_objects_are_limited(si
     assert not [one for one in site.api.list(JOBS, NAMESPACE) if one["metadata"]["name"].startswith("backup")]
 
 
+def test_a_job_lists_the_snapshots_only_if_its_backup_may_have_shrunk(site: Site) -> None:
+    site.servers.live = b"row\n" * 100 + b"-- the end\n"
+    size = site.done(BACKUPS, "whole")["size"]
+    calls: list[str] = []
+    site.toy.repository.on_call = calls.append
+
+    assert site.done(BACKUPS, "again")["phase"] == "Succeeded"
+    assert "snapshots" not in calls
+
+    site.servers.live = b"-- the end\n"
+    assert f"{size} B are usual" in json.dumps(site.done(BACKUPS, "emptied"))
+
+
 def test_a_failed_backup_is_not_repeated_and_its_job_stays_as_long_as_its_object(site: Site) -> None:
     site.fate = lambda *_: Fate(1, ExitCode.DEPENDENCY, "store.away", "the store is away")
     status = site.done(BACKUPS, "second")

@@ -43,6 +43,14 @@ SCHEDULE_NAME = Setting(
     metavar="NAME",
     in_file=False,
 )
+USUAL_SIZE = Setting(
+    "usual_size",
+    Kind.INTEGER,
+    "Size of the earlier backups. If the new one has at least half of it, the snapshots are not listed, and"
+    " so there is no warning of known damage. The operator gives it to its Jobs.",
+    metavar="BYTES",
+    in_file=False,
+)
 
 
 def _schedule(settings: Settings) -> str:
@@ -94,7 +102,8 @@ def _work(inputs: Inputs) -> Work:
         )
     if dumps:
         schedule = _schedule(inputs.settings), inputs.settings.text("schedule_name")
-        request = BackupRequest(cluster, inputs.repository(), instance, inputs.selection(), *schedule)
+        usual = inputs.settings.integer("usual_size")
+        request = BackupRequest(cluster, inputs.repository(), instance, inputs.selection(), *schedule, usual)
         return Work(_surrounded(request, inputs), backup)
     if instance is not None:
         raise InvalidInput(
@@ -110,7 +119,7 @@ COMMAND = Command(
     "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
     " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
     " --method native the database's operator makes and stores the backup, and no repository is needed.",
-    settings=(METHOD, SCHEDULE, SCHEDULE_NAME, *SELECTION, *AROUND_BACKUP, *CLUSTER, *REPOSITORY),
+    settings=(METHOD, SCHEDULE, SCHEDULE_NAME, USUAL_SIZE, *SELECTION, *AROUND_BACKUP, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups",

@@ -92,6 +92,7 @@ class BackupData(Result):
 class BackupRequest:
     """Back up `selection` of the cluster; or all of member number `instance`, as a snapshot of type
     ``diverged``. `schedule` is recorded: five fields of cron, by which the job `schedule_name` repeats it.
+    `usual_size` is that of the earlier backups, if it is known.
     """
 
     command: ClassVar[str] = "backup"
@@ -101,17 +102,24 @@ class BackupRequest:
     selection: Selection = WHOLE
     schedule: str = ""
     schedule_name: str = ""
+    usual_size: int | None = None
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
         engine, cluster = run.engine(self.cluster, Capability.DUMP), self.cluster.cluster
         repository = run.repository(self.repository)
-        repository.prefetch("snapshots")
+        if self.usual_size is None:
+            repository.prefetch("snapshots")
         rights.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
         kind = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
         selection = self.selection if self.instance is None else WHOLE
         options = BackupOptions(
-            kind, self.instance, selection=selection, schedule=self.schedule, schedule_name=self.schedule_name
+            kind,
+            self.instance,
+            selection=selection,
+            schedule=self.schedule,
+            schedule_name=self.schedule_name,
+            usual_size=self.usual_size,
         )
         result = save_member(engine, run.context(self.cluster), cluster, repository, options)
         return BackupData(

@@ -44,8 +44,9 @@ if TYPE_CHECKING:
 #: the keys of a job in addition to the settings of its command
 _JOB_KEYS = ("command", "clusters", "repositories")
 _PATH = REPOSITORY_SETTINGS["backups_path"]
-#: settings that a job cannot have: those of clusters and repositories, and --yes, which is always set
-_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES)} | {"schedule_name"}
+#: settings that a job cannot have: those of clusters, repositories and single runs, and --yes, which is set
+_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES)}
+_NOT_IN_JOBS |= {"schedule_name", "usual_size"}
 #: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
 _ANY_CLUSTER = {one.name: Resolved(one, "", Origin.TABLE) for one in (ENGINE, NAME, NAMESPACE)}
 

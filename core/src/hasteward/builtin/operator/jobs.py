@@ -10,6 +10,7 @@ from typing import Any
 
 from hasteward.app.summary import Summary, parse
 from hasteward.builtin.operator.job_body import CONTAINER, JobSettings, job_body
+from hasteward.builtin.operator.outcomes import RECENT, largest_backup
 from hasteward.builtin.operator.pending import PendingJobs, pods_of
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import (
@@ -19,11 +20,11 @@ from hasteward.builtin.operator.task_records import (
     outcome_of,
     saved_result,
 )
-from hasteward.builtin.operator.tasks import Outcome, Task
+from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.policies.kinds import REPOSITORIES
 from hasteward.builtin.policies.models import Restic
 from hasteward.builtin.policies.objects import repository
-from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy
 from hasteward.builtin.restore.owned import TAKEN
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
@@ -52,7 +53,7 @@ class JobRunner:
 
     def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
         """Create the Job of a task; False if it exists. Raises the Api* errors."""
-        command = self._requests.command(task, cluster, policy)
+        command = self._requests.command(self._with_usual_size(task, cluster), cluster, policy)
         claims = {one.repository: one.volume_claim for _, one in self._repositories(task) if one.volume_claim}
         zone = policy.time_zone if policy else ""
         body = job_body(self._settings, task.kind, command, claims, labels_of(task), zone=zone)
@@ -72,6 +73,20 @@ class JobRunner:
     def remove(self, task: Task) -> None:
         """Remove the Job of a task. Raises the Api* errors."""
         self._records.remove(task)
+
+    def _with_usual_size(self, task: Task, cluster: FoundCluster | None) -> Task:
+        """A Job has no cache, and would fetch every snapshot of the repository to compare its backup. It
+        still does while damage is known, so that it warns of that.
+        """
+        if task.kind is not Kind.BACKUP or cluster is None or cluster.declared_by is None:
+            return task
+        usual = largest_backup(cluster.declared_by.annotations.get(PREFIX + RECENT, ""))
+        if usual is None or any(
+            body["metadata"]["name"] == task.repository and (body.get("status") or {}).get("damage")
+            for body in self._api.list(REPOSITORIES, "")
+        ):
+            return task
+        return replace(task, values={"usual_size": usual})
 
     def _repositories(self, task: Task) -> Iterator[tuple[str, Restic]]:
         """The task's BackupRepositories. An invalid one is ignored here; the run itself will report it."""

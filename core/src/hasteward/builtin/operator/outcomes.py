@@ -55,12 +55,23 @@ def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[
     return found
 
 
+def _rows(recent: str) -> list[dict[str, object]]:
+    """Whoever may change the cluster's object may have written anything there."""
+    try:
+        return [one for one in json.loads(recent) if isinstance(one, dict)]
+    except (ValueError, TypeError):
+        return []
+
+
+def largest_backup(recent: str) -> int | None:
+    """The largest size in the annotation `RECENT`; None if it has none."""
+    sizes = (row.get("size") for row in _rows(recent))
+    return max((one for one in sizes if type(one) is int and one > 0), default=None)
+
+
 def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
     """The annotation `RECENT` after a backup: JSON with one line for each, the newest first."""
-    try:
-        rows = [one for one in json.loads(before) if isinstance(one, dict)]
-    except (ValueError, TypeError):
-        rows = []
+    rows = _rows(before)
     new = {
         "snapshot": str(outcome.facts.get("snapshot"))[:8],
         "time": stamp(outcome.begun.replace(microsecond=0)),

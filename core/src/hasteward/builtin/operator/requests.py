@@ -76,7 +76,7 @@ class Requests:
             case Kind.STATS:
                 values = {"total": True} | values
             case Kind.BACKUP | Kind.CHECK:
-                pass
+                values |= task.values
             case _:
                 assert_never(task.kind)
         return command, values
