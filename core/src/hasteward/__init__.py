@@ -63,6 +63,9 @@ if TYPE_CHECKING:
     from hasteward.domain.events import Warned as Warned
     from hasteward.domain.identity import Identity as Identity
     from hasteward.domain.inventory import DumpObject as DumpObject
+    from hasteward.domain.kept import KeptData as KeptData
+    from hasteward.domain.kept import KeptKind as KeptKind
+    from hasteward.domain.kept import require_listed as require_listed
     from hasteward.domain.manifest import Manifest as Manifest
     from hasteward.domain.manifest import Section as Section
     from hasteward.domain.option import Kind as Kind
@@ -97,6 +100,9 @@ if TYPE_CHECKING:
     from hasteward.domain.report import Remediation as Remediation
     from hasteward.domain.report import Severity as Severity
     from hasteward.domain.report import TriageReport as TriageReport
+    from hasteward.domain.restores import KeptBy as KeptBy
+    from hasteward.domain.restores import Restores as Restores
+    from hasteward.domain.restores import last_restore as last_restore
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.run import RunPart as RunPart
@@ -114,6 +120,8 @@ if TYPE_CHECKING:
     from hasteward.kit.answers import Answer as Answer
     from hasteward.kit.answers import split_answers as split_answers
     from hasteward.kit.clusters import list_clusters as list_clusters
+    from hasteward.kit.coprocess import Coprocess as Coprocess
+    from hasteward.kit.coprocess import coprocess as coprocess
     from hasteward.kit.drill import ServerKind as ServerKind
     from hasteward.kit.drill import helper_like as helper_like
     from hasteward.kit.drill import in_a_pod as in_a_pod
@@ -146,8 +154,6 @@ if TYPE_CHECKING:
     from hasteward.kit.streaming import capture_each as capture_each
     from hasteward.kit.streaming import download as download
     from hasteward.kit.streaming import upload as upload
-    from hasteward.kit.undo import KeptBy as KeptBy
-    from hasteward.kit.undo import last_restore as last_restore
     from hasteward.kit.workers import Feed as Feed
     from hasteward.kit.workers import Piece as Piece
     from hasteward.kit.workers import Workers as Workers
@@ -259,7 +265,8 @@ _HOMES = {
         "Act ActState CAPTURE Entry HOLD MANIFEST RELEASE Record RepairPlan RepairRequest Target Treatment"
     ),
     "kit.steps": "Memo StepHandler walk",
-    "kit.undo": "KeptBy last_restore",
+    "domain.restores": "KeptBy Restores last_restore",
+    "domain.kept": "KeptData KeptKind require_listed",
     "kit.workers": "Feed Piece Workers",
     "kit.admission": "Provisions",
     "kit.small_file": "read_small",
@@ -269,6 +276,7 @@ _HOMES = {
     # commands and streams, with proof
     "kit.streaming": "Captured Question capture capture_each download upload",
     "kit.sections": "SectionWriter require_end",
+    "kit.coprocess": "Coprocess coprocess",
     "kit.orphans": "end_orphans",
     "streams.proof": "Algorithm StreamProof TAIL_BYTES",
     "streams.wrapper": "FED_DESCRIPTOR",

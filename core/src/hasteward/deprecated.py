@@ -87,6 +87,7 @@ MOVED = {
     "domain.rotation": "builtin.check.rotation",
     "domain.schedule": "builtin.policies.schedule",
     "domain.versions": "builtin.s3.rules",
+    "kit.undo": "domain.restores",
     "operations.*": "pipelines.*",
     "operations.rotate": "builtin.keys.rotation",
     "operator.*": "builtin.operator.*",

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from hasteward.domain.container import Container, ContainerUse
     from hasteward.domain.events import PhaseStarted
     from hasteward.domain.identity import Identity
+    from hasteward.domain.kept import KeptData
     from hasteward.domain.manifest import Manifest
     from hasteward.domain.option import OptionSpec, Value
     from hasteward.domain.reading import Reading
@@ -348,6 +349,11 @@ class EngineSpec(PluginSpec):
         If the process is killed at any point, either the old or the new data MUST be live, and the next
         restore removes what is left over. In the plan's `gives_up`, what differs from one run to the next (a
         size, the name of the kept data) follows an opening parenthesis; ``--confirm`` is bound to the rest.
+
+        Others act after a kill, and while the plan waits for its confirmation. So look again before anything
+        is dropped, and drop only what has a name of ours. What has a user's name is the user's, also if a
+        killed restore made it: it is replaced only by a plan that gives it up, and then kept. Every restore
+        SHOULD be recorded at its target, with `Restores` and `Plan.after`.
         """
         raise NotImplementedError
 
@@ -411,7 +417,7 @@ class EngineSpec(PluginSpec):
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
         """Undo a restore: make the data that it replaced live again, and keep the data that it loaded.
 
-        `run` is the restore to undo, or "" for the last one that left anything. The process that made the
+        `run` is the restore to undo, or "" for the last one (`Restores.to_undo`). The process that made the
         restore may be dead, so everything needed MUST be read from what it left in the database or beside it.
         If it died before its data was live, remove that data; if it died while it switched, complete or
         revert the switch first. MUST call ``context.approve(plan)`` before it changes anything, and MUST keep
@@ -419,5 +425,25 @@ class EngineSpec(PluginSpec):
         not what that restore loaded. Returns an empty `PutBack` if `run` is "" and there is nothing to undo.
         MUST be safe to repeat after a kill. The plan's title names the run that is undone, and nothing that
         differs from one call to the next: ``--confirm`` is bound to it.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+        """List what restores and undos have left in the cluster, for ``hasteward get kept``.
+
+        MUST NOT change anything or need more rights than `restore`. MUST raise if the list cannot be read.
+        Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+        """Remove `chosen`, which `kept` has listed; of `KeptKind.INCOMPLETE` data only the mark.
+
+        Core has had the plan confirmed, and holds the Lease. MUST list again, with the lock of the target,
+        and pass that to `require_listed`; MUST refuse what an interrupted swap still needs, and call
+        ``context.check_lease()`` before each removal. If it is killed, `put_back` MUST NOT take the remains
+        for whole, and `kept` MUST still list them. Optional.
         """
         raise NotImplementedError

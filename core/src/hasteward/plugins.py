@@ -42,8 +42,19 @@ OBSERVER_SECONDS = 10.0
 INSTALL_AN_ENGINE = "install hasteward from the root of its repository, which brings every engine"
 #: the hooks that an engine may lack
 OptionalHook = (
-    Capability
-    | Literal["layout", "export", "identify", "put_back", "plan_stop", "capture", "survey", "in_container"]
+    Literal[
+        "layout",
+        "export",
+        "identify",
+        "put_back",
+        "plan_stop",
+        "capture",
+        "survey",
+        "in_container",
+        "kept",
+        "discard",
+    ]
+    | Capability
 )
 
 

@@ -116,7 +116,8 @@ class EngineInfo:
     refused on the command line. `selections` is for backups from before the engine gave a selection: by
     format, a function that finds it in the manifest. `features` is as in `DumpLayout`, for an engine without
     the hook `layout`. `local` tells from the engine's options that a run without ``--via`` is meant for this
-    machine, and not for Kubernetes.
+    machine, and not for Kubernetes. `locks` means that without Kubernetes the engine locks its target
+    itself, so that a run need not keep those of other clusters off the whole host.
     """
 
     name: str
@@ -131,6 +132,7 @@ class EngineInfo:
     selections: Mapping[str, Callable[[Manifest], tuple[str, ...]]] = field(default_factory=dict)
     features: frozenset[Feature] = frozenset()
     local: Callable[[Mapping[str, Value]], bool] | None = None
+    locks: bool = False
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""

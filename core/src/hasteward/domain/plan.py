@@ -29,7 +29,8 @@ class Plan:
     """The steps of a run. `gives_up` describes what will no longer be live afterwards.
 
     If it is not empty, the run needs ``--yes``. Each text names its subject first; what changes by itself,
-    such as a size, follows in parentheses. `about` identifies the work if the title does not.
+    such as a size, follows in parentheses. `about` identifies the work if the title does not. `after` is
+    the last run that has changed the target (`Restores.last`), so that the token dies with the next.
     """
 
     title: str
@@ -37,6 +38,7 @@ class Plan:
     gives_up: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     about: tuple[str, ...] = field(default=(), compare=False)
+    after: str = field(default="", compare=False)
 
     @property
     def replaced(self) -> tuple[str, ...]:
@@ -46,5 +48,5 @@ class Plan:
     @property
     def token(self) -> str:
         """A digest of the work and of what it replaces, by which a later run can confirm this plan."""
-        text = json.dumps([self.about or [self.title], sorted(self.replaced)])
+        text = json.dumps([self.about or [self.title], sorted(self.replaced), *filter(None, [self.after])])
         return hashlib.sha256(text.encode()).hexdigest()[:16]

@@ -109,7 +109,7 @@ def is_scratch(place: Place) -> bool:
 
 
 @contextlib.contextmanager
-def _open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> Iterator[ExecStream]:
+def open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> Iterator[ExecStream]:
     """Start the process. If the pod has disappeared since it was chosen, that is a failure of the run, not
     invalid input.
     """
@@ -126,7 +126,7 @@ def _open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> 
         raise RunFailed(error.message, hint="run the same command again", code="pod.gone") from error
 
 
-def _feed(stream: ExecStream, feed: str) -> None:
+def send_feed(stream: ExecStream, feed: str) -> None:
     """Send `feed`, if any, before everything else: its lines, then a line with a single dot."""
     if not feed:
         return
@@ -247,8 +247,8 @@ def download(
     else:
         mark = stream_mark(pod, context.host, context.via)
         wrapped = download_argv(argv, **asked, mark=mark, memory_limit=memory_limit, held=True)
-    with _open_stream(context, pod, wrapped) as stream:
-        _feed(stream, feed)
+    with open_stream(context, pod, wrapped) as stream:
+        send_feed(stream, feed)
         _drain(stream, ending, receiver.take)
     tail = receiver.end()
     trailer = _conclude(what, pod, length=receiver.length, tail=tail, nonce=nonce, ending=ending)
@@ -305,7 +305,7 @@ class _Answer:
 
     def begin(self, stream: ExecStream) -> None:
         """Send `feed`."""
-        _feed(stream, self._question.feed)
+        send_feed(stream, self._question.feed)
 
     def take(self, stream: ExecStream) -> None:
         """Read everything until the connection ends."""
@@ -338,7 +338,7 @@ def capture(
     than `limit` bytes.
     """
     answer = _Answer(context, Question(pod, argv, feed), limit)
-    with _open_stream(context, pod, answer.wrapped) as stream:
+    with open_stream(context, pod, answer.wrapped) as stream:
         answer.begin(stream)
         answer.take(stream)
     return answer.proven()
@@ -373,7 +373,7 @@ def _start(
 ) -> tuple[_Answer, ExecStream] | HastewardError:
     answer = _Answer(context, question, limit)
     try:
-        stream = opened.enter_context(_open_stream(context, question.place, answer.wrapped))
+        stream = opened.enter_context(open_stream(context, question.place, answer.wrapped))
         answer.begin(stream)
     except HastewardError as error:
         return error
@@ -420,9 +420,9 @@ def upload(
     else:
         mark = stream_mark(pod, context.host, context.via)
         wrapped = upload_argv(argv, **asked, mark=mark, short=short, length=len(script) if held else None)
-    with _open_stream(context, pod, wrapped) as stream:
+    with open_stream(context, pod, wrapped) as stream:
         try:
-            _feed(stream, feed)
+            send_feed(stream, feed)
             for chunk in [script] if held else chunks:
                 if digested:
                     digest.update(chunk)

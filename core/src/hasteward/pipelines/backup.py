@@ -37,7 +37,7 @@ from hasteward.domain.snapshot import (
 )
 from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_tag, text_tag
 from hasteward.pipelines.catalog import encode
-from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.leased import leased_on_approval, sharing_host
 from hasteward.pipelines.owner import identifiers, identify
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
@@ -219,8 +219,7 @@ def backup(
     found = identify(engine, context, cluster)
     info = repository.open()
     context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
-    if context.via is not None:
-        context = replace(context, via=replace(context.via, reader=str(cluster)))
+    context = sharing_host(engine, context, cluster, reading=True)
     with contextlib.ExitStack() as stack:
         leased = leased_on_approval(context, cluster, stack)
         identity = found.identifiers if found else {}

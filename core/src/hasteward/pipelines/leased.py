@@ -1,6 +1,7 @@
 """Take the cluster's Lease when the plan is approved. Until then a run only reads.
 
-Without Kubernetes, a lock on this machine takes its place.
+Without Kubernetes, a lock on this machine takes its place. It cannot see runs that reach the target in
+another way, so engines add a lock at the target (`EngineInfo.locks`).
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan
 from hasteward.kit.lease import Lease, held
+from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 
 
@@ -46,6 +48,19 @@ class _LeaseOnApproval:
                 code="lease.none",
             )
         self._lease.check()
+
+
+def sharing_host(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, *, reading: bool = False
+) -> EngineContext:
+    """`context` for a run that leaves other targets on its host free, if it is only `reading` or the engine
+    locks its target.
+    """
+    if context.via is None or not (reading or engine.info.locks):
+        return context
+    layout = engine.layout(context.options)
+    target = " ".join((str(cluster), layout.file, *layout.selection))
+    return replace(context, via=replace(context.via, reader=target))
 
 
 def leased_on_approval(

@@ -19,7 +19,7 @@ from hasteward.domain.units import duration, some_of
 from hasteward.pipelines import elsewhere
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, manifest_of, require_proven
 from hasteward.pipelines.extract import choose, extract, is_capture
-from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.leased import leased_on_approval, sharing_host
 from hasteward.pipelines.owner import Owner, identify, succession
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
@@ -71,6 +71,7 @@ def restore(
     elsewhere.require_consistent(request.options)
     request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
     repository.open()
+    context = sharing_host(engine, context, cluster)
     identity = identify(engine, context, cluster)
     entry, context = _choose_snapshot(engine, context, cluster, repository, request, identity=identity)
     begun = context.clock.monotonic()

@@ -144,6 +144,10 @@ class TreeSink(Protocol):
         """
 
 
+def _unflagged(_databases: Sequence[str]) -> None:
+    """The default of `flag_incomplete`, for a dump that is no backup."""
+
+
 @dataclass(frozen=True, slots=True)
 class DumpOptions:
     """`instance` is the ordinal of the member to dump; None lets the engine choose. `trees` is given if the
@@ -151,11 +155,15 @@ class DumpOptions:
 
     Core records `selection`. The engine MUST raise InvalidInput for a selected database that does not exist,
     and warn of an exclusion that matches nothing. Escrows and captures are always whole.
+
+    A database with a user's name that a restore has marked as loading MUST be dumped, without the mark.
+    Name these with `flag_incomplete` before the first byte: ``latest`` and retention then pass over them.
     """
 
     instance: int | None = None
     trees: TreeSink | None = None
     selection: Selection = WHOLE
+    flag_incomplete: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

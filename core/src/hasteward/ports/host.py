@@ -17,7 +17,7 @@ class HostRef:
 
     `name` is used in messages instead of the prefix, if it is set. `scratch` is True for a folder that this
     run made on this machine: its streams are local pipes, which lose nothing, and no other run has left
-    processes there. `reader` is set while a backup of this cluster only reads there; see `Host.lock`.
+    processes there. `reader` names the target of a run that shares the host with others; see `Host.lock`.
     """
 
     prefix: tuple[str, ...] = ()
@@ -51,7 +51,7 @@ class Host(Protocol):
         """Prevent other runs of the same user on this machine from working on `host`. Raises Refused
         (``lock.held``).
 
-        With a `HostRef.reader`, it admits the readers of other clusters.
+        With a `HostRef.reader`, it admits the runs that have another one.
         The lock ends with the process that holds it.
         """
 

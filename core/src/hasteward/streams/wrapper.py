@@ -265,3 +265,11 @@ def local_argv(
     """
     script = _LOCAL.replace("$run", _LOCAL_RUNS[direction, fed]).replace("$feed", _FEED if fed else "")
     return ["sh", "-c", script, f"{READ_MARK}:{run}:{nonce}", algorithm, str(memory_limit // 1024), *argv]
+
+
+def coprocess_argv(argv: Sequence[str], *, run: str, fed: bool) -> list[str]:
+    """Wrap a command that keeps its input and output. With `fed`, it reads the text that is sent first from
+    `FED_DESCRIPTOR`.
+    """
+    script = f'exec 8<&0\n{_FEED}printf %s "$i" 8<&- | "$@" 7<&0 <&8 8<&-' if fed else 'exec "$@"'
+    return ["sh", "-c", script, f"hasteward-coprocess:{run}", *argv]

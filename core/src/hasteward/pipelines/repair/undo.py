@@ -11,7 +11,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
 from hasteward.kit.journal import unfinished
-from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.leased import leased_on_approval, sharing_host
 from hasteward.pipelines.repair.run import UndoResult
 from hasteward.pipelines.repair.run import undo as undo_repair
 from hasteward.plugins import Engine
@@ -62,6 +62,7 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
     if not engine.supports("put_back"):
         return UndoResult("", ())
     asked: list[Plan] = []
+    context = sharing_host(engine, context, cluster)
 
     def approve(plan: Plan) -> bool:
         asked.append(plan)

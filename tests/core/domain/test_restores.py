@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.errors import Refused
-from hasteward.kit.undo import KeptBy, last_restore
+from hasteward.domain.restores import KeptBy, last_restore
 
 FIRST, SECOND, UNDO = (
     KeptBy("1", "first", undo=False),
