@@ -18,6 +18,8 @@ BESIDE_CAPABILITIES = {
     "layout",
     "in_container",
     "put_back",
+    "kept",
+    "discard",
     "export",
     "plan_stop",
     "identify",

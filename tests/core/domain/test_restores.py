@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.restores import KeptBy, last_restore
+from hasteward.domain.restores import KeptBy, Restores, last_restore
 
 FIRST, SECOND, UNDO = (
     KeptBy("1", "first", undo=False),
@@ -29,3 +29,66 @@ def test_an_older_restore_is_named_but_not_undone() -> None:
         last_restore([FIRST, UNDO])
 
     assert caught.value.hint == "hasteward undo first   # with the same options"
+
+
+def stored(restores: Restores, *kept: KeptBy) -> Restores:
+    """As the next run reads it."""
+    return Restores.read(restores.text, kept)
+
+
+def test_the_stored_format() -> None:
+    restores = Restores.read("", [FIRST]).begun("a", "5").swapped("b", "6", undo=True)
+
+    assert restores.text == '[["1","first",false,true],["5","a",false,false],["6","b",true,true]]'
+    assert stored(restores, FIRST) == restores
+
+
+def test_the_order_is_that_of_the_record_and_not_of_the_clock() -> None:
+    restores = stored(Restores().swapped("second", "2").swapped("first", "1"), FIRST, SECOND)
+
+    assert (restores.to_undo(), restores.last) == ("first", "first")
+    assert [restores.after(run) for run in ("first", "second", "?")] == [(), ("first",), ("second", "first")]
+
+
+def test_a_restore_by_a_version_without_a_record_is_the_newest() -> None:
+    assert stored(Restores().swapped("second", "2"), FIRST, SECOND).to_undo() == "first"
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        (Restores.read("", [FIRST]).swapped("b", "5").text, "run b of 5. has kept nothing"),
+        (Restores.read("", [FIRST]).begun("b", "5").text, "run b of 5. has changed no live data"),
+        (Restores.read("", [FIRST]).swapped("b", "5", undo=True).text, "undone already .by run b"),
+        ('[["1","fir', "not known"),
+        ("[1]", "not known"),
+    ],
+)
+def test_an_older_restore_is_not_taken_for_the_last(text: str, why: str) -> None:
+    with pytest.raises(Refused, match=f"{why}.*an older one, run first"):
+        Restores.read(text, [FIRST]).to_undo()
+
+
+def test_only_a_change_of_live_data_ends_a_token() -> None:
+    begun = Restores.read("", [FIRST]).begun("b", "5")
+
+    assert (Restores().last, begun.last, begun.swapped("b", "5").last) == ("", "first", "b")
+    assert begun.swapped("b", "5").after("first") == ("b",)
+
+
+def test_the_record_stays_short_and_forgets_nothing_that_is_needed() -> None:
+    restores = Restores.read("", [FIRST]).swapped("forgotten", "2").swapped("live", "3")
+    for number in range(30):
+        restores = stored(restores.begun(str(number), "4"), FIRST)
+
+    assert restores.after("") == ("first", "live", *map(str, range(20, 30)))
+
+
+def test_a_plan_is_outdated_when_another_run_begins_or_ends() -> None:
+    idle = Restores.read("", [FIRST])
+    begun = idle.begun("b", "5")
+
+    stored(idle).require_unchanged(idle)
+    for planned, now in ((Restores(), idle), (idle, begun), (begun, begun.swapped("b", "5"))):
+        with pytest.raises(Refused, match="since this plan was made"):
+            now.require_unchanged(planned)

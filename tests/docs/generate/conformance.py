@@ -17,6 +17,7 @@ TIERS = {
         fakes.DumpConformance,
         fakes.RestoreConformance,
         fakes.ElsewhereConformance,
+        fakes.SequenceConformance,
         fakes.HealConformance,
         fakes.StopConformance,
         fakes.NativeConformance,

@@ -273,7 +273,7 @@ class Execution:
         if chosen.token and chosen.token != plan.token:
             raise Refused(
                 f"the plan does not have the token {chosen.token} and was not carried out: its target, its"
-                " snapshot or what it replaces is not what was confirmed",
+                " snapshot or what it replaces is not what was confirmed, or another restore has run since",
                 hint="run it with --dry-run to see the plan and its token",
                 code="gate.token",
             )
@@ -289,7 +289,7 @@ class Execution:
                 code="gate.yes",
             )
         raise Refused(
-            f"confirmation required: this {self.command} replaces {', '.join(plan.replaced)}",
+            f"confirmation required: this {self.command} {plan.verb} {', '.join(plan.replaced)}",
             hint="add --yes",
             code="gate.yes",
         )

@@ -12,6 +12,7 @@ from hasteward.builtin.doctor.request import DoctorRequest
 from hasteward.builtin.export.request import ExportRequest
 from hasteward.builtin.init.request import InitRequest
 from hasteward.builtin.jobs.request import Job, JobsRequest
+from hasteward.builtin.kept.request import DiscardRequest, KeptRequest
 from hasteward.builtin.keys.request import KeyAddRequest, KeyListRequest, KeyRemoveRequest, KeyRotateRequest
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.builtin.repair.request import RepairRequest
@@ -20,6 +21,7 @@ from hasteward.builtin.s3.request import RecoverRequest
 from hasteward.builtin.status.request import StatusRequest
 from hasteward.builtin.triage.request import TriageRequest
 from hasteward.builtin.undo.request import UndoRequest
+from hasteward.domain.kept import Unwanted
 from hasteward.domain.retention_policy import Policy
 from hasteward.ports.request import (
     Access,
@@ -40,12 +42,14 @@ __all__ = [
     "ClusterRequest",
     "Confirmation",
     "CopyRequest",
+    "DiscardRequest",
     "DoctorRequest",
     "ExportRequest",
     "Finished",
     "InitRequest",
     "Job",
     "JobsRequest",
+    "KeptRequest",
     "KeyAddRequest",
     "KeyListRequest",
     "KeyRemoveRequest",
@@ -64,6 +68,7 @@ __all__ = [
     "StatusRequest",
     "TriageRequest",
     "UndoRequest",
+    "Unwanted",
     "World",
     "run",
 ]

@@ -82,7 +82,7 @@ Line = PhaseLine | ProgressLine | StepLine | WarningLine | PlanLine
 def plan_data(plan: Plan) -> PlanData:
     """Convert a plan."""
     steps = tuple(StepData(step.text, step.reversal.value) for step in plan.steps)
-    return PlanData(plan.title, steps, plan.gives_up, plan.notes, plan.token)
+    return PlanData(plan.title, steps, plan.gives_up, plan.notes, plan.token, plan.verb)
 
 
 def line_of(event: Event, ts: datetime, command: str, run: str) -> Line:

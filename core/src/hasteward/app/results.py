@@ -76,7 +76,8 @@ class StepData(Result):
 class PlanData(Result):
     """What the run was about to do. If `gives_up` is not empty, the plan needs ``--yes``.
 
-    `token` is the value for ``--confirm``, which confirms this plan and no other.
+    `token` is the value for ``--confirm``, which confirms this plan and no other. `verb` says what the run
+    does to `gives_up`.
     """
 
     title: str
@@ -84,6 +85,7 @@ class PlanData(Result):
     gives_up: tuple[str, ...]
     notes: tuple[str, ...]
     token: str = ""
+    verb: str = "replaces"
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""

@@ -11,6 +11,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.export",
     "hasteward.builtin.status",
     "hasteward.builtin.backups",
+    "hasteward.builtin.kept",
     "hasteward.builtin.policies",
     "hasteward.builtin.containers",
     "hasteward.builtin.repositories",

@@ -31,6 +31,7 @@ class Plan:
     If it is not empty, the run needs ``--yes``. Each text names its subject first; what changes by itself,
     such as a size, follows in parentheses. `about` identifies the work if the title does not. `after` is
     the last run that has changed the target (`Restores.last`), so that the token dies with the next.
+    `verb` says what the run does to `gives_up`.
     """
 
     title: str
@@ -39,6 +40,7 @@ class Plan:
     notes: tuple[str, ...] = ()
     about: tuple[str, ...] = field(default=(), compare=False)
     after: str = field(default="", compare=False)
+    verb: str = "replaces"
 
     @property
     def replaced(self) -> tuple[str, ...]:

@@ -40,7 +40,7 @@ class Restores:
     """The restores and undos of one target, oldest first. `undoable` are the runs that can be taken back.
 
     A restore stores `begun` before it loads anything, and `swapped` with or right before its first change of
-    live data. An undo stores `swapped` too.
+    live data. An undo stores `swapped` with or after its change, so that a killed one can be repeated.
     """
 
     entries: tuple[_Entry, ...] = ()

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
         ExportOptions,
         FoundCluster,
         Identity,
+        KeptData,
         LocalCluster,
         Manifest,
         OptionSpec,
@@ -87,6 +88,7 @@ class StandaloneEngine(EngineSpec):
                 Capability.DRILL: (Right("list", "", "pods"),),
             },
             via=True,
+            locks=True,
             local=is_local,
             selections={LAYOUTS[DbType.FILES].format: saved_folders},
         )
@@ -189,6 +191,20 @@ class StandaloneEngine(EngineSpec):
         from hasteward_standalone.restore.undo import undo_restore
 
         return undo_restore(context, cluster, run)
+
+    @hookimpl
+    def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+        """What restores have left in the server or the directories."""
+        from hasteward_standalone.restore.kept import keeper_of
+
+        return keeper_of(context, cluster).list_kept()
+
+    @hookimpl
+    def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+        """Remove some of it."""
+        from hasteward_standalone.restore.kept import keeper_of
+
+        keeper_of(context, cluster).discard(chosen)
 
 
 plugin = StandaloneEngine()

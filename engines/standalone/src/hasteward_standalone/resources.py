@@ -141,7 +141,7 @@ OPTIONS = (
         metavar="PATTERN",
         in_file=False,
         in_environment=False,
-        verbs=("restore", "undo"),
+        verbs=("restore", "undo", "get kept", "discard"),
     ),
     OptionSpec(
         "into",
@@ -149,6 +149,6 @@ OPTIONS = (
         metavar="DIR",
         in_file=False,
         in_environment=False,
-        verbs=("restore", "undo"),
+        verbs=("restore", "undo", "get kept", "discard"),
     ),
 )

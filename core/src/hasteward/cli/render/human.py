@@ -18,7 +18,7 @@ def plan(data: PlanData, paint: Paint) -> list[str]:
     for number, step in enumerate(data.steps, 1):
         mark = "" if step.reversal == Reversal.READ_ONLY else paint.dim(f"  ({step.reversal})")
         lines.append(f"  {number}. {step.text}{mark}")
-    lines += [f"  {paint.warn('replaces:')} {text}" for text in data.gives_up]
+    lines += [f"  {paint.warn(data.verb + ':')} {text}" for text in data.gives_up]
     lines += [f"  note: {text}" for text in data.notes]
     return lines
 

@@ -25,6 +25,7 @@ from hasteward.testing.conformance.identify import IdentifyConformance
 from hasteward.testing.conformance.info import InfoConformance
 from hasteward.testing.conformance.native import NativeConformance
 from hasteward.testing.conformance.restore import RestoreConformance
+from hasteward.testing.conformance.sequence import SequenceConformance
 from hasteward.testing.conformance.stop import StopConformance
 from hasteward.testing.conformance.triage import TriageConformance
 from hasteward.testing.conformance.via import ViaConformance
@@ -44,6 +45,7 @@ __all__ = [
     "InfoConformance",
     "NativeConformance",
     "RestoreConformance",
+    "SequenceConformance",
     "StopConformance",
     "TriageConformance",
     "ViaConformance",

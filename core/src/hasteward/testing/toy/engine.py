@@ -13,6 +13,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.identity import Identity
+from hasteward.domain.kept import KeptData, require_listed
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.reading import Known, Reading
@@ -47,6 +48,7 @@ from hasteward.ports.kubernetes import PODS, Resource
 from hasteward.streams.proof import Algorithm
 from hasteward.testing.toy.drill import ToyScratch
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT, acts, fence, handlers, tell
+from hasteward.testing.toy.kept import approved, list_kept, read_restores, undoable
 from hasteward.testing.toy.parts import COPY, DATABASE, copies, one_table, require_known, tables_of
 from hasteward.testing.toy.servers import END
 from hasteward.testing.toy.triage import collect, fences, judge, pod
@@ -207,14 +209,17 @@ class ToyEngine(EngineSpec):
         if options.rename:
             return _restore_beside(context, place, source, options)
         steps = (Step("load it beside", Reversal.REVERSIBLE), Step("swap it", Reversal.REVERSIBLE))
-        if not context.approve(Plan(f"restore {cluster}", steps, self.gives_up)):
+        restores, run = read_restores(context, place), context.run
+        if not approved(context, place, Plan(f"restore {cluster}", steps, self.gives_up), restores):
             return RestoreOutcome(planned_only=True)
+        tell(context, place, "toyrecord", restores.begun(run.id, run.job).text)
         self._meet_trouble()
         for section, pieces in source.read(["body:box"]):
             digest = Algorithm(section.algorithm)
             upload(context, place, ["toyload", "new"], pieces, what="the load", algorithm=digest)
         context.check_lease()
-        kept = f"kept.{context.run.id}.restore"
+        kept = f"kept.{run.id}.restore"
+        tell(context, place, "toyrecord", restores.swapped(run.id, run.job).text)
         tell(context, place, "toyswap", "new", kept)
         if not options.keep_old:
             tell(context, place, "toydrop", kept)
@@ -234,19 +239,17 @@ class ToyEngine(EngineSpec):
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
-        """The names of the kept data tell which restores there were."""
+        """Swap the kept data back, or set a copy aside."""
         place = _place(context, cluster)
-        names = tell(context, place, "toylist").split()
-        if "new" in names:
+        if "new" in tell(context, place, "toylist").split():
             return self.clear(context, place)
-        kept = {
-            name.split(".")[1]: name for name in names if name.endswith(".restore") or name.startswith(COPY)
-        }
-        chosen = run or max(kept, default="")
+        kept, restores = undoable(context, place), read_restores(context, place)
+        chosen = run or restores.to_undo()
         if chosen not in kept:
             return PutBack()
         steps = (Step("swap it back", Reversal.REVERSIBLE),)
-        if not context.approve(Plan(f"undo the restore of run {chosen} in {cluster}", steps, self.gives_up)):
+        plan = Plan(f"undo the restore of run {chosen} in {cluster}", steps, self.gives_up)
+        if not approved(context, place, plan, restores):
             return PutBack(chosen, planned_only=True)
         self._meet_trouble()
         context.check_lease()
@@ -255,7 +258,21 @@ class ToyEngine(EngineSpec):
             tell(context, place, "toymove", kept[chosen], stays)
         else:
             self.swap(context, place, kept[chosen], stays)
+        tell(context, place, "toyrecord", restores.swapped(context.run.id, context.run.job, undo=True).text)
         return PutBack(chosen, ("box is what it was before",), (stays,))
+
+    @hookimpl
+    def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+        """The files beside the live one."""
+        return list_kept(context, _place(context, cluster))
+
+    @hookimpl
+    def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+        """Drop them, if they are still what the plan has named."""
+        require_listed(chosen, self.kept(context, cluster))
+        for data in chosen:
+            context.check_lease()
+            tell(context, _place(context, cluster), "toydrop", data.name)
 
     def swap(self, context: EngineContext, place: Place, chosen: str, stays: str) -> None:
         """Swap the data in one step."""
@@ -364,8 +381,11 @@ def _restore_beside(
         publish = ["toymove", "new", f"{COPY}{run}.{name}"]
     if name in taken:
         raise InvalidInput(f"{name} exists already")
-    if not context.approve(Plan(f"restore a copy as {name}", (Step("load it beside", Reversal.REVERSIBLE),))):
+    plan = Plan(f"restore a copy as {name}", (Step("load it beside", Reversal.REVERSIBLE),))
+    restores = read_restores(context, place)
+    if not approved(context, place, plan, restores):
         return RestoreOutcome(planned_only=True)
+    tell(context, place, "toyrecord", restores.swapped(run, context.run.job).text)
     pieces = iter([memoryview(rows)])
     upload(context, place, ["toyload", "new"], pieces, what="the load", algorithm=Algorithm.SHA256)
     context.check_lease()

@@ -30,7 +30,7 @@ class ToyServers:
 
     A `stopped` server does not answer, but its files can be read. A `hanging` one answers nothing until it
     was fenced. A `stubborn` one stops or hangs again after it was started. `on_run` is called with the name
-    of every program before it runs, and may raise.
+    of every program before it runs, and may raise. `restores` is the record of restores.
     """
 
     files: dict[str, Files]
@@ -40,6 +40,7 @@ class ToyServers:
     identity: str = "t1"
     fenced: Callable[[], Collection[str]] = _nobody
     on_run: Callable[[str], None] = _nothing
+    restores: str = ""
 
     @property
     def primary(self) -> Files:
@@ -86,6 +87,7 @@ class ToyServers:
             "toywho": f"{self.identity} {len(live)}".encode(),
             "toydump": live,
             "toytar": live,
+            "toyrestores": self.restores.encode(),
             "toylist": "\n".join(sorted(files)).encode(),
         }
 
@@ -97,6 +99,8 @@ def _changed(servers: ToyServers, files: Files, program: str, words: list[str], 
             pass
         case "toyload", [target]:
             files[target] = stdin
+        case "toyrecord", [text]:
+            servers.restores = text
         case "toydrop", [target]:
             files.pop(target, None)
         case "toymove", [source, target] if source in files:

@@ -1,0 +1,27 @@
+"""List and remove what restores have kept."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its commands."""
+    return (
+        CommandSpec(
+            "discard",
+            "Remove the data that restores have kept.",
+            f"{__name__}.command:DISCARD",
+            observed=True,
+            section="Backup and restore",
+            suggest_for=("cleanup", "drop"),
+        ),
+        CommandSpec(
+            "get kept",
+            "List the data that restores have kept.",
+            f"{__name__}.command:GET",
+            section="Look around",
+            suggest_for=("kept",),
+        ),
+    )

@@ -1,0 +1,84 @@
+"""``hasteward get kept`` and ``hasteward discard``."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Argument, Command, Work
+from hasteward.cli.shared import ACCESS, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, VIA, YES
+from hasteward.cli.shared.cluster import STALL_TIMEOUT
+from hasteward.config.setting import Kind, Setting
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+
+_OLDER_THAN = Setting(
+    "older_than",
+    Kind.INTEGER,
+    "Only what has been kept for more days than this.",
+    metavar="DAYS",
+    in_file=False,
+)
+_MARK = Setting(
+    "mark",
+    Kind.TEXT,
+    "Say that this database, which a killed restore has left marked as incomplete, is whole. Only the mark is"
+    " removed.",
+    metavar="NAME",
+    in_file=False,
+)
+_CLUSTER = (ENGINE, NAME, NAMESPACE, VIA, *ACCESS, STALL_TIMEOUT)
+_CODES = {
+    ExitCode.INVALID: "a value is invalid, or what it names does not exist",
+    ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
+}
+
+
+def _get(inputs: Inputs) -> Work:
+    from hasteward.builtin.kept.request import KeptRequest
+    from hasteward.builtin.kept.text import listing
+
+    cluster = inputs.cluster()
+    return Work(KeptRequest(cluster), partial(listing, cluster=cluster))
+
+
+def _discard(inputs: Inputs) -> Work:
+    from hasteward.builtin.kept.request import DiscardRequest
+    from hasteward.builtin.kept.text import discarded
+    from hasteward.domain.kept import Unwanted
+
+    settings = inputs.settings
+    # an empty name, as from an unset variable, must not mean everything
+    mark = None if settings.resolved(_MARK.name).value is None else settings.text(_MARK.name)
+    unwanted = Unwanted(inputs.words("name"), settings.integer(_OLDER_THAN.name), mark)
+    return Work(DiscardRequest(inputs.cluster(), unwanted), discarded)
+
+
+GET = Command(
+    _get,
+    "Lists what restores and undos have replaced, and what killed ones have left, with size and age. It takes"
+    " space in the server or directory until `hasteward discard` removes it.",
+    settings=_CLUSTER,
+    exit_codes=_CODES,
+    data="hasteward.builtin.kept.request:KeptListData",
+    examples=("hasteward get kept -c shop -n db",),
+)
+DISCARD = Command(
+    _discard,
+    "Removes kept data for good: it is in no backup, and its run can no longer be undone. NAME is a name or a"
+    " run that `hasteward get kept` lists; without one, all kept data is meant. Live data is never removed.",
+    settings=(_OLDER_THAN, _MARK, YES, CONFIRM, DRY_RUN, *_CLUSTER),
+    exit_codes={
+        **_CODES,
+        ExitCode.REFUSED: "it was not confirmed, is still needed, or another run is active",
+    },
+    arguments=(Argument("name", required=False, several=True),),
+    notes={"yes": "Confirm what the plan removes."},
+    data="hasteward.builtin.kept.request:DiscardData",
+    examples=(
+        "hasteward discard -c shop -n db --dry-run",
+        "hasteward discard -c shop -n db --older-than 14 --yes",
+    ),
+)

@@ -1,0 +1,49 @@
+"""The text output of ``get kept`` and ``discard``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.human import dry_run
+from hasteward.cli.render.units import age, table
+from hasteward.domain.kept import KeptKind
+from hasteward.domain.units import size
+
+if TYPE_CHECKING:
+    from hasteward.builtin.kept.request import DiscardData, KeptListData, KeptRow
+    from hasteward.ports.request import ClusterRequest
+
+
+def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
+    """A table, and the commands that remove what it lists."""
+    if not data.kept:
+        yield "No restore has kept anything."
+        return
+    yield from table(("NAME", "OF", "KIND", "RUN", "AGE", "SIZE"), [*map(_cells, data.kept)], right=("SIZE",))
+    incomplete = [row.name for row in data.kept if row.kind is KeptKind.INCOMPLETE]
+    for name in incomplete:
+        yield paint.warn(f"The restore of {name} has not ended. Restore it again, or if it is whole:")
+        yield f"next: {cluster.command('discard', '--mark', name)}"
+    if len(incomplete) < len(data.kept):
+        yield "To free the space:"
+        yield f"next: {cluster.command('discard')}"
+
+
+def _cells(row: KeptRow) -> tuple[str, ...]:
+    since = "?" if row.age_seconds is None else age(row.age_seconds)
+    return row.name, row.of, row.kind, row.run or "?", since, size(row.size)
+
+
+def discarded(data: DiscardData, paint: Paint) -> Iterable[str]:
+    """What is gone."""
+    if not data.kept:
+        yield "There is nothing to discard."
+    elif data.dry_run:
+        yield from dry_run(data.plan, paint, token=True)
+    else:
+        for row in data.kept:
+            marked = row.kind is KeptKind.INCOMPLETE
+            what = f"the mark of {row.name}" if marked else f"{row.name} ({size(row.size)})"
+            yield f"{paint.good('Discarded')} {what}"

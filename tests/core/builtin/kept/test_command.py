@@ -1,0 +1,99 @@
+"""`hasteward get kept` and `hasteward discard`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from hasteward import KeptData, KeptKind, hookimpl
+
+CLUSTER = ("-e", "toy", "-n", "db", "-c", "box")
+STORE = ("--backups-path", "/nowhere/store")
+JSON = ("--output", "json")
+
+
+def restore(cli: Any) -> str:
+    return str(cli("restore", *CLUSTER, *STORE, "--yes", *JSON).envelope["runId"])
+
+
+def kept_runs(cli: Any) -> set[str]:
+    return {row["run"] for row in cli("get", "kept", *CLUSTER, *JSON).data["kept"]}
+
+
+@pytest.fixture
+def runs(cli: Any) -> tuple[str, str]:
+    assert cli("backup", *CLUSTER, *STORE).code == 0
+    return restore(cli), restore(cli)
+
+
+def test_without_kept_data_both_say_so(cli: Any) -> None:
+    assert cli("get", "kept", *CLUSTER).out == "No restore has kept anything.\n"
+    assert cli("discard", *CLUSTER).out == "There is nothing to discard.\n"
+
+
+def test_the_data_of_one_run_is_discarded_and_then_the_rest(cli: Any, runs: tuple[str, str]) -> None:
+    assert cli("discard", runs[1], *CLUSTER, "--yes").out == f"Discarded kept.{runs[1]}.restore (?)\n"
+    assert kept_runs(cli) == {runs[0]}
+    assert cli("undo", *CLUSTER, "--yes", *JSON).envelope["errors"][0]["code"] == "undo.older"
+
+    assert cli("discard", *CLUSTER, "--yes").code == 0
+    assert kept_runs(cli) == set()
+
+
+@pytest.mark.parametrize(
+    ("words", "status", "text"),
+    [
+        ((), 21, "confirmation required: this discard removes kept."),
+        (("--dry-run",), 0, "removes: kept."),
+        (("--older-than", "1", "--yes"), 0, "nothing to discard"),
+        (("", "--yes"), 3, "no kept data has the name"),
+        (("--mark", "", "--yes"), 3, "is marked as incomplete"),
+    ],
+)
+def test_nothing_is_removed_by_accident(
+    cli: Any, runs: tuple[str, str], words: tuple[str, ...], status: int, text: str
+) -> None:
+    done = cli("discard", *words, *CLUSTER)
+
+    assert done.code == status
+    assert text in done.out + done.err
+    assert kept_runs(cli) == set(runs)
+
+
+def test_its_token_dies_with_the_next_restore(cli: Any, runs: tuple[str, str]) -> None:
+    def token() -> str:
+        return str(cli("discard", runs[0], *CLUSTER, "--dry-run", *JSON).data["plan"]["token"])
+
+    stale = token()
+    restore(cli)
+
+    assert cli("discard", runs[0], *CLUSTER, "--confirm", stale).code == 21
+    assert cli("discard", runs[0], *CLUSTER, "--confirm", token()).code == 0
+
+
+def test_the_list_names_the_next_commands(cli: Any) -> None:
+    @hookimpl
+    def kept() -> tuple[KeptData, ...]:
+        return (
+            KeptData("my shop", "database my shop", "b2", "", KeptKind.INCOMPLETE),
+            KeptData("old_blog", "database blog", "a1", "", size=2048),
+        )
+
+    cli.toy.kept = kept
+
+    assert cli("get", "kept", *CLUSTER).out.splitlines() == [
+        "NAME      OF                KIND        RUN  AGE     SIZE",
+        "my shop   database my shop  incomplete  b2   ?          ?",
+        "old_blog  database blog     replaced    a1   ?    2.0 KiB",
+        "The restore of my shop has not ended. Restore it again, or if it is whole:",
+        "next: hasteward discard --mark 'my shop' -e toy -c box -n db",
+        "To free the space:",
+        "next: hasteward discard -e toy -c box -n db",
+    ]
+
+
+def test_an_engine_without_the_hook_is_not_said_to_keep_nothing(cli: Any) -> None:
+    cli.toy.kept = None
+
+    assert cli("get", "kept", *CLUSTER, *JSON).envelope["errors"][0]["code"] == "engine.unsupported"

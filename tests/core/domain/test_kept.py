@@ -1,0 +1,78 @@
+"""Which kept data a discard means, and its plan."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+
+from hasteward import ClusterRef, InvalidInput, KeptData, KeptKind, Refused, require_listed
+from hasteward.domain.kept import Unwanted, discard_plan
+
+NOW = datetime(2026, 3, 11, tzinfo=UTC)
+CLUSTER = ClusterRef("toy", "db", "box")
+OLD = KeptData("old_shop", "database shop", "a1", "20260301T000000Z", size=2048)
+RECENT = KeptData("old_blog", "database blog", "b2", "20260301T000001Z")
+FUTURE = KeptData("old_wiki", "database wiki", "b2", "20310101T000000Z")
+LEFT = KeptData("new_1", "database shop", "", "", KeptKind.LEFTOVER)
+MARKED = KeptData("my shop", "database my shop", "b2", "20260101T000000Z", KeptKind.INCOMPLETE)
+LISTED = (OLD, RECENT, FUTURE, LEFT, MARKED)
+
+
+@pytest.mark.parametrize(
+    ("unwanted", "chosen"),
+    [
+        (Unwanted(), (OLD, RECENT, FUTURE, LEFT)),
+        (Unwanted(("new_1", "old_shop")), (OLD, LEFT)),
+        (Unwanted(("b2",)), (RECENT, FUTURE)),
+        (Unwanted(older_than=10), (OLD,)),
+        (Unwanted(("b2",), older_than=0), (RECENT,)),
+        (Unwanted(mark="my shop"), (MARKED,)),
+    ],
+)
+def test_what_is_chosen(unwanted: Unwanted, chosen: tuple[KeptData, ...]) -> None:
+    assert unwanted.choose(LISTED, NOW) == chosen
+
+
+@pytest.mark.parametrize(
+    ("asked", "code"),
+    [
+        ({"names": ("old_shop", "old")}, "kept.unknown"),
+        ({"names": ("",)}, "kept.unknown"),
+        ({"names": ("my shop",)}, "kept.live"),
+        ({"mark": ""}, "kept.unknown"),
+        ({"mark": "old_shop"}, "kept.unknown"),
+        ({"mark": "my shop", "names": ("a1",)}, "setting.conflict"),
+        ({"mark": "my shop", "older_than": 0}, "setting.conflict"),
+    ],
+)
+def test_a_wrong_name_chooses_nothing(asked: dict[str, Any], code: str) -> None:
+    with pytest.raises(InvalidInput) as caught:
+        Unwanted(**asked).choose(LISTED, NOW)
+
+    assert caught.value.code == code
+
+
+def test_an_age_is_unknown_without_a_plausible_time() -> None:
+    assert [data.age(NOW) for data in (OLD, FUTURE, LEFT)] == [864000, None, None]
+    assert replace(OLD, job="20260311T000000Z").age(NOW) == 0
+
+
+def test_the_plan_names_what_is_lost() -> None:
+    plan, unmark = discard_plan(CLUSTER, (OLD, LEFT), LISTED), discard_plan(CLUSTER, (MARKED,), LISTED)
+
+    assert plan.gives_up == (
+        "old_shop (replaced data of database shop, 2.0 KiB, since 2026-03-01 00:00:00 UTC)",
+        "new_1 (leftover data of database shop, ?)",
+    )
+    assert plan.notes == ("backups leave kept data out, and run a1 can no longer be undone",)
+    assert (unmark.replaced, unmark.notes) == (("the mark of my shop",), ())
+
+
+def test_only_its_size_may_change_until_it_is_removed() -> None:
+    require_listed([OLD], [RECENT, replace(OLD, size=1)])
+
+    with pytest.raises(Refused, match="old_shop has changed"):
+        require_listed([RECENT, OLD], [RECENT, replace(OLD, run="c3")])
