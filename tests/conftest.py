@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gc
 import os
 from collections import defaultdict
+from collections.abc import Generator
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -26,6 +28,17 @@ def pytest_configure() -> None:
 
 def pytest_report_header() -> str:
     return f"sweeps: {'whole' if sweeps.ALL else 'sampled (SWEEP=all runs them whole)'}, SEED={sweeps.SEED}"
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Modules and collected tests stay to the end, so the garbage collector need not walk through them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.hookimpl(trylast=True)  # after -m and -k, so that the sample is of the selected tests

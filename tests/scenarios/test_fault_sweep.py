@@ -4,9 +4,6 @@ from __future__ import annotations
 
 import os
 import random
-import signal
-import subprocess
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -17,21 +14,11 @@ from fault_sweep.rest_server import Backend
 
 from hasteward.domain.errors import ExitCode
 from hasteward_lab.lab import Lab
+from hasteward_lab.repository import write_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
 SAMPLE = {point.id for point in random.Random(20261125).sample(table.POINTS, 16)}  # noqa: S311 - a sample
-
-
-def _init(url: str, environment: dict[str, str]) -> None:
-    """Create a repository with a cheap key: restic calibrates scrypt by timing it, so slow it down."""
-    child = subprocess.Popen(["restic", "-r", url, "init", "--quiet"], env=environment)
-    while child.poll() is None:
-        child.send_signal(signal.SIGSTOP)
-        time.sleep(0.02)
-        child.send_signal(signal.SIGCONT)
-        time.sleep(0.004)
-    assert child.returncode == 0
 
 
 @pytest.fixture(scope="module")
@@ -58,7 +45,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
         "XDG_CACHE_HOME": str(folder / "cache"),
     }
     try:
-        _init(str(folder / "repository"), environment)
+        write_repository(folder / "repository", sweep_lab.PASSWORD)
         with Lab.up(members=1, volume_size="512Mi") as lab:
             environment["KUBECONFIG"] = str(lab.kubeconfig)
             made = sweep_lab.LabWorld(lab, backend, forks, folder, pristine, environment)

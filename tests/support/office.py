@@ -11,6 +11,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from hasteward_lab.repository import write_repository
+
 PASSWORD = "canary-of-the-repository"
 
 
@@ -31,7 +33,7 @@ class Office:
         self.file.touch(0o600)
         self.log.touch()
         self.configured("")
-        assert self("init").returncode == 0
+        write_repository(folder / "store", PASSWORD)
 
     def configured(self, text: str) -> None:
         top = 'engine = "standalone"\nnamespace = "office"\nbackups_path = "store"\n'

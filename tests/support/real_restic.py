@@ -1,5 +1,5 @@
 """Real restic on small repositories. Nearly all of a call's time would be key derivation, so one repository
-is made with the cheapest key restic can be brought to make, and every test works on its own copy of it.
+is made with a cheap key, and every test works on its own copy of it.
 """
 
 from __future__ import annotations
@@ -19,24 +19,13 @@ from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import Program, find_program
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshot import SnapshotTags
+from hasteward_lab.repository import write_repository
 
 PASSWORD = "correct horse battery"
 TOOLS = Path(__file__).parents[2] / ".tools" / "bin" / "restic"
 TAGS = SnapshotTags(
     engine="cnpg", cluster="pg", namespace="shop", type="backup", job="j1", run="r1", proof="commit-1"
 )
-
-
-def _init_with_a_cheap_key(program: Program, location: Path, environment: dict[str, str]) -> None:
-    """Restic measures how fast scrypt is here and takes half a second's worth; slowed down, it takes less."""
-    child = subprocess.Popen([program.path, "init", "--quiet"], env=environment)
-    while child.poll() is None:
-        child.send_signal(signal.SIGSTOP)
-        time.sleep(0.02)
-        child.send_signal(signal.SIGCONT)
-        time.sleep(0.004)
-    assert child.returncode == 0
-    assert (location / "config").exists()
 
 
 @pytest.fixture(scope="session")
@@ -56,15 +45,9 @@ def environment(scratch: Path) -> dict[str, str]:
 
 
 @pytest.fixture(scope="session")
-def cheap_repository(program: Program, environment: dict[str, str]) -> Callable[[Path, str], Path]:
+def cheap_repository() -> Callable[[Path, str], Path]:
     """Makes an empty one that opens quickly."""
-
-    def make(location: Path, password: str) -> Path:
-        by_hand = {"RESTIC_PASSWORD": password, "RESTIC_REPOSITORY": str(location)}
-        _init_with_a_cheap_key(program, location, {**os.environ, **environment, **by_hand})
-        return location
-
-    return make
+    return write_repository
 
 
 @pytest.fixture(scope="session")

@@ -16,6 +16,7 @@ from types import TracebackType
 from typing import Any, Self
 
 from hasteward_lab.lab import Lab
+from hasteward_lab.repository import write_repository
 
 #: The password of every test repository. It is a canary that must never leak, unique to this process.
 PASSWORD = f"correct horse battery {secrets.token_hex(8)}"
@@ -178,20 +179,8 @@ def triaged(lab: Lab, engine: str, *flags: str) -> dict[str, Any]:
 
 
 def cheap_repository(location: Path, password: str = PASSWORD) -> Path:
-    """Create an empty repository whose key is cheap to derive; tests may copy it.
-
-    Key derivation dominates a short restic call. restic calibrates scrypt by timing it, so slowing `init`
-    down yields weak parameters.
-    """
-    environment = dict(os.environ) | {"RESTIC_PASSWORD": password, "RESTIC_REPOSITORY": str(location)}
-    child = subprocess.Popen(["restic", "init", "--quiet"], env=environment)
-    while child.poll() is None:
-        child.send_signal(signal.SIGSTOP)
-        time.sleep(0.02)
-        child.send_signal(signal.SIGCONT)
-        time.sleep(0.004)
-    assert child.returncode == 0, "`restic init` failed; is restic on the PATH?"
-    return location
+    """Create an empty repository whose key is cheap to derive; tests may copy it."""
+    return write_repository(location, password)
 
 
 def copied(template: Path, hasteward: Hasteward) -> Hasteward:
