@@ -47,6 +47,7 @@ class SnapshotTags:
 
     `host` and `version` are the machine and the hasteward that made a backup; `schedule` is when the next
     ones are due, in `zone`, and `schedule_name` the job that makes them. See `text_tag` for their encoding.
+    `incomplete` names the databases that a restore had marked as loading, encoded like a selection.
     """
 
     engine: str
@@ -72,6 +73,7 @@ class SnapshotTags:
     version: str = ""
     schedule: str = ""
     schedule_name: str = ""
+    incomplete: str = ""
 
     def pairs(self) -> list[str]:
         """``key=value`` strings in a fixed order, without empty values."""
@@ -129,6 +131,11 @@ class Snapshot:
     def excluded(self) -> tuple[str, ...]:
         """What it leaves out."""
         return exclusions(self.selection)
+
+    @property
+    def incomplete(self) -> tuple[str, ...]:
+        """The databases in it that a restore had begun to load, and not finished."""
+        return selection_of(self.tags.incomplete)
 
     @property
     def is_tree(self) -> bool:

@@ -36,7 +36,8 @@ from hasteward.domain.snapshot import (
     manifest_path,
 )
 from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_tag, text_tag
-from hasteward.pipelines.catalog import encode
+from hasteward.domain.units import some_of
+from hasteward.pipelines.catalog import encode, incomplete_in
 from hasteward.pipelines.leased import leased_on_approval, sharing_host
 from hasteward.pipelines.owner import identifiers, identify
 from hasteward.plugins import Engine
@@ -72,7 +73,8 @@ class BackupResult:
     """The result of a backup. Sizes are in bytes; `added` is the new data in the repository before
     compression.
 
-    `shrunk_from` is the usual size if this dump is much smaller, otherwise None.
+    `shrunk_from` is the usual size if this dump is much smaller, otherwise None. `incomplete` is as in
+    `Snapshot`.
     """
 
     snapshot: str
@@ -85,6 +87,7 @@ class BackupResult:
     seconds: float
     dry_run: bool = False
     shrunk_from: int | None = None
+    incomplete: tuple[str, ...] = ()
 
 
 class _Sink:
@@ -110,6 +113,18 @@ class _Sink:
         self._shown = 0.0
         self._tree: Saved | None = None
         self.position = 0
+        self.incomplete: tuple[str, ...] = ()
+
+    def flag_incomplete(self, databases: Sequence[str]) -> None:
+        """Implements `DumpOptions.flag_incomplete`."""
+        if databases and "_proving" in vars(self):
+            raise Unproven(
+                f"{some_of(databases)} was found incomplete after the dump had begun, so nothing is saved",
+                hint="run the same command again",
+                code="proof.flag",
+            )
+        self.incomplete = tuple(sorted({*self.incomplete, *databases}))
+        self._tags = replace(self._tags, incomplete=selection_tag(self.incomplete))
 
     def _begin(self, path: str, tags: SnapshotTags) -> SaveStream:
         stall = self._context.tuning.stall_seconds
@@ -283,7 +298,7 @@ def save_dump(
     def produce(sink: _Sink) -> DumpProof:
         able = layout.tree_format and hasattr(repository, "save_tree")
         trees = _Trees(sink, layout.tree_format) if able else None
-        asked = DumpOptions(member, trees, selection)
+        asked = DumpOptions(member, trees, selection, sink.flag_incomplete)
         return spec.dump(context=context, cluster=cluster, sink=sink, options=asked)
 
     for _ in range(_RESTARTS if member is None else 0):
@@ -327,6 +342,8 @@ def save(
         seconds = context.clock.monotonic() - begun
         shrunk_from = _shrunk_from(context, listed, tags, path, saved)
         _warn_of_damage(context, listed)
+    if sink.incomplete:
+        context.reporter.emit(Warned("backup.incomplete", incomplete_in(saved.snapshot_id, sink.incomplete)))
     return BackupResult(
         snapshot=saved.snapshot_id,
         manifest=manifest.snapshot_id,
@@ -337,6 +354,7 @@ def save(
         sections=len(proof.sections),
         seconds=round(seconds, 3),
         shrunk_from=shrunk_from,
+        incomplete=sink.incomplete,
     )
 
 

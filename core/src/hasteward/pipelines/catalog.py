@@ -140,6 +140,14 @@ def _tell_partial(
         tell(Warned("snapshot.partial", text))
 
 
+def incomplete_in(snapshot_id: str, databases: Sequence[str]) -> str:
+    """Says that these databases are flagged in a snapshot."""
+    return (
+        f"database {', '.join(databases)} may be incomplete in snapshot {snapshot_id[:8]}, because a restore"
+        " had not finished loading it"
+    )
+
+
 def _noun(kind: str) -> str:
     return "diverged snapshot" if kind == SnapshotType.DIVERGED else kind or "backup"
 

@@ -122,7 +122,8 @@ COMMAND = Command(
     settings=(METHOD, SCHEDULE, SCHEDULE_NAME, USUAL_SIZE, *SELECTION, *AROUND_BACKUP, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
-        ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups",
+        ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups, or with an incomplete"
+        " database",
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",
         ExitCode.UNPROVEN: "not proven, nothing saved",
     },

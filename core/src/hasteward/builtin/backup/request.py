@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -10,11 +11,13 @@ from hasteward.app.document import Result
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.domain.units import size
 from hasteward.pipelines.backup import BackupOptions
+from hasteward.pipelines.catalog import incomplete_in
 from hasteward.pipelines.native import native_backup
 from hasteward.pipelines.repair.member import save_member
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
@@ -40,6 +43,8 @@ class BackupData(Result):
 
     `shrunk_from` is the usual size if this backup is much smaller (exit status 5), else null. `native` is
     null unless ``--method native`` was given; then there is no snapshot, and its fields are empty.
+    `incomplete` are the databases that a restore has marked as loading (exit status 5): they are saved, but
+    this backup is not ``latest`` for them.
     """
 
     cluster: ClusterData
@@ -56,15 +61,32 @@ class BackupData(Result):
     shrunk_from: int | None
     native: NativeData | None
     plan: PlanData | None
+    incomplete: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if the backup is much smaller than usual."""
-        return ExitCode.OK if self.shrunk_from is None else ExitCode.PARTIAL
+        """PARTIAL if a database is incomplete, or the backup much smaller than usual."""
+        return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """That it is much smaller than usual."""
+        """Why it is PARTIAL."""
+        return (*map(self.incomplete_error, self.incomplete), *self._shrunk())
+
+    def incomplete_error(self, database: str) -> ErrorData:
+        """That this database is incomplete, with the ways out."""
+        flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
+        name = shlex.quote(database)
+        error = RunFailed(
+            f"{incomplete_in(self.snapshot, [database])}; the backup is saved, but is not `latest` for it",
+            hint=f"to load it again: hasteward restore {flags} --database {name};"
+            f" to set it aside: hasteward undo {flags};"
+            f" if it is whole: hasteward discard {flags} --mark {name}",
+            code="backup.incomplete",
+        )
+        return error_data(error)
+
+    def _shrunk(self) -> tuple[ErrorData, ...]:
         if self.shrunk_from is None:
             return ()
         error = RunFailed(
@@ -135,6 +157,7 @@ class BackupRequest:
             seconds=result.seconds,
             dry_run=result.dry_run,
             shrunk_from=result.shrunk_from,
+            incomplete=result.incomplete,
             native=None,
             plan=run.recorder.plan,
         )

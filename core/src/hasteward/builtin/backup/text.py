@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.console import Paint
+from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.human import dry_run, facts, flags
 from hasteward.cli.render.units import seconds
 from hasteward.domain.units import counted, size
@@ -38,6 +39,9 @@ def backup(data: BackupData, paint: Paint) -> Iterable[str]:
     verb = "restore" if data.type == "backup" else f"export -o {name}"
     instance = "" if data.type == "backup" else f" -i {name.partition('-')[0]}"
     yield f"Get it back: hasteward {verb} {flags(data.cluster)} --snapshot {data.snapshot[:8]}{instance}"
+    for error in map(data.incomplete_error, data.incomplete):
+        yield f"{paint.bad('error')}: {error.message}"
+        yield from (f"  {mark}: {words}" for mark, words in hint_lines(error.hint))
 
 
 def _native(data: BackupData, made: NativeData, paint: Paint) -> Iterable[str]:

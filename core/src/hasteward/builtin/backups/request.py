@@ -25,7 +25,8 @@ class SnapshotData(Result):
 
     `damaged` means that a check has found that it cannot be restored. `selection` is what it holds, empty if
     that is the whole cluster or was not recorded. If it is of an empty or much smaller successor of another
-    cluster, `predecessor` is the id of the last backup of that one.
+    cluster, `predecessor` is the id of the last backup of that one. `incomplete` are the databases in it that
+    a restore had not finished loading.
     """
 
     id: str
@@ -47,6 +48,7 @@ class SnapshotData(Result):
     damaged: bool = False
     selection: tuple[str, ...] = ()
     predecessor: str = ""
+    incomplete: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +102,7 @@ class BackupsRequest:
                 damaged=entry.damaged,
                 selection=entry.snapshot.selection,
                 predecessor=entry.predecessor.id if entry.predecessor else "",
+                incomplete=entry.snapshot.incomplete,
             )
             for entry in entries(snapshots)
             if wanted.matches(entry.snapshot)

@@ -55,6 +55,8 @@ def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
 def _proof(one: SnapshotData, paint: Paint) -> str:
     if one.damaged:
         return paint.bad("damaged")
+    if one.proven and one.incomplete:
+        return paint.warn(f"proven, incomplete: {', '.join(one.incomplete)}")
     return paint.good("proven") if one.proven else paint.warn("unproven")
 
 

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.clusters import ManagedCluster
-from hasteward.builtin.operator.outcomes import SHRUNK, failure_of
+from hasteward.builtin.operator.outcomes import FLAGGED, failure_of
 from hasteward.builtin.operator.queue import Queue
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.tasks import Kind, Outcome, Series, Subject, Task
@@ -181,7 +181,7 @@ class Ledger:
             due = min(due or second, second)
         if due is None or now < due + _LATE:
             return replace(record, due=due, queued=None, begun=None)
-        if series not in self._queue and record.error != SHRUNK:
+        if series not in self._queue and record.error not in FLAGGED:
             # The queue delays it if the last one has failed. A later minute gives it a name of its own.
             self._queue.put(Task(promise.kind, now + _AGAIN, *series[1:]))
         if record.error:

@@ -21,6 +21,8 @@ from hasteward.domain.units import counted, size
 
 #: the code of a backup that was saved, but is much smaller than usual
 SHRUNK = "backup.shrunk"
+#: the codes of backups that are saved, and would be no better if they were repeated; each with its reason
+FLAGGED = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete"}
 DAMAGED = "check.damaged"
 #: the annotation with the last backups of a cluster, and their number
 RECENT, _MAX_RECENT = "recent-backups", 5
@@ -114,7 +116,8 @@ def failure_of(task: Task, outcome: Outcome) -> tuple[str, str]:
     facts, status = outcome.facts, outcome.status
     if task.kind is Kind.BACKUP and status is ExitCode.PARTIAL:
         sizes = f"{size(_number(facts, 'size'))} instead of the usual {size(_number(facts, 'shrunkFrom'))}"
-        return SHRUNK, outcome.message or f"the backup was saved, but has {sizes}"
+        code = outcome.error if outcome.error in FLAGGED else SHRUNK
+        return code, outcome.message or f"the backup was saved, but has {sizes}"
     if task.kind is Kind.CHECK and status is ExitCode.UNPROVEN:
         return DAMAGED, outcome.message or _listed(facts.get("findings")) or "the check has found damage"
     if task.kind is Kind.VERIFY and not outcome.error and (differences := _listed(facts.get("differences"))):

@@ -17,7 +17,7 @@ from datetime import datetime
 from hasteward.app.document import stamp
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
 from hasteward.builtin.operator.objects.reach import Known, Obstacle, reach
-from hasteward.builtin.operator.outcomes import SHRUNK, failure_of, result_of
+from hasteward.builtin.operator.outcomes import FLAGGED, failure_of, result_of
 from hasteward.builtin.operator.statuses import condition
 from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.policies.kinds import BACKUPS, OBJECTS, RESTORES
@@ -170,11 +170,11 @@ def _started(body: Json, runs: Tasks) -> State:
         return State(Phase.RUNNING, "Running", f"the {task.kind} runs as {task.name}", fields)
     times = {"startTime": outcome.begun, "completionTime": outcome.ended}
     fields |= {name: stamp(time.replace(microsecond=0)) for name, time in times.items()}
-    shrunk = not outcome.succeeded and failure_of(task, outcome)[0] == SHRUNK
-    if outcome.succeeded or shrunk:
+    flagged = None if outcome.succeeded else FLAGGED.get(failure_of(task, outcome)[0])
+    if outcome.succeeded or flagged:
         fields |= {name: value for name in ("size", "restored", "kept") if (value := outcome.facts.get(name))}
-        if shrunk:
-            return State(Phase.SUCCEEDED, "Shrunk", failure_of(task, outcome)[1], fields)
+        if flagged:
+            return State(Phase.SUCCEEDED, flagged, failure_of(task, outcome)[1], fields)
         return State(Phase.SUCCEEDED, "Succeeded", result_of(task, outcome), fields)
     why = _failure(task, outcome)
     if run := (body.get("status") or {}).get("run"):
