@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward import Algorithm, Captured, RunFailed
-from hasteward_sql.parallel import MIB, Machine, machine_of, sessions, sort_memory
+from hasteward import Absent, Algorithm, Captured, Known, Reading, RunFailed, Unread
+from hasteward_sql.parallel import MIB, Machine, machine_of, sessions, sort_memory, with_oom_kill
 
 HOST = "cores 8\nMemAvailable:   4096 kB\n"
 
@@ -46,3 +46,44 @@ def test_a_machine_that_does_not_answer_is_unknown_and_gets_no_more_memory() -> 
 )
 def test_sessions(asked: int, machine: Machine, connections: int, busy: bool, count: int) -> None:
     assert sessions(asked, machine, connections=connections, busy=busy, sort_bytes=64 * MIB) == count
+
+
+def _cgroup_v1(limit: int, *, shared: int = 0) -> str:
+    used = (40 + shared) * MIB
+    return (
+        f"\nmemory.limit_in_bytes {limit * MIB}\nmemory.usage_in_bytes {used}\ntotal_shmem {shared * MIB}\n"
+    )
+
+
+@pytest.mark.parametrize(
+    ("cgroups", "pod_limit", "count"),
+    [
+        ("", Unread("forbidden"), 1),
+        ("", Absent("no limit"), 8),
+        ("", Known(256 * MIB, "spec"), 1),
+        ("\nmemory.max max\nmemory.current 5\n", Unread("no pod"), 8),
+        ("\ncpu.cfs_quota_us 300\ncpu.cfs_period_us 100\n", Absent("no limit"), 3),
+        (_cgroup_v1(2**40), Known(256 * MIB, "spec"), 1),
+        (_cgroup_v1(2**40) + _cgroup_v1(256), Unread("no pod"), 1),
+        (_cgroup_v1(640), Unread("no pod"), 1),
+        (_cgroup_v1(700, shared=128), Known(700 * MIB, "spec"), 2),
+    ],
+)
+def test_the_sessions_fit_into_a_container_beside_full_buffers(
+    cgroups: str, pod_limit: Reading[int], count: int
+) -> None:
+    answer = Captured(
+        f"cores 8\nMemAvailable: {2**26} kB\ncontainer\n{cgroups}".encode(), "", 0, Algorithm.SHA256
+    )
+
+    machine = machine_of(answer, buffers=128 * MIB, pod_limit=pod_limit)
+
+    assert sessions(0, machine, connections=90, busy=False, sort_bytes=64 * MIB) == count
+
+
+@pytest.mark.parametrize(
+    ("message", "killed"),
+    [("exited with 137: ", True), ("failed: exit code 137", True), ("exited with 3: line 137", False)],
+)
+def test_an_oom_kill_is_named(message: str, killed: bool) -> None:
+    assert ("OOM kill" in with_oom_kill(RunFailed(message)).message) == killed

@@ -47,3 +47,12 @@ def doubled(quantity: str) -> str:
     """Twice a Kubernetes quantity such as ``1.5Gi``; "" if it is none."""
     match = _QUANTITY.fullmatch(quantity)
     return "" if match is None else f"{(Decimal(match[1]) * 2).normalize():f}{match[2]}"
+
+
+def size_of(quantity: str) -> float:
+    """The bytes of a Kubernetes quantity such as ``1.5Gi``; 0 if it is none."""
+    found = re.fullmatch(r"(\d+(?:\.\d+)?(?:[eE]\d+)?)([mkKMGTP]?)(i?)", quantity)
+    if found is None:
+        return 0
+    power = ("m", "", *"KMGTP").index(found[2].replace("k", "K")) - 1
+    return float(found[1]) * (1024.0 if found[3] else 1000.0) ** power

@@ -3,9 +3,24 @@
 from __future__ import annotations
 
 import math
+import re
 from dataclasses import dataclass
 
-from hasteward import Captured, HastewardError, Place, Question
+from hasteward import (
+    PODS,
+    Absent,
+    Captured,
+    EngineContext,
+    HastewardError,
+    Known,
+    Place,
+    PodRef,
+    Question,
+    Reading,
+    RunFailed,
+    Unread,
+)
+from hasteward_sql.formatting import size_of
 
 MIB = 1024 * 1024
 #: more sessions wait for the one stream from the repository, and for the server's log
@@ -14,39 +29,116 @@ _MOST = 16
 _UNKNOWN_CORES = 2
 #: what a session, its client and its digest need before anything is sorted
 _SESSION_BYTES = 64 * MIB
-#: one value on a line, after its name; the limits of a container are those of cgroup v2
+#: $1 is set if this is known to be a container. A plain host's cgroup would be ours and not the server's.
+#: Prints values after their names, and an empty line before each cgroup, from our own up to the root.
 _SCRIPT = """trap 'exit 143' TERM
 echo cores "$(exec nproc)"; grep MemAvailable: /proc/meminfo
-cd /sys/fs/cgroup || exit 0
-for f in cpu.max memory.max memory.current; do read -r v <$f && echo $f "$v"; done
-grep '^inactive_file ' memory.stat"""
+r=/sys/fs/cgroup
+[ "$1$container" ] || [ -e /.dockerenv ] || [ -e /run/.containerenv ] || [ -e $r/memory.max ] || exit 0
+echo container
+{ echo 0::; echo 0:memory:; cat /proc/self/cgroup; } | while IFS=: read -r n c p; do
+  case ,$c, in ,,) d=$r ;; *,memory,*) d=$r/memory ;; *,cpu,*) d=$r/cpu ;; *) continue ;; esac
+  while echo; do
+    for f in cpu.max cpu.cfs_quota_us cpu.cfs_period_us memory.max memory.current \\
+        memory.limit_in_bytes memory.usage_in_bytes; do read -r v <"$d$p/$f" && echo $f "$v"; done
+    grep -E '^(total_)?(inactive_file|shmem) ' "$d$p/memory.stat"
+    case $p in /?*) p=${p%/*} ;; *) break ;; esac
+  done
+done 2>/dev/null"""
+#: cgroup v1 in the words of v2
+_V2_NAMES = {
+    "memory.limit_in_bytes": "memory.max",
+    "memory.usage_in_bytes": "memory.current",
+    "total_inactive_file": "inactive_file",
+    "total_shmem": "shmem",
+}
+_SIGKILL = re.compile(r"(?:exited with|exit code:?|exit status) 137\b")
+_NO_POD = Unread("it is not a pod")
 
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """The cores and the free bytes of memory where a server runs; None if they are unknown."""
+    """The cores and the free bytes of memory where a server runs; None if they are unknown.
+
+    `contained` is set in a pod or container, whose `memory` is unknown unless its limit could be read.
+    """
 
     cores: int | None = None
     memory: int | None = None
+    contained: bool = False
 
 
 def machine_question(place: Place) -> Question:
-    """The command whose answer `machine_of` reads. Ask it only if the server runs in `place` itself."""
-    return Question(place, ["sh", "-c", _SCRIPT])
+    """The command whose answer `read_machine` takes."""
+    return Question(place, ["sh", "-c", _SCRIPT, "sh", "container" if _is_container(place) else ""])
 
 
-def machine_of(answer: Captured | HastewardError) -> Machine:
-    """What the machine has, or the container if that has less."""
+def _is_container(place: Place) -> bool:
+    return isinstance(place, PodRef) or "exec" in place.prefix
+
+
+def read_machine(
+    context: EngineContext, place: Place, answer: Captured | HastewardError, *, buffers: int
+) -> Machine:
+    """`machine_of` with the limit in the spec of a pod. Only for a server that runs in `place` itself."""
+    limit = _pod_limit(context, place) if isinstance(place, PodRef) else _NO_POD
+    return machine_of(answer, buffers=buffers, pod_limit=limit, contained=_is_container(place))
+
+
+def _pod_limit(context: EngineContext, pod: PodRef) -> Reading[int]:
+    try:
+        # a restore may list pods, but need not be allowed to get one
+        listed = context.kubernetes.list(PODS, pod.namespace)
+    except HastewardError as error:
+        return Unread(error.message)
+    for spec in (item.get("spec", {}) for item in listed if item["metadata"]["name"] == pod.name):
+        containers = [item for item in spec.get("containers", ()) if pod.container in {item["name"], ""}]
+        limits = [holder.get("resources", {}).get("limits", {}) for holder in (spec, *containers)]
+        sizes = [int(size_of(str(limit["memory"]))) for limit in limits if "memory" in limit]
+        return Known(min(sizes), f"the spec of {pod}") if sizes else Absent(f"{pod} has no memory limit")
+    return Unread(f"{pod} is not listed")
+
+
+def machine_of(
+    answer: Captured | HastewardError,
+    *,
+    buffers: int = 0,
+    pod_limit: Reading[int] = _NO_POD,
+    contained: bool = False,
+) -> Machine:
+    """What the machine has, or the container if that has less.
+
+    A load fills the server's `buffers`, which count against a limit only once they are touched. The shared
+    memory in use is taken for the part that is touched already.
+    """
     text = answer.stdout.decode("utf-8", "replace") if isinstance(answer, Captured) else ""
-    lines = [words for line in text.splitlines() if len(words := line.split()) > 1 and words[1].isdigit()]
-    found = {name: [int(word) for word in words if word.isdigit()] for name, *words in lines}
-    cores = found.get("cores", [])
-    memory = [kib * 1024 for kib in found.get("MemAvailable:", [])]
-    if share := found.get("cpu.max"):
-        cores.append(math.ceil(share[0] / share[-1]))
-    if (limit := found.get("memory.max")) and (used := found.get("memory.current")):
-        memory.append(max(0, limit[0] - used[0] + sum(found.get("inactive_file", []))))
-    return Machine(min(cores, default=None), min(memory, default=None))
+    groups = [_numbers(group) for group in text.split("\n\n")]
+    host = groups[0]
+    cores, memory = host.get("cores", []), [kib * 1024 for kib in host.get("MemAvailable:", [])]
+    measured = []
+    for group in groups:
+        match group:
+            case {"cpu.max": [quota, period]} | {"cpu.cfs_quota_us": [quota], "cpu.cfs_period_us": [period]}:
+                cores.append(math.ceil(quota / period))
+        match group:
+            case {"memory.max": [limit], "memory.current": [used]}:
+                untouched = max(0, buffers - sum(group.get("shmem", [])))
+                memory.append(limit - used + sum(group.get("inactive_file", [])) - untouched)
+                measured.append(limit)
+    if isinstance(pod_limit, Known) and all(pod_limit.value < limit for limit in measured):
+        # no cgroup tells what is in use, so half of what the buffers leave counts as free
+        memory.append((pod_limit.value - buffers) // 2)
+    contained |= "container" in host
+    unlimited = any(group.get("memory.max") == [] for group in groups)
+    if contained and isinstance(pod_limit, Unread) and not (measured or unlimited):
+        memory = []
+    return Machine(min(cores, default=None), max(0, min(memory)) if memory else None, contained)
+
+
+def _numbers(text: str) -> dict[str, list[int]]:
+    """The numbers after each name; ``max`` and ``-1`` are none."""
+    lines = filter(None, map(str.split, text.splitlines()))
+    return {_V2_NAMES.get(name, name): list(map(int, filter(str.isdigit, words))) for name, *words in lines}
 
 
 def sessions(asked: int, machine: Machine, *, connections: int, busy: bool, sort_bytes: int) -> int:
@@ -61,9 +153,22 @@ def sessions(asked: int, machine: Machine, *, connections: int, busy: bool, sort
     limits = [_MOST, math.ceil(cores / 2) if busy else cores, connections // 2]
     if machine.memory is not None:
         limits.append(machine.memory // 2 // (sort_bytes + _SESSION_BYTES))
+    elif machine.contained:
+        limits.append(1)
     return max(1, min(limits))
 
 
 def sort_memory(machine: Machine, count: int) -> int:
     """The bytes that each of `count` sessions can take for building an index without harm; 0 if unknown."""
     return min(1024 * MIB, (machine.memory or 0) // 4 // count)
+
+
+def with_oom_kill(error: HastewardError) -> HastewardError:
+    """`error` with its likely cause and the remedy, if a program of a load got SIGKILL."""
+    if not isinstance(error, RunFailed) or not _SIGKILL.search(error.message):
+        return error
+    return RunFailed(
+        f"{error.message.rstrip(': ')}; it was killed, most likely for lack of memory (OOM kill)",
+        hint="raise the memory limit where the server runs, or use fewer sessions: --parallel 1",
+        code=error.code,
+    )

@@ -70,7 +70,7 @@ NO_TRIGGERS: Final = "session_replication_role=replica"
 #: the server refuses the connection of any other role that sends these
 _OF_SUPERUSERS = ("lc_messages=", "session_replication_role=")
 #: the password prompt of the client programs
-_PROMPT = re.compile(r"Password(?: for user [^\n]*)?: \n*")
+_PROMPT = re.compile(r"Password(?: for user [^\n]*)?:(?: \n*|$)")
 _SSL_MODES = {Tls.DISABLE: "disable", Tls.REQUIRE: "require", Tls.VERIFY: "verify-full"}
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from hasteward import Captured, EngineContext, HastewardError
-from hasteward_sql.parallel import Machine, machine_of, machine_question, sessions, sort_memory
+from hasteward_sql.parallel import Machine, machine_of, machine_question, read_machine, sessions, sort_memory
 from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D
 from hasteward_sql.postgresql.collect.client import Login, Query, decode, run_each, text_query
 from hasteward_sql.postgresql.collect.waits import STANDBYS, missing_standby
@@ -52,6 +52,7 @@ SELECT json_build_object(
     setconfig), '{}') FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole IN (0, 10)),
  'standbys', $standbys,
  'room', json_build_object('socket', inet_server_addr() IS NULL,
+    'loopback', inet_server_addr() <<= ANY ('{127.0.0.0/8, ::1}'),
     'sort', pg_size_bytes(current_setting('maintenance_work_mem')),
     'buffers', pg_size_bytes(current_setting('shared_buffers')),
     'connections', least((SELECT sum(setting::int * CASE name WHEN 'max_connections' THEN 1 ELSE -1 END)
@@ -97,17 +98,20 @@ def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Su
         settings=document["settings"],
         parameters=frozenset(document["parameters"]) | _UNLISTED,
         waiting=missing_standby(document.get("standbys")),
-        sessions=_sessions(context, document["room"], machine.answer if machine else None),
+        sessions=_sessions(context, login, document["room"], machine.answer if machine else None),
     )
 
 
 def _sessions(
-    context: EngineContext, room: Mapping[str, Any], answer: Captured | HastewardError | None
+    context: EngineContext, login: Login, room: Mapping[str, Any], answer: Captured | HastewardError | None
 ) -> Sessions:
-    """Behind TCP, the server may be on another machine. Behind a socket it may have limits that we cannot
-    see, so a session gets no more memory than the server's own buffers have.
+    """Behind TCP, the server may be on another machine, unless that is the loopback of a container. It may
+    have limits that we cannot see, so a session gets no more memory than the server's own buffers have.
     """
-    machine = machine_of(answer) if answer and room["socket"] else Machine()
+    machine = Machine()
+    if answer and (room["socket"] or room["loopback"]):
+        measured = read_machine(context, login.place, answer, buffers=room["buffers"])
+        machine = measured if room["socket"] or measured.contained else machine
     asked, busy, sort = context.tuning.parallel, room["busy"], room["sort"]
     count = sessions(asked, machine, connections=room["connections"], busy=busy, sort_bytes=sort)
     memory = min(sort_memory(machine, count), room["buffers"])
