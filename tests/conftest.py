@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import gc
 import os
-from collections import defaultdict
+import re
+from collections import Counter, defaultdict
 from collections.abc import Generator
 from functools import cache
 from pathlib import Path
@@ -15,6 +16,7 @@ import sweeps
 from hypothesis import HealthCheck, settings
 
 ROOT = Path(__file__).parents[1]
+MARKS_OF_A_FILE = re.compile(r"^pytestmark = (\[\n.*?^\]|.*?$)", re.MULTILINE | re.DOTALL)
 
 # no test depends on the speed of the machine
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
@@ -28,6 +30,27 @@ def pytest_configure() -> None:
 
 def pytest_report_header() -> str:
     return f"sweeps: {'whole' if sweeps.ALL else 'sampled (SWEEP=all runs them whole)'}, SEED={sweeps.SEED}"
+
+
+class Folder(pytest.Package):
+    """A package without `__init__.py`. Otherwise servers of scope "package" run until the session ends."""
+
+    def setup(self) -> None:
+        """There is nothing to import."""
+
+
+def pytest_collect_directory(path: Path, parent: pytest.Collector) -> Folder:
+    return Folder.from_parent(parent, path=path)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """A file that belongs to a later tier as a whole is not imported: what it needs may not be installed."""
+    terms = config.option.markexpr.split(" and ")
+    if collection_path.match("test_*.py") and all(re.fullmatch(r"(not )?\w+", term) for term in terms):
+        marks = "".join(MARKS_OF_A_FILE.findall(collection_path.read_text(encoding="utf-8")))
+        if any(f"not {tier}" in terms and f"pytest.mark.{tier}" in marks for tier in ("wide", "long")):
+            return True
+    return None
 
 
 @pytest.hookimpl(wrapper=True)
@@ -52,8 +75,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         limits = [mark.args[0] for mark in item.iter_markers("timeout")]
         if limits and item.get_closest_marker("long"):
             item.add_marker(pytest.mark.timeout(max(limits)), append=False)
-    # the slow files first, so that no worker is left alone with one at the end
-    items.sort(key=lambda item: not starts_servers(item.path))
+    # the largest groups on servers first, so that no worker is left alone with one at the end
+    sizes = Counter(group_of(file) for file in {item.path for item in items} if starts_servers(file))
+    items.sort(key=lambda item: (-sizes[group_of(item.path)], group_of(item.path)))
 
 
 def not_sampled(items: list[pytest.Item]) -> set[pytest.Item]:
@@ -76,17 +100,19 @@ def starts_servers(file: Path) -> bool:
     return "mark.servers" in file.read_text(encoding="utf-8")
 
 
+@cache
+def group_of(file: Path) -> str:
+    """The files of a folder that start servers are one group, so that shared servers start once."""
+    return str(file.parent if starts_servers(file) else file)
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
-    """The files of a folder that start servers go to one worker, so that shared servers start once.
-
-    Every other file is a group of its own. (`--dist loadgroup` does nothing with pytest 9.2 and xdist 3.8.)
-    """
+    """A group goes to one worker. (`--dist loadgroup` does nothing with pytest 9.2 and xdist 3.8.)"""
     from xdist.scheduler import LoadScopeScheduling
 
     class Groups(LoadScopeScheduling):
         def _split_scope(self, nodeid: str) -> str:
-            file = Path(nodeid.partition("::")[0])
-            return str(file.parent if starts_servers(ROOT / file) else file)
+            return group_of(ROOT / nodeid.partition("::")[0])
 
     return Groups(config, log)

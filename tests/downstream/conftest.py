@@ -67,7 +67,7 @@ def third_parties(into: Path) -> Path:
     return into
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="session")
 def environment(tmp_path_factory: pytest.TempPathFactory, toy: Path) -> Path:
     """A fresh environment with core and the toy, from wheels."""
     folder = tmp_path_factory.mktemp("downstream")
@@ -91,7 +91,7 @@ def run(environment: Path, tmp_path: Path) -> Run:
         return subprocess.run(
             [environment / "bin" / program, *map(str, argv)],
             cwd=tmp_path,
-            env={"PATH": os.defpath, "HOME": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1", **variables},
+            env={"PATH": os.defpath, "HOME": str(tmp_path), **variables},
             capture_output=True,
             text=True,
             check=False,
