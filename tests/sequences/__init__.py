@@ -1,0 +1,5 @@
+"""Sequences of our commands and of other people's actions, on real servers.
+
+`targets` are the servers and the directory, `runs` stops a command halfway, `model` has the rules, `game`
+plays one move and has it judged, and `moves` says which moves there are.
+"""

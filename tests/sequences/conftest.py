@@ -1,0 +1,51 @@
+"""One server of each kind for all sequences."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import postgres_kit
+import pytest
+import standalone_kit
+from local_servers import free_port
+from real_restic import *  # noqa: F403  fixtures
+
+from .targets import Directory, MariaDB, PostgreSQL, Target
+
+
+@pytest.fixture(scope="package")
+def postgres() -> Iterator[Target]:
+    programs = postgres_kit.debian()
+    assert programs
+    hba = "local all all trust\nhost all all 127.0.0.1/32 trust\n"
+    server = postgres_kit.Postgres(programs, hba=hba, settings="-c autovacuum=off")
+    try:
+        yield PostgreSQL(server)
+    finally:
+        server.stop()
+
+
+@pytest.fixture(scope="package")
+def mariadb() -> Iterator[Target]:
+    port = free_port()
+    options = ("--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}", "--debug-no-sync")
+    with tempfile.TemporaryDirectory(prefix="hsm-", dir="/tmp") as folder:
+        server = standalone_kit.MariaDB(Path(folder), options=options)
+        try:
+            server.start()
+            yield MariaDB(server, port)
+        finally:
+            server.stop()
+
+
+@pytest.fixture
+def files(tmp_path: Path) -> Target:
+    (tmp_path / "site").mkdir()
+    return Directory(tmp_path / "site")
+
+
+@pytest.fixture
+def target(request: pytest.FixtureRequest, kind: str) -> Target:
+    return request.getfixturevalue(kind)

@@ -1,0 +1,294 @@
+"""The moves, and how often each is played. A new move is a function here and a weight in a table."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Protocol, TypeVar
+
+from .game import Game, Pause
+from .model import DATABASES, Attempt, Command, live, values
+from .targets import Row, Server
+
+T = TypeVar("T")
+
+
+class Pick(Protocol):
+    def __call__(self, options: Sequence[T], /) -> T: ...
+
+
+def weighted(weights: dict[T, int]) -> list[T]:
+    return [option for option, weight in weights.items() for _ in range(weight)]
+
+
+# -- the world's moves -------------------------------------------------------------------------------------
+
+
+def write(game: Game, _database: str = "") -> None:
+    """A new row in every table, so that no two states are alike."""
+    for table in sorted(row for row in live(game.model.state) if row.table and not row.value):
+        row = game.new_row(table.database, table.table)
+        game.world(game.target.write(row), row)
+
+
+def migrate(game: Game, database: str) -> None:
+    row = game.new_row(database, f"added{len(game.model.attempts):03}")
+    game.world(game.target.load(row), row)
+
+
+def create(game: Game, database: str) -> None:
+    if Row(database) not in game.model.state:
+        game.world(game.target.create(database))
+
+
+def drop(game: Game, database: str) -> None:
+    game.world(game.target.drop(database))
+
+
+def load_by_hand(game: Game, database: str) -> None:
+    """As a dump does it: into the database that is there, replacing only its own tables."""
+    create(game, database)
+    for table in ("orders", "notes"):
+        row = game.new_row(database, table)
+        game.world(game.target.load(row), row)
+
+
+def hold_transaction(game: Game, database: str) -> None:
+    """It has written a row, and commits after our next move."""
+    if game.in_transaction or Row(database, "orders") not in game.model.state:
+        return
+    row = game.new_row(database, "orders")
+    begin = f"BEGIN; INSERT INTO orders VALUES ('{row.value}'); SELECT 'begun';"  # noqa: S608 - our own value
+    client = game.target.client(database)
+    print(f'exec 3> >({client}); echo "{begin}" >&3')
+    pipe = subprocess.PIPE
+    session = subprocess.Popen(["sh", "-c", client], stdin=pipe, stdout=pipe, stderr=pipe, bufsize=0)
+    assert session.stdin
+    assert session.stdout
+    with suppress(BrokenPipeError):
+        session.stdin.write(f"{begin}\n".encode())
+    game.in_transaction = b"begun\n" in session.stdout
+
+    def commit() -> None:
+        print("echo 'COMMIT;' >&3; exec 3>&-")
+        session.communicate(b"COMMIT;\n")
+        game.in_transaction = False
+        game.model.world_moved(game.target.read())
+        # SQLite also commits to a file that was rightly deleted
+        deleted = game.model.of_files and row.value not in values(game.model.state)
+        if session.returncode == 0 and not deleted:
+            game.model.acknowledged.add(row.value)
+
+    game.troubles.callback(commit)
+
+
+def revoke(game: Game, right: str) -> None:
+    game.troubles.callback(game.world, game.target.grant())
+    game.world(game.target.revoke(right))
+
+
+def restart(game: Game, _database: str = "") -> None:
+    if isinstance(game.target, Server):
+        print("# the server is restarted")
+        game.target.restart()
+
+
+def set_clock(game: Game, offset: str) -> None:
+    print(f"# the next run dates its snapshots {offset}")
+    game.clock = offset
+    game.troubles.callback(setattr, game, "clock", "")
+
+
+WORLD: dict[Callable[[Game, str], None], int] = {
+    write: 3,
+    migrate: 2,
+    create: 1,
+    drop: 4,
+    load_by_hand: 4,
+    hold_transaction: 2,
+    revoke: 2,
+    restart: 2,
+}
+
+
+def world_move(game: Game, pick: Pick) -> None:
+    """Mostly on the database that our last command was about."""
+    move = pick(weighted(WORLD))
+    last = game.model.attempts[-1].command
+    if game.paused and (game.target.kind, last.verb) == ("mariadb", "backup") and move in _SCHEMA_CHANGES:
+        move = write
+    databases = [place.partition("/")[0] for place in last.scope[:2]] * 4 + list(DATABASES)
+    move(game, pick(game.target.rights if move is revoke else databases))
+
+
+#: not played during a backup of MariaDB, which reads the catalog and the rows at different moments
+_SCHEMA_CHANGES = (migrate, load_by_hand, drop)
+
+# -- our moves ---------------------------------------------------------------------------------------------
+
+BACKUP = Command("backup")
+RESTORE = Command("restore --yes")
+UNDO = Command("undo --yes")
+
+
+def plus(command: Command, options: str) -> Command:
+    return replace(command, text=f"{command.text} {options}".strip())
+
+
+def restore_of(game: Game, database: str) -> Command:
+    option = "--include-path" if game.model.of_files else "--database"
+    return Command(f"restore {option} {database} --yes", (database,))
+
+
+def copy_of(database: str) -> Command:
+    return Command(f"restore --database {database} --as spare", ("spare",), source=database)
+
+
+def dry_run(command: Command) -> Command:
+    return replace(command, text=f"{command.text.replace(' --yes', '')} --dry-run")
+
+
+def confirmation(planned: Attempt) -> Command:
+    text = planned.command.text.replace("--dry-run", f"--confirm {planned.run.plan['token']}")
+    return replace(planned.command, text=text)
+
+
+def backup(game: Game, pick: Pick) -> Command:
+    if offset := pick(["", "", "", "", "+1 year", "-1 year"]):
+        set_clock(game, offset)
+    if pick([True, True, False]):
+        return BACKUP
+    if game.model.of_files:
+        return Command("backup --exclude-path blog", ("shop", "spare"))
+    without_blog = Command("backup --exclude-database blog", ("shop", "spare"))
+    return pick([Command("backup --database shop", ("shop",)), without_blog])
+
+
+def restore(game: Game, pick: Pick) -> Command:
+    """Everything, a certain snapshot, or one database: most likely one that was dropped."""
+    name, chosen = pick(list(game.model.backups.items()))
+    choices = {RESTORE: 1, Command(f"restore --snapshot {name[:8]} --yes", chosen.made_by.command.scope): 2}
+    for database in ("shop", "blog"):
+        choices[restore_of(game, database)] = 2 if Row(database) in game.model.state else 8
+    return plus(pick(weighted(choices)), pick(["", "", "", "--no-keep-old"]))
+
+
+def restore_copy(game: Game, pick: Pick) -> Command:
+    if game.model.of_files:
+        return Command(f"restore --into {game.folder}/copy{len(game.model.attempts)}", ())
+    if Row("spare") in game.model.state and not game.paused and pick([True, True, False]):
+        drop(game, "spare")
+    return copy_of(pick(["shop", "blog"]))
+
+
+def restore_table(game: Game, pick: Pick) -> Command:
+    if game.model.of_files:
+        return restore_of(game, pick(["shop/orders", "shop/notes"]))
+    table = "public.orders" if game.target.kind == "postgres" else "orders"
+    name = pick(["orders_a", "orders_b"])
+    return Command(f"restore --database shop --table {table} --as {name}", (f"shop/{name}",), "shop/orders")
+
+
+def undo(game: Game, pick: Pick) -> Command:
+    if not game.model.swaps:
+        return restore(game, pick)
+    return pick([UNDO, UNDO, Command(f"undo {pick(game.model.swaps[-3:]).run.id} --yes")])
+
+
+def discard(game: Game, pick: Pick) -> Command:
+    """All kept data, or that of one name or run."""
+    names = sorted({row.database for row in game.model.state if re.match(".?hasteward.old", row.database)})
+    if not game.model.swaps:
+        return restore(game, pick)
+    if game.model.of_files:
+        names = [f"{game.target.path}/{name}" for name in names]
+    return Command(f"discard {pick(['', pick(names or ['']), pick(game.model.swaps[-2:]).run.id])} --yes")
+
+
+def discard_mark(game: Game, pick: Pick) -> Command:
+    """Of a database that an unfinished restore has created."""
+    made = [row for past in game.model.swaps if past.run.status != 0 for row in sorted(past.changed)]
+    names = [row.database for row in made if not row.table and row in game.model.state]
+    return Command(f"discard --mark {names[-1]} --yes") if names else discard(game, pick)
+
+
+def plan(game: Game, pick: Pick) -> Command:
+    return dry_run(pick([restore, restore, undo, discard])(game, pick))
+
+
+def confirm(game: Game, pick: Pick) -> Command:
+    plans = [past for past in game.model.attempts if "--dry-run" in past.command.text and past.run.plan]
+    return confirmation(plans[-1]) if plans else plan(game, pick)
+
+
+def verify(_game: Game, _pick: Pick) -> Command:
+    return Command("verify")
+
+
+def prune(_game: Game, pick: Pick) -> Command:
+    return Command(pick(["prune", "prune --keep-last 1", "prune --keep-last 1", "prune --keep-last 2"]))
+
+
+def copy(game: Game, _pick: Pick) -> Command:
+    return Command(f"copy --to {game.folder}/offsite")
+
+
+OURS: dict[Callable[[Game, Pick], Command], int] = {
+    backup: 6,
+    restore: 11,
+    restore_copy: 3,
+    restore_table: 2,
+    undo: 9,
+    discard: 2,
+    discard_mark: 1,
+    plan: 1,
+    confirm: 3,
+    verify: 1,
+    prune: 3,
+    copy: 1,
+}
+#: about how many commands a run starts; a pause beyond its last one does not happen
+COMMANDS = {"restore": 24, "undo": 16, "backup": 28, "verify": 20, "discard": 6, "prune": 5, "copy": 6}
+
+
+def our_move(game: Game, pick: Pick) -> None:
+    """A command: left alone, killed, or with a move of the world or a second command in its middle."""
+    command = pick(weighted(OURS))(game, pick)
+    way, at = pick([0, 0, 0, 1]), pick(range(COMMANDS[command.verb]))
+
+    def second() -> None:
+        game.play(pick(weighted(OURS))(game, pick), way=1 - way)
+
+    def world() -> None:
+        world_move(game, pick)
+
+    pauses = {
+        None: 6,
+        Pause(at, kill=True): 5,
+        Pause(at, meanwhile=world): 3,
+        Pause(0, meanwhile=world): 1,
+        Pause(at, meanwhile=world, kill=True): 1,
+        Pause(at, meanwhile=second): 2,
+        Pause(0, meanwhile=second): 1,
+    }
+    game.play(command, pick(weighted(pauses)), way=way)
+
+
+def opening(game: Game) -> None:
+    """Two databases, their backup, and newer rows."""
+    load_by_hand(game, "shop")
+    load_by_hand(game, "blog")
+    assert game.play(BACKUP).run.status == 0
+    write(game)
+
+
+def turn(game: Game, pick: Pick) -> None:
+    """The world moves, and then we do."""
+    for _ in range(pick([0, 0, 1, 1, 2])):
+        world_move(game, pick)
+    if pick([True, True, False]):
+        write(game)
+    our_move(game, pick)

@@ -1,0 +1,72 @@
+"""Sequences that once did harm. The rules judge them; an assertion here shows that the moment was met."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from . import moves
+from .game import Game, Pause
+from .model import KEEP_LAST, Command
+from .moves import BACKUP, RESTORE, UNDO, restore_of
+from .targets import Target
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+
+
+def on(*kinds: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
+    slow = [pytest.param(kind, marks=pytest.mark.long) for kind in long]
+    return pytest.mark.parametrize("kind", [*kinds, *slow])
+
+
+@pytest.fixture
+def game(target: Target, tmp_path: Path, template: Path) -> Iterator[Game]:
+    game = Game(target, tmp_path, template)
+    with game.troubles:
+        moves.opening(game)
+        yield game
+
+
+@on("mariadb", long=("postgres",))
+def test_a_database_that_was_loaded_by_hand_after_a_kill_stays(game: Game) -> None:
+    moves.drop(game, "shop")
+    before = game.model.state
+    loading = Pause(when=lambda state: any(row.table == "orders" for row in state - before), kill=True)
+    assert game.play(restore_of(game, "shop"), loading).run.status == -9
+    moves.load_by_hand(game, "shop")
+    assert game.play(moves.copy_of("blog")).run.status == 0
+
+
+@on("postgres", long=("mariadb", "files"))
+def test_undo_does_not_go_back_to_an_older_restore(game: Game) -> None:
+    assert game.play(restore_of(game, "shop")).run.status == 0
+    moves.write(game)
+    assert game.play(moves.plus(restore_of(game, "blog"), "--no-keep-old")).run.status == 0
+    assert game.play(UNDO).run.status == 21
+
+
+@on("files", long=("postgres", "mariadb"))
+def test_a_token_dies_with_the_next_restore(game: Game) -> None:
+    planned = game.play(moves.dry_run(RESTORE))
+    assert game.play(RESTORE).run.status == 0
+    moves.write(game)
+    assert game.play(moves.confirmation(planned)).run.status == 21
+
+
+@on(long=("files",))
+def test_a_backup_from_the_future_is_not_the_latest(game: Game) -> None:
+    moves.set_clock(game, "+1 year")
+    game.play(BACKUP)
+    moves.write(game)
+    game.play(BACKUP)
+    assert game.play(RESTORE).run.status == 0
+
+
+@on(long=("files",))
+def test_prune_by_hand_keeps_what_the_job_keeps(game: Game) -> None:
+    for _ in range(KEEP_LAST):
+        game.play(BACKUP)
+    game.play(Command("prune"))
+    assert len(game.model.backups) == KEEP_LAST
