@@ -1,7 +1,7 @@
 """What a program sees of a public name, as a line of text. Each release records its own, in its checkout.
 
 ``python public_names.py MODULE... | sort -u`` made `names.txt` (0.1.0). ``python public_names.py --offered
-MODULE... MODULE:NAME... | sort -u`` made `c8f2157f/names.txt`: every module, what its ``__all__`` offers, and
+MODULE... MODULE:NAME... | sort -u`` made the later ones: every module, what its ``__all__`` offers, and
 the names that the manual showed. Of parameters, `=` marks an optional one and `!` a keyword-only one. After
 `:` stand the members of an enumeration.
 """
