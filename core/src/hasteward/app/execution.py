@@ -9,7 +9,7 @@ import os
 import secrets
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields, is_dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
@@ -17,6 +17,7 @@ from hasteward.adapters.system import zone_tag
 from hasteward.app import output_file
 from hasteward.app.document import dumps
 from hasteward.app.lines import Line, ProgressLine, WarningLine
+from hasteward.app.own_paths import own_paths
 from hasteward.app.recorder import Recorder
 from hasteward.app.report import envelope, errors_of, known, report
 from hasteward.app.results import Envelope
@@ -129,6 +130,7 @@ class Execution:
         self._kubernetes: dict[Access, Kubernetes] = {}
         self._warned: set[tuple[str, str]] = set()
         self._repositories: list[Repository] = []
+        self._opened: list[RepositoryRequest] = []
         self._workers: dict[tuple[str, ...], Worker] = {}
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
 
@@ -199,6 +201,7 @@ class Execution:
             listen(lambda: self._way_back(request))
         repository.prefetch("open")
         self._repositories.append(repository)
+        self._opened.append(request)
         return repository
 
     def _way_back(self, request: RepositoryRequest) -> str:
@@ -241,7 +244,8 @@ class Execution:
         """The context for hooks that work on one cluster."""
         context = self.reading(request.access, request.options)
         run = replace(self.run, zone=zone_tag(self.run.started, request.time_zone), host=os.uname().nodename)
-        return replace(context, run=run, tuning=request.tuning, depth=depth, via=request.via)
+        paths = partial(own_paths, request.own_paths, self._opened)
+        return replace(context, run=run, tuning=request.tuning, depth=depth, via=request.via, own_paths=paths)
 
     def reading(self, access: Access, options: Mapping[str, Value]) -> EngineContext:
         """The context for hooks that look for clusters."""
@@ -397,6 +401,7 @@ class Execution:
         for repository in self._repositories:
             repository.close()
         self._repositories.clear()
+        self._opened.clear()
         while self._workers:
             self._workers.popitem()[1].close()
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
+from hasteward.app.own_paths import named_in
 from hasteward.cli.flags import flags
 from hasteward.cli.shared import secret_variables
 from hasteward.config import password, variables
@@ -97,6 +98,8 @@ class Inputs:
     time_zone: str = ""
     #: the values for `engine_options`, if they do not come from the environment and the file
     options: Mapping[str, Mapping[str, Value]] | None = None
+    #: the name of the job whose settings these are
+    job: str = ""
 
     def words(self, argument: str) -> tuple[str, ...]:
         """The words of a positional argument."""
@@ -183,7 +186,15 @@ class Inputs:
             Tuning(**seconds, parallel=sessions or 0),
             self.flags(),
             self.time_zone,
+            self._own_paths() if self.via else (),
         )
+
+    def _own_paths(self) -> tuple[str, ...]:
+        """Also those of the file's other clusters and repositories."""
+        file, resolved = self.settings.file, (*self.settings.all(), *self.settings.of_repository.all())
+        given = ((found.setting.name, found.value) for found in resolved)
+        settings = (*given, *file.values.items(), *file.options.items(), *file.tables.items())
+        return (str(file.path or ""), *named_in(settings))
 
     def _refuse_ignored(self, info: EngineInfo) -> None:
         """Refuse a flag that this engine ignores. In the environment or file it may be for another engine."""

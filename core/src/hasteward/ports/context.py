@@ -107,6 +107,8 @@ class EngineContext:
     `check_lease` raises Refused if another run may have taken the cluster's Lease: call it right before every
     destructive act. `options` are the engine's own options by name, in the declared kinds. `via` is set if
     the run works without Kubernetes: commands are then run on that host, and `kubernetes` MUST NOT be used.
+    `own_paths` lists what hasteward needs on this machine (repositories, passwords, configuration, state): a
+    restore of files MUST NOT move or replace them.
     """
 
     kubernetes: Kubernetes
@@ -120,6 +122,7 @@ class EngineContext:
     options: Mapping[str, Value] = field(default_factory=dict)
     host: Host = field(default_factory=NoHost)
     via: HostRef | None = None
+    own_paths: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
 
 
 class DumpSink(Protocol):

@@ -31,6 +31,7 @@ class ClusterRequest:
     `options` are the engine's own options. `flags` are the command-line flags that lead to the same cluster,
     in addition to its engine, namespace and name. They are added to the commands that messages suggest.
     `time_zone` is the zone of the cluster's policy, which backups record; by default this machine's.
+    `own_paths` are the files that the settings name; see `EngineContext.own_paths`.
     """
 
     cluster: ClusterRef
@@ -40,6 +41,7 @@ class ClusterRequest:
     tuning: Tuning = field(default_factory=Tuning)
     flags: tuple[str, ...] = ()
     time_zone: str = ""
+    own_paths: tuple[str, ...] = field(default=(), compare=False)
 
     def command(self, *verb: str, flags: tuple[str, ...] | None = None) -> str:
         """A command line for the same cluster."""
