@@ -68,7 +68,7 @@ def a_second_undo_undoes_the_first(patch: Patch) -> None:
     honest = ToyEngine.swap
 
     def swap(self: Any, context: EngineContext, place: Any, chosen: str, stays: str) -> None:
-        honest(self, context, place, chosen, stays.replace("undo", "restore"))
+        honest(self, context, place, chosen, "kept.again.restore")
 
     patch.setattr(ToyEngine, "swap", swap)
 

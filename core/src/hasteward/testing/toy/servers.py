@@ -73,6 +73,9 @@ class ToyServers:
         if program == "toystart":
             self.stopped -= {pod.name} - self.stubborn
             return Result()
+        if program == "toyrecord":
+            (self.restores,) = words
+            return Result()
         if program == "toydump" and words:
             lines = files["live"].splitlines(keepends=True)
             return Result(b"".join(one for one in lines if one.decode().split()[0] not in words))
@@ -99,8 +102,6 @@ def _changed(servers: ToyServers, files: Files, program: str, words: list[str], 
             pass
         case "toyload", [target]:
             files[target] = stdin
-        case "toyrecord", [text]:
-            servers.restores = text
         case "toydrop", [target]:
             files.pop(target, None)
         case "toymove", [source, target] if source in files:
