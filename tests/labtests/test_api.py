@@ -14,7 +14,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 CLAIMS = "/api/v1/namespaces/db/persistentvolumeclaims"
 MAPS = "/api/v1/namespaces/db/configmaps"

@@ -10,7 +10,7 @@ import pytest
 from hasteward_lab.conformance.heal import _marks
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 def test_a_bare_lab_has_no_object_for_its_cluster_and_its_marks_are_seen_all_the_same() -> None:

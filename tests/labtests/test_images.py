@@ -8,7 +8,7 @@ import pytest
 
 from hasteward_lab.lab import Lab, LabImage
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 def test_a_pod_runs_a_custom_image(tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.pytest_plugin import Kubectl
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 def test_get_pods_prints_the_columns_of_a_real_server(kubectl: Kubectl) -> None:

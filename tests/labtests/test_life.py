@@ -16,7 +16,7 @@ from hasteward_lab import cli
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import home, state_dir
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 def traces(name: str) -> list[str]:
@@ -83,7 +83,6 @@ def test_up_and_down_by_command(
     assert "there is no lab 'one'" in capsys.readouterr().err
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("victim", ["outer", "inner"])
 def test_a_killed_supervisor_leaves_nothing_after_down(victim: str) -> None:
     lab = Lab.up(f"killed-{victim}-{os.getpid()}", members=1)

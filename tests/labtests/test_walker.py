@@ -14,7 +14,7 @@ import pytest
 from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.walker import Advice, DeadEnd, Patient, Walk, advice_in, every_choice
 
-pytestmark = pytest.mark.wide
+pytestmark = pytest.mark.long
 
 CHOICES = """\
 critical only you can decide [repair-choice]

@@ -15,7 +15,7 @@ from kubernetes.stream import stream
 
 from hasteward_lab.lab import Lab
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 @pytest.fixture

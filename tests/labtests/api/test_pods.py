@@ -19,7 +19,7 @@ from hasteward_lab.kubelet.network import GATEWAY, GATEWAY_MAC
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 def eventually(check: Callable[[], Any], limit: float = 15.0) -> Any:

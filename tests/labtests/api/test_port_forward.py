@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 def tls() -> ssl.SSLContext:
@@ -38,7 +38,6 @@ def test_port_forward_leads_into_the_pods_network(
     check(forwarded, request.node.callspec.params["kubectl"])
 
 
-@pytest.mark.long
 def test_an_old_kubectl_forwards_too(
     forwarded: Any, old_kubectl: Any, request: pytest.FixtureRequest
 ) -> None:

@@ -9,7 +9,7 @@ from hasteward_lab.chaos.actions import ACTIONS
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = pytest.mark.wide
+pytestmark = pytest.mark.long
 
 NAMES = {each.name for each in ACTIONS}
 

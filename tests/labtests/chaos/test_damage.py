@@ -9,7 +9,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 
 def test_a_frozen_pod_stands_still_and_thaws(lab: Lab, eventually: Callable[..., None]) -> None:

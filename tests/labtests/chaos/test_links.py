@@ -11,7 +11,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 ACCEPTS = "accepting connections"
 SILENT = "no response"

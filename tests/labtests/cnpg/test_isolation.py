@@ -16,7 +16,7 @@ from hasteward_lab.postgres.instance.manager import Manager
 from hasteward_lab.postgres.instance.probes import Probes
 from hasteward_lab.postgres.instance.settings import STATUS_PORT, Settings
 
-pytestmark = pytest.mark.wide
+pytestmark = pytest.mark.long
 
 #: Loopback addresses of two peers: one without a server, one with.
 GONE, THERE = "127.77.0.1", "127.77.0.2"
@@ -71,7 +71,6 @@ def test_an_api_that_answered_just_now_is_not_asked_again(tmp_path: Path, silent
 
 
 @pytest.mark.servers
-@pytest.mark.long
 def test_a_primary_that_is_cut_off_ends_itself_and_the_kubelet_tells(site: Any) -> None:
     lab = site.lab
     cut_off = lab.primary

@@ -13,7 +13,7 @@ import pytest
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 CORE = "/api/v1/namespaces/db"
 CLUSTERS = "/apis/postgresql.cnpg.io/v1/namespaces/db/clusters"
@@ -96,7 +96,6 @@ def test_a_service_that_was_deleted_comes_back(site: Any) -> None:
     site.lab.annotate(touched=None)
 
 
-@pytest.mark.long
 def test_a_quorum_failover_waits_until_no_commit_can_be_lost(site_of: Any) -> None:
     """internal/controller/replicas_quorum.go: failover silently waits until readable + synchronous replicas
     exceed the number of standby names. Then cluster_restore.go: a new Cluster of the same name adopts the

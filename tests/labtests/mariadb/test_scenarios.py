@@ -27,6 +27,7 @@ def verify(scenario: Scenario) -> None:
         assert truth.differences(lab, scenario.expect) == []
 
 
+@pytest.mark.long
 @pytest.mark.servers
 @pytest.mark.parametrize("scenario", QUICK, ids=lambda each: each.name)
 def test_a_quick_scenario_meets_its_expectation(scenario: Scenario) -> None:

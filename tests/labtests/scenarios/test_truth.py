@@ -12,7 +12,7 @@ from hasteward_lab.scenarios import load, run, truth
 from hasteward_lab.scenarios.model import Scenario
 from hasteward_lab.state import state_dir
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.sweep(2)]
+pytestmark = [pytest.mark.servers, pytest.mark.long]
 
 ALL = load.all_scenarios()
 # One scenario for each verdict by default; the others in long runs.
@@ -35,7 +35,7 @@ def test_a_quick_scenario_meets_its_expectation(scenario: Scenario) -> None:
     verify(scenario)
 
 
-@pytest.mark.long
+@pytest.mark.sweep(2)
 @pytest.mark.parametrize("scenario", LONG, ids=lambda each: each.name)
 def test_a_scenario_meets_its_expectation(scenario: Scenario) -> None:
     verify(scenario)
