@@ -31,6 +31,7 @@ def test_everything_has_the_same_version(tracked: list[tuple[str, str]]) -> None
     assert [(name, one) for name, one in found if one != __version__] == []
 
 
+@pytest.mark.wide
 @needs("actionlint")
 def test_actionlint_accepts_the_workflow(root: Path) -> None:
     done = run(root, "actionlint", ".github/workflows/release.yaml")

@@ -16,7 +16,10 @@ from running_console import OPERATE, Console
 
 from hasteward_lab.lab import Lab
 
-pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches")
+pytestmark = [
+    pytest.mark.wide,
+    pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches"),
+]
 CHART = str(Path(__file__).parents[2] / "deploy" / "chart")
 GROUP = "clinic.hasteward.prplanit.com"
 ENABLED = "console.enabled=true,console.tokensSecret=tokens"

@@ -13,7 +13,10 @@ import yaml
 
 from hasteward.builtin.policies import objects
 
-pytestmark = pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches")
+pytestmark = [
+    pytest.mark.wide,
+    pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches"),
+]
 DEPLOY = Path(__file__).parents[2] / "deploy"
 CHART = str(DEPLOY / "chart")
 OPERATOR_ALONE = "repository.enabled=false,policy.enabled=false"
