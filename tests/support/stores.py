@@ -53,7 +53,7 @@ def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]])
     """Run an S3 server; yields its URL without ``s3:``.
 
     `identities` maps each access key to its secret and permissions (`EVERYTHING`, or ``Read:BUCKET`` and the
-    like). The first write always takes 15 s.
+    like).
     """
     ports = [_pair() for _ in range(4)]
     master, volume, filer, door = map(str, ports)
@@ -72,6 +72,7 @@ def s3_server(folder: Path, identities: Mapping[str, tuple[str, Sequence[str]]])
         "-s3.iam.readOnly=false",
     ]
     argv += ["-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=60"]
+    argv += ["-master.peers=none"]  # or the first write waits 15 s for an election
     with _running(argv, folder / "server.log") as child:
         _until(child, lambda: _answers(int(door)))
         yield f"http://127.0.0.1:{door}"

@@ -112,7 +112,7 @@ class Server:
         # As in CloudNativePG. Otherwise a checkpoint removes WAL that a slow sender has yet to read.
         primary.psql("ALTER SYSTEM SET wal_keep_size = '512MB'; SELECT pg_reload_conf()")
         source = ("-h", str(primary.folder), "-p", str(primary.port), "-U", "postgres")
-        run("pg_basebackup", "-D", str(self.data), *source, "-c", "fast")
+        run("pg_basebackup", "-D", str(self.data), *source, "-c", "fast", "--no-sync")
         (self.data / "standby.signal").touch()
         with (self.data / "postgresql.auto.conf").open("a") as conf:
             conninfo = f"host={primary.folder} port={primary.port} user=postgres application_name={self.name}"

@@ -14,6 +14,7 @@ import pytest
 
 from hasteward_lab.api.auth import bootstrap
 from hasteward_lab.lab import Lab
+from hasteward_lab.repository import write_repository
 from hasteward_lab.rights import Difference, compare
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
@@ -33,7 +34,7 @@ def environment(lab: Lab, tmp_path: Path) -> dict[str, str]:
     return env | {
         "PATH": f"{Path(place).parent}:{os.environ['PATH']}",
         "KUBECONFIG": str(lab.kubeconfig),
-        "HASTEWARD_BACKUPS_PATH": str(tmp_path / "repository"),
+        "HASTEWARD_BACKUPS_PATH": str(write_repository(tmp_path / "repository", "secret")),
         "RESTIC_PASSWORD_FILE": str(tmp_path / "password"),
         **{f"XDG_{name}_HOME": str(tmp_path / name) for name in ("STATE", "CONFIG", "CACHE")},
     }
@@ -114,7 +115,6 @@ def test_the_three_roles_are_what_is_used_and_no_more(
     story.lab.client.call("PATCH", cluster, {"spec": {"backup": {"volumeSnapshot": {"className": "csi"}}}})
     # Without exec the servers cannot be queried, so their health is unknown.
     story.asks_for("view", "triage", *here, code=20)
-    assert story.tool("backup", "init").returncode == 0
     for role, second in (("backup", ("backup",)), ("repair", ("restore", "--yes"))):
         for item in story.lab.client.call("GET", lease)["items"]:
             if item["metadata"]["name"].startswith("hasteward"):
@@ -158,8 +158,6 @@ def test_the_three_roles_are_what_is_used_and_no_more(
 
 
 def test_doctor_and_get_status_find_the_cluster_with_the_backup_role(lab: Lab, tool: Tool) -> None:
-    assert tool("backup", "init").returncode == 0
-
     doctor = tool("backup", "doctor", "-n", lab.namespace)
     status = tool("backup", "get", "status", "-n", lab.namespace)
     everywhere = tool("backup", "get", "status")
@@ -176,7 +174,6 @@ def test_doctor_and_get_status_find_the_cluster_with_the_backup_role(lab: Lab, t
 
 def test_a_backup_with_the_view_role_names_the_rule_to_add(lab: Lab, tool: Tool) -> None:
     about = ("-e", "cnpg", "-c", lab.cluster, "-n", lab.namespace)
-    assert tool("view", "init").returncode == 0
     done = tool("view", "backup", *about)
     assert done.returncode != 0
     assert "create pods/exec" in done.stderr

@@ -22,6 +22,7 @@ from hasteward.builtin.s3.bucket import Bucket
 from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import HastewardError, InvalidInput, PermissionDenied
 from hasteward.domain.snapshot import SnapshotTags
+from hasteward_lab.repository import write_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("weed")]
 PASSWORD = "a password"
@@ -69,9 +70,12 @@ class Repository:
 
 
 @pytest.fixture
-def repository(locked: Any, program: Program, environment: dict[str, str]) -> Repository:
+def repository(locked: Any, program: Program, environment: dict[str, str], tmp_path: Path) -> Repository:
     made = Repository(locked, program, environment, uuid4().hex)
-    made.by(locked.administrator).init()
+    empty = write_repository(tmp_path / "empty", PASSWORD)
+    for file in filter(Path.is_file, empty.rglob("*")):
+        key = f"{made.prefix}/{file.relative_to(empty)}"
+        locked.root.put_object(Bucket=BUCKET, Key=key, Body=file.read_bytes())
     return made
 
 

@@ -31,6 +31,7 @@ from hasteward.builtin.s3.bucket import Bucket, ObjectLock
 from hasteward.builtin.s3.client import credentials_from
 from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import HastewardError
+from hasteward_lab.repository import write_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, needs("minio"), needs("minio-client")]
 DEPLOY = Path(__file__).parents[4] / "core/src/hasteward/builtin/s3/deploy"
@@ -78,10 +79,11 @@ class Store:
 
     def _template(self, name: str) -> dict[str, bytes]:
         """The files of a repository with one snapshot."""
-        folder = self.folder / name
+        folder = write_repository(self.folder / name, PASSWORD)
         environment = {"PATH": os.environ["PATH"], "RESTIC_PASSWORD": PASSWORD}
-        for words in (["init"], ["backup", str(DEPLOY)]):
-            subprocess.run(["restic", "--no-cache", "-q", "-r", folder, *words], env=environment, check=True)
+        subprocess.run(
+            ["restic", "--no-cache", "-q", "-r", folder, "backup", DEPLOY], env=environment, check=True
+        )
         return {str(one.relative_to(folder)): one.read_bytes() for one in folder.rglob("*") if one.is_file()}
 
 
