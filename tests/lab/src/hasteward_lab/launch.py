@@ -50,7 +50,7 @@ def up(state: StateDir, wish: Wish, say: Say, *, lifeline: int = -1) -> None:
     programs.check()
     for part in (wish.part, *wish.beside):
         parts.kind(part)
-    binaries = programs.postgres_bin(wish.postgres_bin)
+    binaries = programs.postgres_bin(wish.postgres_bin) if "postgres" in {wish.part, *wish.beside} else ""
     if not 1 <= wish.members <= 9:
         raise LabError("a lab has 1 to 9 members")
     state.create()

@@ -18,9 +18,9 @@ from unittest import mock
 from hasteward.adapters.system import SystemClock
 from hasteward.app.world import World
 from hasteward.cli.main import main
-from hasteward_lab.conformance.commandline import cheap_repository
 from hasteward_lab.demo.stage import Stage
 from hasteward_lab.lab import Lab
+from hasteward_lab.repository import write_repository
 from hasteward_lab.scenarios import load, run
 from hasteward_lab.state import LabError
 
@@ -107,7 +107,7 @@ def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -
         (folder / "password").touch(mode=0o600)
         (folder / "password").write_text(password := secrets.token_hex(16), encoding="ascii")
         # the usual key would take most of the time
-        cheap_repository(folder / "backups", password)
+        write_repository(folder / "backups", password)
         schedule = f"{begun.minute} {begun.hour} * * *"
         config = _CONFIG.format(
             folder=folder, shop=shop.kubeconfig, billing=billing.kubeconfig, schedule=schedule

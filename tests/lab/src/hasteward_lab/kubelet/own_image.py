@@ -18,4 +18,5 @@ def own_image() -> LabImage:
     modules = [sys.prefix, sys.base_prefix, *found]
     folders = dict.fromkeys(folder for folder in (*programs, *modules) if Path(folder).is_absolute())
     # /usr is mounted in every pod anyway.
-    return LabImage("hasteward", ("hasteward",), tuple(one for one in folders if not one.startswith("/usr/")))
+    mounted = tuple(folder for folder in folders if not Path(folder).is_relative_to("/usr"))
+    return LabImage("hasteward", ("hasteward",), mounted)
