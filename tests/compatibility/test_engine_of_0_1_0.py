@@ -57,7 +57,12 @@ SWEEPS = "fails or is_as_it_was"
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("name", "chosen"),
-    [("keyval", ""), ("ledger", f"not ({SWEEPS})"), pytest.param("ledger", SWEEPS, marks=pytest.mark.long)],
+    [
+        ("keyval", f"not ({SWEEPS})"),
+        pytest.param("keyval", SWEEPS, marks=pytest.mark.long),
+        ("ledger", f"not ({SWEEPS})"),
+        pytest.param("ledger", SWEEPS, marks=pytest.mark.long),
+    ],
 )
 def test_it_passes_its_own_tests(name: str, chosen: str, tmp_path: Path) -> None:
     tests = HERE / f"hasteward-{name}" / "tests" / "test_conformance.py"

@@ -177,6 +177,7 @@ def test_after_an_accident_clicks_restore_the_rows_and_undo_that(page: Page, fle
     assert sql(fleet, ROWS) == damaged
 
 
+@pytest.mark.long
 def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fleet: demo.Fleet) -> None:
     page.goto("/restore?source=billing")
     page.get_by_label("Into the cluster").select_option("shop")

@@ -125,6 +125,7 @@ def test_mariadb_of_a_cluster_comes_back(mariadb: Any, tool: Any, tmp_path: Path
     assert mariadb.sql(ROWS, "shop", password=password) == "2\t21\ttwenty\n"
 
 
+@pytest.mark.long
 def test_a_mariadb_without_a_cluster_comes_back(mariadb: Any, tool: Any, tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     _come_back(standalone_kit.MariaDB(tmp_path / "old"), "mariadb", tool(None), tmp_path)

@@ -253,6 +253,7 @@ def hasteward_python() -> list[str]:
     return [sys.executable]
 
 
+@pytest.mark.long
 def test_the_stored_file_replays_with_plain_psql(
     filled: Any, hasteward: Any, where: tuple[str, ...], tmp_path_factory: pytest.TempPathFactory
 ) -> None:

@@ -210,6 +210,7 @@ def test_damage_that_prevents_opening_the_repository_is_reported_as_damage(
     assert "nothing in the repository can be restored" in finished.error.message
 
 
+@pytest.mark.long
 def test_a_damaged_lock_is_reported_because_it_blocks_backups(
     location: Path, check: Callable[..., Finished], by_hand: Callable[..., str]
 ) -> None:
@@ -415,6 +416,7 @@ def test_a_file_that_may_not_be_read_is_no_damage(
     assert _files(location, "snapshots") == before, "nothing is recorded"
 
 
+@pytest.mark.long
 def test_a_file_in_snapshots_that_is_never_delivered_is_named(
     backend: Backend,
     location: Path,

@@ -55,6 +55,7 @@ def ended(lab: Lab, runner: JobRunner, task: Task) -> Outcome:
     return outcome
 
 
+@pytest.mark.long
 def test_a_job_backs_a_real_database_up_into_a_named_repository(lab: Lab) -> None:
     world = World()
     api = world.kubernetes(Access(lab.kubeconfig))

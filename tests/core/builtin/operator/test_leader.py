@@ -209,8 +209,9 @@ class Race(FakeKubernetes):
 
 
 @pytest.mark.wide
-def test_a_thousand_races_have_one_leader_each() -> None:
-    for seed in range(1000):
+@pytest.mark.parametrize("races", [200, pytest.param(1000, marks=pytest.mark.long)])
+def test_many_races_have_one_leader_each(races: int) -> None:
+    for seed in range(races):
         race = Race(seed)
         for one in race.replicas:
             race.time.after(race.dice.choice([0, 0, 1, 4]), one.start)

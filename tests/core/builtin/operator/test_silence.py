@@ -166,10 +166,19 @@ def cell(name: str, kind: Kind) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", OBSTACLES)
+def test_an_obstacle_shows_also_after_a_restart(name: str, tmp_path: Path) -> None:
+    """The kinds of task take turns."""
+    kinds = [kind for kind in POLICY if (name, kind) not in NOT_APPLICABLE]
+    promtool(tmp_path, [cell(name, kinds[list(OBSTACLES).index(name) % len(kinds)])])
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", OBSTACLES)
 def test_an_obstacle_shows_for_every_kind_of_task_and_after_a_restart(name: str, tmp_path: Path) -> None:
     promtool(tmp_path, [cell(name, kind) for kind in POLICY if (name, kind) not in NOT_APPLICABLE])
 
 
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_a_week_without_an_obstacle_raises_no_alarm(tmp_path: Path) -> None:
     """Runs take different times and wait for each other, and the operator is replaced every day."""

@@ -149,6 +149,7 @@ def stage(running: Stage) -> Iterator[Stage]:
     running.annotate(**dict.fromkeys(SETTINGS))
 
 
+@pytest.mark.long
 def test_a_leader_that_is_stopped_finishes_its_backup_and_the_other_one_takes_over(stage: Stage) -> None:
     since = stage.begins("backup")
 

@@ -216,7 +216,7 @@ def test_a_store_that_lets_nothing_be_removed_is_named(store: Store) -> None:
     assert store.types() == ["backup"] * 3 + ["manifest"] * 3
 
 
-@pytest.mark.parametrize("status", [500, CUT])
+@pytest.mark.parametrize("status", [pytest.param(500, marks=pytest.mark.long), CUT])
 def test_what_a_store_that_failed_half_way_still_has_the_next_run_removes(store: Store, status: int) -> None:
     asked: list[str] = []
 

@@ -65,7 +65,7 @@ def fill(server: Any, files: list[Path], client: str = "mariadb") -> None:
     "part",
     [
         pytest.param(PART, marks=[pytest.mark.long, pytest.mark.timeout(3600)], id="long"),
-        pytest.param(10, marks=pytest.mark.timeout(900), id="a tenth"),
+        pytest.param(10, marks=[pytest.mark.long, pytest.mark.timeout(900)], id="a tenth"),
     ],
 )
 def test_the_objects_of_mariadbs_own_suite_come_back(files: list[Path], steward: Any, part: int) -> None:

@@ -46,7 +46,7 @@ def drop(named: str) -> str:
 @pytest.mark.parametrize(
     ("major", "part", "parallel"),
     [
-        pytest.param("15", 10, 4, id="a tenth"),
+        pytest.param("15", 10, 4, id="a tenth", marks=pytest.mark.long),
         pytest.param("15", 1, 1, id="15 through one session", marks=pytest.mark.long),
         *(pytest.param(major, 1, 4, id=major, marks=pytest.mark.long) for major in ("15", "17", "18")),
     ],
