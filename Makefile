@@ -25,34 +25,37 @@ help:  ## this list
 	@sed -n 's/^\([a-z-]*\):.*  ## \(.*\)/  \1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r verb what; do \
 	  printf '  %-10s %s\n' "$$verb" "$$what"; done
 
-setup:  ## install what is missing: Debian packages, restic, .venv (says what; a no-op when all is there)
+setup:  ## install all that any verb needs: Debian packages, restic, .venv (says what; a no-op when all is there)
 	@tools/setup
 
-demo: setup  ## a database on this machine: triage, backup, damage, restore (ENGINE=cnpg, galera, vault, standalone, console)
+setup-%:
+	@tools/setup $*
+
+demo: setup-demo-$(ENGINE)  ## a database on this machine: triage, backup, damage, restore (ENGINE=cnpg, galera, vault, standalone, console)
 	@hasteward lab demo --engine $(ENGINE)
 
-test: setup  ## the quick tests, with coverage (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process)
-ifeq ($(PYTEST_ARGS),)
-	@$(PYTEST) -m "not long and not wide" --cov --cov-report=
+test: setup-test  ## the quick tests (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process, COVERAGE=1 as CI)
+ifeq ($(COVERAGE),1)
+	@$(PYTEST) -m "not long and not wide" --cov --cov-report= $(PYTEST_ARGS)
 	@coverage report --precision=1 --fail-under=99.5 --include="$$(python tests/support/contracts.py)"
 else
 	@$(PYTEST) -m "not long and not wide" $(PYTEST_ARGS)
 endif
 
-test-wide: setup  ## more real servers, faults, the lab, the packages; CI runs it after `test`
+test-wide: setup  ## more real servers, faults, the packages; CI runs it after `test`
 	@$(PYTEST) -m "wide and not long" $(PYTEST_ARGS)
 
-test-long: setup  ## a sample of every sweep: kills, faults, walks, mutants (SEED=n repeats it, SWEEP=all takes all)
+test-long: setup  ## the lab itself, and a sample of every sweep: kills, faults, walks, mutants (SEED=n repeats it, SWEEP=all takes all)
 	@$(PYTEST) -m long $(PYTEST_ARGS)
 
-lint: setup  ## style, imports between the rooms, syntax of the scripts
+lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
 	@ruff check $(PYTHON)
 	@ruff format --check $(PYTHON)
 	@lint-imports --no-cache
 	@for script in $(SCRIPTS); do sh -n "$$script"; done; for script in .ci/*; do bash -n "$$script"; done
 	@if command -v shellcheck >/dev/null; then shellcheck $(SCRIPTS) .ci/*; fi
 
-type: setup  ## mypy, strict
+type: setup-type  ## mypy, strict
 	@mypy $(SOURCES)
 
 bench: setup  ## ratios against the raw tools, and time to healthy; no test (BENCH_ARGS=--write keeps the pages)
@@ -72,7 +75,7 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 	@python bench/serve.py $(BENCH_ARGS)
 	@python bench/console.py $(BENCH_ARGS)
 
-fmt: setup  ## put every file into its one form, with the safe fixes
+fmt: setup-lint  ## put every file into its one form, with the safe fixes
 	@ruff format $(PYTHON)
 	@ruff check --fix $(PYTHON)
 

@@ -33,7 +33,7 @@ def pure_modules() -> list[str]:
 
 #: every small change to them must fail a test (tests/architecture/test_mutants.py)
 MUTATED = files_of(*pure_modules(), "hasteward.streams")
-#: `make test` measures their coverage
+#: CI measures their coverage
 COVERED = [*MUTATED, *files_of("hasteward.pipelines", "hasteward.builtin.keys.rotation")]
 
 if __name__ == "__main__":
