@@ -23,7 +23,7 @@ def eventually() -> Eventually:
     return wait
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def chaos_lab() -> Iterator[Lab]:
     with Lab.up(volume_size="512Mi", time_scale=0.1) as lab:
         yield lab

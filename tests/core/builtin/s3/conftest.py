@@ -76,7 +76,7 @@ class Aws:
         return content if flag == "--policy-document" else json.loads(content)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def locked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Locked]:
     """A bucket set up with the manual's commands."""
     folder = tmp_path_factory.mktemp("policies")
