@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 
 import hasteward as hw
 from hasteward_console.problem import Problem
@@ -45,7 +45,7 @@ class Backup(hw.Result):
 class Protection(hw.Result):
     """The backups of a cluster. `state` is that of ``get status --fleet`` in the worst of its repositories,
     unscheduled if they are made by hand, or pending before they were read.
-    `due` is the time of the next run that is scheduled.
+    `due` is the time of the next run that is scheduled. The first of `repositories` has the newest backup.
 
     `days` are the last 30 days in UTC, oldest first: damaged, differs, verified, proven, none or unknown.
     """
@@ -213,6 +213,11 @@ def protection(rows: Sequence[hw.Json]) -> Protection:
     def last(field: str) -> datetime | None:
         return max(filter(None, (when(row[field]) for row in rows)), default=None)
 
+    def freshness(row: hw.Json) -> tuple[datetime, bool]:
+        # of two that are level, the original gets the next backup first
+        return when(row["lastProven"]) or datetime.min.replace(tzinfo=UTC), not row["copied"]
+
+    rows = sorted(rows, key=freshness, reverse=True)
     return Protection(
         state=worst["state"],
         reason=worst["reason"],
@@ -234,6 +239,12 @@ def listed(data: hw.Json, repository: str) -> list[Backup]:
             return str(one["verdict"])
         return "proven" if one["proven"] else "unproven"
 
+    def note(one: hw.Json) -> str:
+        flagged = (f"{name} is incomplete" for name in one["incomplete"])
+        return ", ".join(
+            filter(None, (one["type"].removeprefix("backup"), one["reason"], *one["selection"], *flagged))
+        )
+
     return [
         Backup(
             one["id"],
@@ -241,7 +252,7 @@ def listed(data: hw.Json, repository: str) -> list[Backup]:
             one["size"],
             state(one),
             repository,
-            ", ".join(filter(None, (one["type"].removeprefix("backup"), one["reason"], *one["selection"]))),
+            note(one),
         )
         for one in data["backups"]
     ]

@@ -200,3 +200,30 @@ def test_damage_to_more_backups_than_one_argument_holds_is_recorded_whole() -> N
     assert known.hurt == hurt
     assert max(len(pair) for one in made for pair in one.tags.pairs()) < 128 * 1024
     assert [one.tags.settles for one in made] == ["", "", "", "r"]
+
+
+@pytest.mark.parametrize("identity", ["", "id=1"])
+def test_an_emptied_server_is_a_successor_whatever_its_identity(identity: str) -> None:
+    full = [backup(name, day, identity=identity) for day, name in enumerate("abc")]
+    empty = [backup(name, day, identity=identity, data="none") for day, name in enumerate("def", 3)]
+
+    found = entries(flat(*full, *empty, backup("g", 9, identity=identity)))
+
+    assert [entry.predecessor and entry.predecessor.id for entry in found] == [None, *"ccc", None, None, None]
+    assert sorted(kept(LAST_TWO, *full, *empty)) == [*"bcef"]
+
+
+def test_a_successor_is_compared_with_the_last_data_before_an_empty_backup() -> None:
+    old = backup("a", 0, identity="id=1"), backup("b", 1, 5, identity="id=1", data="none")
+
+    assert entries(flat(*old, backup("c", 2, 5, identity="id=2")))[0].predecessor == old[0][1]
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [("---xxxx", "1256"), ("--xxx--", "56"), ("-xxxyyy", "02356")],
+)
+def test_an_incomplete_backup_displaces_only_those_with_its_flag(flags: str, expected: str) -> None:
+    backups = [backup(str(day), day, incomplete=flag.strip("-")) for day, flag in enumerate(flags)]
+
+    assert sorted(kept(LAST_TWO, *backups)) == [*expected]

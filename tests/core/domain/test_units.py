@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.units import counted, duration, size, some_of
+from hasteward.domain.units import age, counted, duration, size, some_of
 
 
 @pytest.mark.parametrize(
@@ -44,3 +44,7 @@ def test_one_is_singular_and_all_other_numbers_are_plural() -> None:
 def test_a_long_list_is_cut_after_five_names() -> None:
     assert some_of(list("abcde")) == "a, b, c, d, e"
     assert some_of(list("abcdef"), "; ") == "a; b; c; d; e and 1 more"
+
+
+def test_an_age_of_two_days_or_more_is_in_days() -> None:
+    assert [age(seconds) for seconds in (-5, 47 * 3600, 48 * 3600)] == ["0.0 s", "47 h 00 min", "2 days"]

@@ -10,6 +10,8 @@ from hasteward.domain.selection import Selection
 from hasteward.domain.tags import exclusions
 
 SCHEMA = 1
+#: limit for the parts of all sections together, because a manifest is read into memory
+MAX_PARTS = 20_000
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from hasteward.domain.errors import InvalidInput
@@ -41,6 +42,15 @@ class Policy:
                 hint="set at least one --keep option",
                 code="retention.empty",
             )
+
+
+def widened(policy: Policy, other: Policy, rules: Iterable[str], now: datetime) -> Policy:
+    """`policy`, with those of `rules` (names of its fields) from `other` that keep more there."""
+    wider = {}
+    for rule in rules:
+        values = getattr(policy, rule), getattr(other, rule)
+        wider[rule] = min(values, key=lambda span: before(now, span)) if rule == "within" else max(values)
+    return replace(policy, **wider)
 
 
 def before(moment: datetime, span: str) -> datetime:

@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from datetime import datetime
 
-from hasteward.domain import records, series
+from hasteward.domain import order, records, series
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
 from hasteward.domain.verdict import Verdict, VerdictResult, subject
@@ -42,7 +44,8 @@ class SnapshotEntry:
 
     `damaged` means that a check has found that it cannot be restored, `suspect` that it is newer than known
     damage and may need the damaged data too. If it is of an empty or much smaller successor of another
-    cluster, `predecessor` is the last backup of that one.
+    cluster, `predecessor` is the last backup of that one. `followers` is empty unless it was made before a
+    backup with an earlier date (see `domain.order`). `manifest` is set if it was read already.
     """
 
     snapshot: Snapshot
@@ -54,6 +57,13 @@ class SnapshotEntry:
     damaged: bool = False
     predecessor: Snapshot | None = None
     suspect: bool = False
+    followers: order.Times = ()
+    manifest: Manifest | None = field(default=None, compare=False)
+
+    @property
+    def position(self) -> order.Times:
+        """Sorts backups in the order in which they were made."""
+        return order.position(self.snapshot, self.followers)
 
     @property
     def verified(self) -> bool:
@@ -66,7 +76,8 @@ class SnapshotFilter:
     """Selects data snapshots. An empty field matches everything; one of `clusters` must match.
 
     A snapshot matches `selection` if it holds all of it. `excluded` is what need not be in it, and
-    `selected` the databases and rows that should; these two matter only for ``latest``.
+    `selected` the databases and rows that should; `required` are the databases that were asked for by name,
+    and `table` is one of their tables. These matter only for ``latest``.
     """
 
     engine: str = ""
@@ -79,6 +90,8 @@ class SnapshotFilter:
     selection: tuple[str, ...] = ()
     excluded: tuple[str, ...] = ()
     selected: Selection = WHOLE
+    required: tuple[str, ...] = ()
+    table: str = ""
 
     def misses(self, snapshot: Snapshot) -> tuple[str, ...]:
         """What is wanted, and left out of the snapshot."""
@@ -115,8 +128,10 @@ def manifest_path(path: str) -> str:
     return f"{path}.manifest.json"
 
 
-def entries(snapshots: Sequence[Snapshot]) -> list[SnapshotEntry]:
-    """All data snapshots, newest first, with their manifests, verdicts and known damage."""
+def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[SnapshotEntry]:
+    """All data snapshots, newest first, with their manifests, verdicts and known damage. With `now`, a date
+    in the future does not make a backup the newest.
+    """
     manifests = {
         (s.tags.run, s.path): s
         for s in snapshots
@@ -138,7 +153,11 @@ def entries(snapshots: Sequence[Snapshot]) -> list[SnapshotEntry]:
                 snapshot, proven=True, manifest_id=manifest.id, manifest_tree=manifest.tree, verdict=verdict
             )
         )
-    found.sort(key=lambda entry: (entry.snapshot.time, entry.snapshot.id), reverse=True)
+    follows = {manifest.id: manifest.tags.follows for manifest in manifests.values()}
+    followers = order.followers(((e.snapshot, follows[e.manifest_id]) for e in found if e.proven), now)
+    found = [replace(e, followers=times) if (times := followers.get(e.snapshot.id)) else e for e in found]
+    # `time` has whole seconds
+    found.sort(key=lambda e: (e.position, e.snapshot.made or e.snapshot.time, e.snapshot.id), reverse=True)
     return _completed(found, records.known_damage(snapshots))
 
 
@@ -151,10 +170,13 @@ def _completed(found: Sequence[SnapshotEntry], damage: records.KnownDamage | Non
         for one in found
         if records.short(one.snapshot.id) in hurt or records.short(one.manifest_id) in hurt
     }
-    predecessors = series.predecessors(
-        one.snapshot
-        for one in found
+    sound = {
+        one.snapshot.id: one
+        for one in reversed(found)
         if one.proven and one.snapshot.tags.type == SnapshotType.BACKUP and one.snapshot.id not in damaged
+    }
+    predecessors = series.predecessors(
+        (entry.snapshot for entry in sound.values()), lambda snapshot: sound[snapshot.id].position
     )
     rates = {
         one.snapshot.path: one.verdict.seconds / one.snapshot.size
@@ -198,7 +220,7 @@ def newest_proven(found: Iterable[SnapshotEntry], *wanted: SnapshotFilter) -> Sn
     `wanted` that matches decides.
     """
     ranked = [
-        (entry.snapshot.time, -rank, entry)
+        (entry.position, -rank, entry)
         for entry in found
         if entry.proven
         for rank, one in enumerate(wanted)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 _NAMED = 5
 _STEP = 1024
 _SIXTY = 60
+_DAY = 86400
 
 
 def counted(number: int, noun: str) -> str:
@@ -36,6 +37,12 @@ def duration(seconds: float) -> str:
     if minutes < _SIXTY:
         return f"{minutes} min {rest:02d} s"
     return f"{minutes // _SIXTY} h {minutes % _SIXTY:02d} min"
+
+
+def age(seconds: float) -> str:
+    """A `duration`, or ``12 days``."""
+    days = int(seconds / _DAY)
+    return f"{days} days" if days > 1 else duration(max(seconds, 0))
 
 
 def some_of(names: Sequence[str], separator: str = ", ") -> str:

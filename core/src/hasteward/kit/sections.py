@@ -8,7 +8,7 @@ from functools import partial
 
 from hasteward.domain.errors import Unproven
 from hasteward.domain.events import StepDone
-from hasteward.domain.manifest import Section
+from hasteward.domain.manifest import MAX_PARTS, Section
 from hasteward.kit.streaming import download, is_scratch
 from hasteward.ports.context import DumpSink, EngineContext
 from hasteward.ports.host import Place
@@ -17,8 +17,6 @@ from hasteward.streams.proof import Algorithm, Tail, TailDigest
 
 _Closing = Callable[[bytes], int]
 _Title = Callable[[bytes], str]
-#: limit for the parts of all sections together, because a manifest is read into memory
-_PARTS = 20_000
 #: bytes that are buffered while sections can still be dropped
 _HELD = 8 * 1024 * 1024
 
@@ -81,7 +79,7 @@ class SectionWriter:
         self._sink = _BufferedSink(sink)
         self._algorithm = algorithm
         self._sections: list[Section] = []
-        self._parts = _PARTS
+        self._parts = MAX_PARTS
 
     @property
     def sections(self) -> tuple[Section, ...]:

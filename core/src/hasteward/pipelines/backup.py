@@ -21,7 +21,8 @@ from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed, Sou
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.identity import from_tag, to_tag
 from hasteward.domain.manifest import Manifest, covers
-from hasteward.domain.reading import why_not
+from hasteward.domain.order import IN_ORDER, follows_tag
+from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.records import known_damage
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.shrink import has_shrunk, usual_size
@@ -39,7 +40,7 @@ from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_t
 from hasteward.domain.units import some_of
 from hasteward.pipelines.catalog import encode, incomplete_in
 from hasteward.pipelines.leased import leased_on_approval, sharing_host
-from hasteward.pipelines.owner import identifiers, identify
+from hasteward.pipelines.owner import identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
 from hasteward.ports.repository import Repository, Saved, SaveStream
@@ -95,7 +96,7 @@ class _Sink:
 
     The manifest is written last, but restic needs half a second to open the repository, so it starts now as
     well. If that restic exits during the dump, the dump stops at once instead of hours later. Neither
-    snapshot exists before its commit.
+    snapshot exists before its commit. With `listing`, the manifest records the order of the backups.
     """
 
     def __init__(
@@ -107,9 +108,11 @@ class _Sink:
         path: str,
         tags: SnapshotTags,
         time: datetime,
+        listing: bool,
     ) -> None:
         self._context, self._repository, self._stack = context, repository, stack
         self._path, self._tags, self._time = path, tags, time
+        self._follows = IN_ORDER if listing and tags.type == SnapshotType.BACKUP else ""
         self._shown = 0.0
         self._tree: Saved | None = None
         self.position = 0
@@ -136,7 +139,8 @@ class _Sink:
 
     @cached_property
     def _proving(self) -> SaveStream:
-        return self._begin(manifest_path(self._path), replace(self._tags, type=SnapshotType.MANIFEST))
+        tags = replace(self._tags, type=SnapshotType.MANIFEST, follows=self._follows)
+        return self._begin(manifest_path(self._path), tags)
 
     def write(self, data: bytes | memoryview) -> None:
         stream, proving = self._data, self._proving
@@ -187,14 +191,33 @@ class _Sink:
                 raise Unproven(f"snapshot {saved.snapshot_id[:8]} is not listed", code="proof.no_snapshot")
             context.reporter.emit(Progress("dump", saved.size, saved.size))
             context.reporter.emit(PhaseStarted("proof", "every file was read; writing the manifest"))
+            self._record_order(listed)
             return saved, self._prove(replace(manifest, size=saved.size, tree=tree)), listed
         if self.position == 0 or not covers(proof.sections, self.position):
             raise Unproven("the sections that were proven do not cover what was written", code="proof.gap")
         self._data.end()
         context.reporter.emit(Progress("dump", self.position, self.position))
         context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
+        earlier = None
+        if self._follows:
+            self._record_order(earlier := _listed(context, self._repository))
+            earlier = earlier or ()
         proven = self._prove(manifest)
-        return self._data.commit(), proven, None
+        return self._data.commit(), proven, earlier
+
+    def _record_order(self, listed: Sequence[Snapshot] | None) -> None:
+        """The manifest was begun with the usual tag. If that is not true, it begins again."""
+        follows = "" if listed is None else follows_tag(listed, self._tags, self._path, self._time)
+        if self._follows in {"", follows}:
+            return
+        self._follows = follows
+        del self._proving
+        if follows:
+            text = (
+                f"an earlier backup of {self._path} is dated in the future, so a clock was or is wrong (here"
+                f" it is {self._time:%Y-%m-%d %H:%M} UTC); this backup counts as the newest"
+            )
+            self._context.reporter.emit(Warned("backup.clock", text))
 
     def _prove(self, manifest: Manifest) -> Saved:
         self._proving.write(encode(manifest))
@@ -231,7 +254,7 @@ def backup(
     """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
     engine.require(Capability.DUMP)
     _require_selectable(engine, context, options.selection)
-    found = identify(engine, context, cluster)
+    found = read_identity(engine, context, cluster)
     info = repository.open()
     context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
     context = sharing_host(engine, context, cluster, reading=True)
@@ -240,7 +263,7 @@ def backup(
         identity = found.identifiers if found else {}
         empty = found is not None and found.empty
         result = save_dump(engine, leased, cluster, repository, options, identity=identity, empty=empty)
-    if found and not identity and not result.dry_run:
+    if found and isinstance(found.data, Unread) and not identity and not result.dry_run:
         text = f"the snapshot does not identify its cluster: {why_not(found.data)}"
         context.reporter.emit(Warned("backup.unidentified", text))
     return result
@@ -330,7 +353,7 @@ def save(
     with contextlib.ExitStack() as stack:
         if usual is None:
             repository.prefetch("snapshots")
-        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time)
+        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time, listing=usual is None)
         proof = produce(sink)
         if proof.planned_only:
             return BackupResult("", "", path, proof.member, 0, 0, 0, 0.0, dry_run=True)
@@ -338,7 +361,7 @@ def save(
         context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
         if listed is None:
             is_usual = usual is not None and not has_shrunk(saved.size, usual)
-            listed = () if is_usual else _listed(context, repository)
+            listed = () if is_usual else _listed(context, repository) or ()
         seconds = context.clock.monotonic() - begun
         shrunk_from = _shrunk_from(context, listed, tags, path, saved)
         _warn_of_damage(context, listed)
@@ -358,14 +381,14 @@ def save(
     )
 
 
-def _listed(context: EngineContext, repository: Repository) -> Sequence[Snapshot]:
-    """The snapshots. The backup is saved, so a failure to list them is only a warning."""
+def _listed(context: EngineContext, repository: Repository) -> Sequence[Snapshot] | None:
+    """The snapshots. The dump is proven, so a failure to list them is only a warning."""
     try:
         return repository.snapshots()
     except HastewardError as error:
         text = f"the size could not be compared with earlier backups: {error.message}"
         context.reporter.emit(Warned("backup.not_compared", text))
-        return ()
+        return None
 
 
 def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:

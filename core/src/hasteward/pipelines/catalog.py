@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import functools
 import json
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, replace
+from datetime import datetime
+from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
+from hasteward.domain.contents import holds, probes
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
+from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.manifest import SCHEMA, Manifest, covers
+from hasteward.domain.order import SKEW
 from hasteward.domain.selection import Selection
 from hasteward.domain.snapshot import (
     Snapshot,
@@ -23,6 +29,7 @@ from hasteward.domain.snapshot import (
     newest_proven,
 )
 from hasteward.domain.tags import selection_tag
+from hasteward.domain.units import age
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
@@ -31,7 +38,11 @@ if TYPE_CHECKING:
 LATEST = "latest"
 #: the newest one that a drill has verified
 LATEST_VERIFIED = "latest-verified"
+#: the code of the warning that ``latest`` is older than the newest backup, which lacks what is wanted
+OLDER = "snapshot.older"
 _SHORTEST_ID = 4
+#: manifests that are read at the same time
+_AHEAD = 3
 
 
 def backups(repository: Repository, wanted: SnapshotFilter) -> list[SnapshotEntry]:
@@ -54,43 +65,60 @@ def find(
     chosen: Choose | None = None,
     selections: Selections | None = None,
     tell: Callable[[Event], None] = lambda _: None,
+    now: datetime | None = None,
 ) -> SnapshotEntry:
     """The snapshot that `reference` means: ``latest`` (the newest proven one that matches and is not known to
-    be damaged), ``latest-verified`` (the newest of those that is verified) or the beginning of an id.
+    be damaged or incomplete), ``latest-verified`` (the newest of those that is verified) or the beginning of
+    an id.
 
     If several of `wanted` match snapshots of the same job, the first one is preferred. `tell` receives
     warnings. Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the
     snapshot does not match `wanted`; Unproven if all that ``latest`` could mean are damaged.
     """
-    found = entries(repository.snapshots())
+    found = entries(repository.snapshots(), now)
     what = " or ".join(dict.fromkeys(one.path or f"{one.namespace}/{one.cluster}" for one in wanted))
-    if reference in {LATEST, LATEST_VERIFIED}:
-        verified = reference == LATEST_VERIFIED
-        found = [one for one in found if one.verified or not verified]
-        if wanted[0].selection:
-            what += f" with {', '.join(wanted[0].selection)}"
-            known = list(_holding(repository, found, wanted, selections or {}))
-            if newest_proven(known, *wanted):
-                found = known
-            elif old := newest_proven(found, *wanted):
-                # before selections were recorded only the name counted, and scripts may rely on that
-                text = f"there is no backup of {what}; {old.snapshot.short_id} is used because of its name"
-                tell(Warned("snapshot.other_selection", text))
-        every, found = found, _most_complete(found, wanted)
-        entry = chosen(found, wanted) if chosen else newest_proven(found, *wanted)
-        if entry is None:
-            raise InvalidInput(
-                f"the repository holds no {'verified' if verified else 'proven'} {_noun(wanted[0].type)}"
-                f" of {what}",
-                hint="hasteward verify" if verified else "hasteward get backups",
-                code="snapshot.none",
-            )
-        entry = _instead_of(entry, found, wanted, tell) if entry.damaged else entry
-        _tell_partial(entry.snapshot, every, wanted, tell)
-        if entry.suspect:
-            text = f"snapshot {entry.snapshot.short_id} is newer than damage that a check has found"
-            tell(Warned("repository.damaged", f"{text}, and may need the damaged data too"))
-        return entry
+    if reference not in {LATEST, LATEST_VERIFIED}:
+        return _by_id(found, reference, wanted, what, tell)
+    verified = reference == LATEST_VERIFIED
+    found = [one for one in found if one.verified or not verified]
+    if wanted[0].selection:
+        what += f" with {', '.join(wanted[0].selection)}"
+        known = list(_holding(repository, found, wanted, selections or {}))
+        if newest_proven(known, *wanted):
+            found = known
+        elif old := newest_proven(found, *wanted):
+            # before selections were recorded only the name counted, and scripts may rely on that
+            text = f"there is no backup of {what}; {old.snapshot.short_id} is used because of its name"
+            tell(Warned("snapshot.other_selection", text))
+    whole = [entry for entry in found if not flagged_in(entry.snapshot, wanted[0].selected)]
+    best = _most_complete(whole, wanted)
+    entry = chosen(best, wanted) if chosen else newest_proven(best, *wanted)
+    if entry is None:
+        if flagged := newest_proven(found, *wanted):
+            raise _only_incomplete(flagged.snapshot)
+        raise InvalidInput(
+            f"the repository holds no {'verified' if verified else 'proven'} {_noun(wanted[0].type)}"
+            f" of {what}",
+            hint="hasteward verify" if verified else "hasteward get backups",
+            code="snapshot.none",
+        )
+    entry = _instead_of(entry, best, wanted, tell) if entry.damaged else entry
+    if wanted[0].required:
+        entry = _with_required(repository, _history(entry, whole, wanted), wanted[0], now, tell)
+    _tell_partial(entry.snapshot, whole, wanted, tell)
+    matching = [other for other in found if newest_proven([other], *wanted)]
+    for warning in _doubts(entry, matching, wanted[0].selected, now):
+        tell(warning)
+    return entry
+
+
+def _by_id(
+    found: Sequence[SnapshotEntry],
+    reference: str,
+    wanted: Sequence[SnapshotFilter],
+    what: str,
+    tell: Callable[[Event], None],
+) -> SnapshotEntry:
     entry = called(found, reference)
     have = entry.snapshot
     # the engine says what a snapshot lacks of a selection
@@ -103,7 +131,126 @@ def find(
         )
     if entry.damaged:
         tell(Warned("snapshot.damaged", f"a check has found snapshot {have.short_id} to be damaged"))
+    if flagged := flagged_in(have, wanted[0].selected):
+        tell(Warned("snapshot.incomplete", incomplete_in(have.id, flagged)))
     return entry
+
+
+def flagged_in(snapshot: Snapshot, selected: Selection) -> list[str]:
+    """The selected databases that may be incomplete in it."""
+    return [name for name in snapshot.incomplete if selected.holds(name)]
+
+
+def _only_incomplete(snapshot: Snapshot) -> Refused:
+    return Refused(
+        f"{incomplete_in(snapshot.id, snapshot.incomplete)}, and there is no better backup",
+        hint=f"--snapshot {snapshot.short_id} takes it as it is; --database selects other databases",
+        code="snapshot.incomplete",
+    )
+
+
+def _dated(snapshot: Snapshot, now: datetime | None = None) -> str:
+    old = f", {age((now - snapshot.time).total_seconds())} old" if now else ""
+    return f"{snapshot.short_id} of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC{old}"
+
+
+def _doubts(
+    taken: SnapshotEntry, matching: Sequence[SnapshotEntry], selected: Selection, now: datetime | None
+) -> Iterator[Warned]:
+    """Why `taken` may not be what the user expects of ``latest``."""
+    snapshot = taken.snapshot
+    if taken.suspect:
+        text = f"snapshot {snapshot.short_id} is newer than damage that a check has found"
+        yield Warned("repository.damaged", f"{text}, and may need the damaged data too")
+    newer = (entry.snapshot for entry in matching if entry.position >= taken.position)
+    if flagged := next((other for other in newer if flagged_in(other, selected)), None):
+        text = incomplete_in(flagged.id, flagged_in(flagged, selected))
+        text += f"; so an older one is used: {_dated(snapshot, now)}"
+        if len(selected.databases) != 1:
+            text += (
+                f". ALL databases are that old in it; for the newer data of the others ({_dated(flagged)}),"
+                " name them with --database"
+            )
+        yield Warned(OLDER, text)
+    last = max(matching, key=lambda entry: entry.snapshot.time)
+    if last.followers or (now and last.snapshot.time > now + SKEW):
+        text = f"a clock was or is wrong: snapshot {_dated(last.snapshot)} is dated"
+        text += (
+            " after a backup that followed it"
+            if now is None or last.snapshot.time <= now
+            else " in the future"
+        )
+        if last.snapshot.id != snapshot.id:
+            text += f"; {_dated(snapshot)} is used (--snapshot {last.snapshot.short_id} selects the other)"
+        yield Warned("snapshot.clock", text)
+
+
+def _history(
+    newest: SnapshotEntry, found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+) -> list[SnapshotEntry]:
+    """`newest`, and the sound backups of its cluster before it whose selection has the required databases."""
+    ours = newest.snapshot
+    first = min(entry.position for entry in found if entry.snapshot.tags.identity == ours.tags.identity)
+
+    def is_own(entry: SnapshotEntry) -> bool:
+        kin = kinship(ours.identifiers, entry.snapshot.identifiers)
+        same = entry.snapshot.tags.identity == ours.tags.identity or kin is IdentityMatch.SAME
+        # with other identifiers, one that was backed up at the same time is a copy or a namesake
+        return same or (kin is not IdentityMatch.OTHER and entry.position < first)
+
+    earlier = (
+        entry
+        for entry in found[found.index(newest) + 1 :]
+        if not entry.damaged and newest_proven([entry], *wanted) and is_own(entry)
+        if set(wanted[0].misses(entry.snapshot)) <= set(wanted[0].misses(ours))
+    )
+    return [newest, *earlier]
+
+
+def _with_required(
+    repository: Repository,
+    history: Sequence[SnapshotEntry],
+    wanted: SnapshotFilter,
+    now: datetime | None,
+    tell: Callable[[Event], None],
+) -> SnapshotEntry:
+    """The newest of `history` that has what is required. If none has, the first: the engine refuses it, and
+    names what it has.
+    """
+
+    @functools.cache
+    def read(place: int) -> SnapshotEntry:
+        return replace(history[place], manifest=read_manifest(repository, history[place]))
+
+    def has(place: int) -> bool | None:
+        try:
+            return holds(read_manifest(repository, read(place)), wanted.required, wanted.table)
+        except (RunFailed, Unproven) as error:
+            tell(
+                Warned(
+                    "snapshot.unread", f"{_dated(history[place].snapshot)} is passed over: {error.message}"
+                )
+            )
+            return None
+
+    newest = read(0)
+    if has(0) is not False:
+        return newest
+    what = f"table {wanted.table} of " * bool(wanted.table) + f"database {' or '.join(wanted.required)}"
+    places = probes([entry.snapshot.size for entry in history])
+    for at, (lacking, place) in enumerate(pairwise([0, *places])):
+        # usually the first one has it
+        for ahead in (history[later] for later in places[at : at + _AHEAD] if at):
+            repository.prefetch("read_small", ahead.manifest_id, manifest_path(ahead.snapshot.path))
+        if has(place):
+            taken = read(bisect_left(range(place), 1, lacking + 1, key=lambda between: bool(has(between))))
+            text = f"the newest backup, {newest.snapshot.short_id}, lacks {what}, so an older one is used"
+            tell(Warned(OLDER, f"{text}: {_dated(taken.snapshot, now)}"))
+            return taken
+    if places:
+        text = f"{what} was not found in older backups either: {len(places)} of {len(history) - 1} were read"
+        tell(Warned("snapshot.searched", f"{text}, back to {_dated(history[-1].snapshot)}"))
+    return newest
 
 
 def _most_complete(found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> list[SnapshotEntry]:
@@ -244,6 +391,8 @@ def manifest_of(repository: Repository, entry: SnapshotEntry) -> Manifest:
 def read_manifest(repository: Repository, entry: SnapshotEntry) -> Manifest:
     """The same, but without a comparison of the size, for damaged snapshots."""
     require_proven(entry)
+    if entry.manifest:
+        return entry.manifest
     snapshot = entry.snapshot
     return _parse_manifest(snapshot, repository.read_small(entry.manifest_id, manifest_path(snapshot.path)))
 

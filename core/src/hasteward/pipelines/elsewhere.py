@@ -12,6 +12,7 @@ from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, newest_proven
 from hasteward.domain.units import some_of
+from hasteward.pipelines.catalog import flagged_in, incomplete_in
 from hasteward.ports.context import RestoreOptions
 
 
@@ -74,8 +75,8 @@ def newest_of_one(
     others = [
         one for one in named if kinship(ours.identifiers, one.snapshot.identifiers) is IdentityMatch.OTHER
     ]
-    first = min(one.snapshot.time for one in named if one.snapshot.tags.identity == ours.tags.identity)
-    if others and others[0].snapshot.time >= first:
+    first = min(one.position for one in named if one.snapshot.tags.identity == ours.tags.identity)
+    if others and others[0].position >= first:
         theirs = others[0].snapshot
         raise Refused(
             f"two clusters are backed up as {ours.cluster}: {_whose(ours)}, and {_whose(theirs)}",
@@ -118,5 +119,7 @@ def notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions) -> I
     """For the plan: whose data goes where, and what the backup leaves out."""
     if options.from_cluster:
         yield f"the data of {options.from_cluster}, {_whose(snapshot)}, goes into {cluster}"
+    if flagged := flagged_in(snapshot, Selection(options.databases)):
+        yield incomplete_in(snapshot.id, flagged)
     if missing := Selection.of(snapshot.selection).lacks(WHOLE):
         yield f"the backup leaves out {' and '.join(missing)}"

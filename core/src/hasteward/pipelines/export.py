@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Protocol
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Progress, Warned
 from hasteward.domain.manifest import Manifest
-from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, manifest_path
 from hasteward.pipelines.catalog import find, manifest_of, require_proven
 from hasteward.pipelines.elsewhere import require_held
+from hasteward.pipelines.holding import hold
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, ExportOptions
@@ -56,7 +58,23 @@ def export(
     without a manifest is exported with a warning.
     """
     repository.open()
-    entry = find(repository, reference, wanted)
+    entry = find(repository, reference, wanted, now=context.clock.now())
+    if entry.proven:
+        repository.prefetch("read_small", entry.manifest_id, manifest_path(entry.snapshot.path))
+    with ExitStack() as stack:
+        hold(repository, entry.snapshot, stack)()
+        return _write(context, repository, entry, output, engine=engine, options=options)
+
+
+def _write(
+    context: EngineContext,
+    repository: Repository,
+    entry: SnapshotEntry,
+    output: Output,
+    *,
+    engine: Engine | None,
+    options: ExportOptions,
+) -> ExportResult:
     snapshot = entry.snapshot
     if options:
         require_proven(entry)

@@ -7,7 +7,9 @@ the capture, because its data is not newer than that. It is made only once.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 
 from hasteward.domain.capability import Capability, DumpLayout
@@ -27,6 +29,7 @@ from hasteward.domain.snapshot import (
 )
 from hasteward.pipelines.backup import save
 from hasteward.pipelines.catalog import Choose, backups, find, manifest_of
+from hasteward.pipelines.holding import held_on_approval
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -75,16 +78,23 @@ def choose(
     selected: Selection = WHOLE,
     chosen: Choose | None = None,
     tell: Callable[[Event], None] = lambda _: None,
+    now: datetime | None = None,
+    databases: tuple[str, ...] = (),
+    table: str = "",
 ) -> SnapshotEntry:
     """The snapshot that `reference` means (see `catalog.find`): a dump, or a capture that can be turned into
-    one.
+    one. `databases` and `table` are what was asked for by name.
 
     Raises InvalidInput if the newest data of a member is a capture, and the engine cannot turn it into a
     dump.
     """
-    wanted = wanted_snapshots(engine, layout, cluster, instance, selected)
+    wanted = wanted_snapshots(engine, layout, cluster, instance, selected.only(databases))
+    if instance is None:  # an older capture of a member may be of another branch
+        wanted = (replace(wanted[0], required=databases, table=table),)
     files = engine.info.capture
-    among = partial(find, repository, reference, chosen=chosen, selections=engine.info.selections, tell=tell)
+    among = partial(
+        find, repository, reference, chosen=chosen, selections=engine.info.selections, tell=tell, now=now
+    )
     if files is None or instance is None or len(wanted) > 1:
         return among(*wanted)
     entry = among(*wanted, wanted_snapshot(files, cluster, instance))
@@ -151,14 +161,16 @@ def extract(
         identity=capture.tags.identity,
         zone=capture.tags.zone,
     )
-    result = save(
-        context,
-        repository,
-        wanted.path,
-        tags,
-        lambda sink: spec.extract(context=context, cluster=cluster, source=source, sink=sink),
-        time=capture.time,
-    )
+    with ExitStack() as stack:
+        holding = held_on_approval(context, repository, capture, stack)
+        result = save(
+            context,
+            repository,
+            wanted.path,
+            tags,
+            lambda sink: spec.extract(context=holding, cluster=cluster, source=source, sink=sink),
+            time=capture.time,
+        )
     if result.dry_run:
         return None
     dump = Snapshot(result.snapshot, capture.time, wanted.path, tags, tree="", size=result.size)

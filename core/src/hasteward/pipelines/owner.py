@@ -24,16 +24,18 @@ def identify(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Ide
     """The cluster's identity; None if the engine cannot identify it. If it cannot be read, its `data` is
     Unread.
     """
+    found = read_identity(engine, context, cluster)
+    return found if found and (found.identifiers or isinstance(found.data, Unread)) else None
+
+
+def read_identity(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Identity | None:
+    """The engine's answer, also if it only tells whether the server holds data."""
     if not engine.supports("identify"):
         return None
     answer = attempt(
         f"the identity of {cluster}", lambda: engine.hooks.identify(context=context, cluster=cluster)
     )
-    if isinstance(answer, Unread):
-        return Identity(data=answer)
-    found = answer.value
-    nameless = found is None or not (found.identifiers or isinstance(found.data, Unread))
-    return None if nameless else found
+    return Identity(data=answer) if isinstance(answer, Unread) else answer.value
 
 
 def succession(successor: Snapshot, predecessor: Snapshot) -> str:
@@ -43,6 +45,11 @@ def succession(successor: Snapshot, predecessor: Snapshot) -> str:
         whose = f"; {describe(one.identifiers)}" if one.identifiers else ""
         return f"{one.short_id} of {one.time:%Y-%m-%d %H:%M:%S} UTC ({size(one.size)}{whose})"
 
+    if successor.tags.identity == predecessor.tags.identity:
+        return (
+            f"{successor.cluster} held no data at its newest backup, {about(successor)}; the last backup with"
+            f" data is {about(predecessor)}"
+        )
     return (
         f"the newest backup, {about(successor)}, is of a new {successor.cluster} that"
         f" {'held no data' if successor.empty else 'was much smaller'}; the last backup of the cluster"
@@ -152,7 +159,7 @@ class Owner:
     def _report_newer(self, context: EngineContext, chosen: Latest, entry: SnapshotEntry) -> None:
         """Warn if there is a newer snapshot with the same name that is not used."""
         newer = chosen.newest.snapshot
-        if newer.time <= entry.snapshot.time:
+        if chosen.newest.position <= entry.position:
             return
         kin = self._kin(newer)
         if kin is IdentityMatch.OTHER:

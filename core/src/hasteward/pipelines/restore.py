@@ -8,17 +8,19 @@ from functools import partial
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import Refused
-from hasteward.domain.events import StepDone
+from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.events import Event, StepDone, Warned
 from hasteward.domain.identity import Identity, describe
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan
 from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.series import series_of
 from hasteward.domain.snapshot import SnapshotEntry, entries, manifest_path
 from hasteward.domain.units import duration, some_of
 from hasteward.pipelines import elsewhere
-from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, manifest_of, require_proven
+from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, OLDER, Choose, manifest_of, require_proven
 from hasteward.pipelines.extract import choose, extract, is_capture
+from hasteward.pipelines.holding import held_on_approval
 from hasteward.pipelines.leased import leased_on_approval, sharing_host
 from hasteward.pipelines.owner import Owner, identify, succession
 from hasteward.pipelines.sections import StoredSections, StoredTree
@@ -83,10 +85,33 @@ def restore(
     with contextlib.ExitStack() as stack:
         source = _open_source(engine, context, repository, entry, request, stack=stack)
         context = _approve_after_proof(context, cluster, source, entry, request, identity=identity)
+        context = held_on_approval(context, repository, entry.snapshot, stack, agreed=request.agreed)
         context = leased_on_approval(context, cluster, stack, also=context.check_lease)
-        outcome = spec.restore(context=context, cluster=cluster, source=source, options=request.options)
+        try:
+            outcome = spec.restore(context=context, cluster=cluster, source=source, options=request.options)
+        except InvalidInput as error:
+            if error.code == "restore.no_such_file":
+                error.hint += _earlier_backup(repository, entry, request.command)
+            raise
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(entry.snapshot.id, outcome, seconds, dry_run=outcome.planned_only)
+
+
+def _earlier_backup(repository: Repository, taken: SnapshotEntry, command: str) -> str:
+    """For a hint. A manifest lists no files, so the backup that has a deleted one is not searched for."""
+    series = series_of(taken.snapshot), taken.snapshot.path
+    for entry in entries(repository.snapshots()):
+        snapshot = entry.snapshot
+        if (
+            entry.proven
+            and entry.position < taken.position
+            and (series_of(snapshot), snapshot.path) == series
+        ):
+            return (
+                f"; if it was deleted before this backup, try that of {snapshot.time:%Y-%m-%d %H:%M} UTC:"
+                f" {command} --snapshot {snapshot.short_id}"
+            )
+    return ""
 
 
 def _choose_snapshot(
@@ -110,6 +135,16 @@ def _choose_snapshot(
         origin = lineage.origin(identity.identifiers) if lineage else {}
         owner = Owner(cluster, identity, options.force, command, origin)
         chosen = partial(owner.choose, context)
+    older: list[str] = []
+
+    def tell(event: Event) -> None:
+        reporter.emit(event)
+        if isinstance(event, Warned) and event.code == OLDER:
+            older.append(event.text)
+
+    reporter, approve = context.reporter, context.approve
+    # whoever confirms the plan must see it, too
+    context = replace(context, approve=lambda plan: approve(replace(plan, notes=(*plan.notes, *older))))
     entry = choose(
         engine,
         repository,
@@ -117,9 +152,12 @@ def _choose_snapshot(
         engine.layout(context.options),
         cluster=options.from_cluster or cluster,
         instance=options.instance,
-        selected=request.selection.only(options.databases),
+        selected=request.selection,
         chosen=chosen,
-        tell=context.reporter.emit,
+        tell=tell,
+        now=context.clock.now(),
+        databases=options.databases,
+        table=options.table,
     )
     if entry.predecessor and not by_id:
         # also with --force, which is given for other reasons, too
@@ -187,7 +225,8 @@ def _open_source(
     """
     snapshot, chunks = entry.snapshot, None
     require_proven(entry)
-    repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
+    if entry.manifest is None:
+        repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
     if request.agreed and not snapshot.is_tree:
         stall = context.tuning.stall_seconds
         chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))

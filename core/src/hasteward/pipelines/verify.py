@@ -29,6 +29,8 @@ from hasteward.domain.verdict import VerdictResult, subject, verdict_path
 from hasteward.pipelines.catalog import LATEST, find, read_manifest
 from hasteward.pipelines.damage import damaged
 from hasteward.pipelines.extract import wanted_snapshot
+from hasteward.pipelines.holding import held_on_approval
+from hasteward.pipelines.owner import succession
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -97,7 +99,16 @@ def verify(
         wanted_snapshot(layout, cluster, request.instance, request.selection),
         context.reporter.emit,
     )
-    entry = find(repository, request.snapshot, wanted, selections=engine.info.selections, tell=tell)
+    entry = find(
+        repository,
+        request.snapshot,
+        wanted,
+        selections=engine.info.selections,
+        tell=tell,
+        now=context.clock.now(),
+    )
+    if entry.predecessor and request.snapshot == LATEST:
+        tell(Warned("snapshot.successor", succession(entry.snapshot, entry.predecessor)))
     manifest = read_manifest(repository, entry)
     if not layout.reads(manifest.format):
         raise Refused(
@@ -107,6 +118,7 @@ def verify(
             code="snapshot.format",
         )
     with ExitStack() as stack:
+        context = held_on_approval(context, repository, entry.snapshot, stack)
         record = _Record(context, repository, entry, stack)
         result = _Drill(engine, context, cluster, repository, entry, manifest, record).run(request.options)
         seconds = round(context.clock.monotonic() - begun, 3)
@@ -141,6 +153,7 @@ class _Record:
             version="",
             schedule="",
             schedule_name="",
+            incomplete="",
             subject=subject(snapshot.tree, self._entry.manifest_tree),
             verdict=str(result.result),
             seconds=f"{result.restore_seconds:.3f}",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime
@@ -78,6 +78,13 @@ class Repository(Protocol):
         self, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float
     ) -> AbstractContextManager[SaveStream]:
         """Begin a snapshot of one file. Nothing is saved if the context ends without `commit`."""
+
+    def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
+        """Begin to keep prunes out of the repository, until the context ends or this process dies.
+
+        Its value waits, and tells whether that is so and the snapshot exists. It MUST NOT raise or wait long
+        if the repository is read-only or locked: reading does not depend on it.
+        """
 
     def read(
         self, snapshot_id: str, path: str, *, stall_seconds: float

@@ -26,6 +26,7 @@ class FakeRepository:
     chunk: int = 4096
     files: dict[str, bytes] = field(default_factory=dict)
     listed: list[Snapshot] = field(default_factory=list)
+    held: list[str] = field(default_factory=list)
 
     def prefetch(self, question: str, *arguments: str) -> None:
         """Does nothing."""
@@ -62,6 +63,15 @@ class FakeRepository:
         self.on_call("save")
         assert stall_seconds > 0
         yield _FakeSave(self, path.lstrip("/"), tags, time)
+
+    @contextlib.contextmanager
+    def hold(self, snapshot_id: str) -> Iterator[Callable[[], bool]]:
+        """The id is in `held` meanwhile. It cannot fail, so `on_call` is not called."""
+        self.held.append(snapshot_id)
+        try:
+            yield lambda: any(snapshot.id == snapshot_id for snapshot in self.listed)
+        finally:
+            self.held.remove(snapshot_id)
 
     @contextlib.contextmanager
     def read(self, snapshot_id: str, path: str, *, stall_seconds: float) -> Iterator[Iterator[memoryview]]:

@@ -8,7 +8,7 @@ from itertools import count
 
 import pytest
 
-from hasteward.builtin.copy.rules import lacking
+from hasteward.builtin.copy.rules import lacking, not_arrived
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, manifest_path
 from hasteward.domain.verdict import subject
 
@@ -77,3 +77,14 @@ def test_a_backup_of_the_very_moment_that_is_named_is_copied() -> None:
     _, data = source = backup("pg", 1)
 
     assert [lack.backup for lack in lacking(source, [], ALL, since=data.time)[0]] == [data]
+
+
+def test_a_backup_has_arrived_only_with_its_data_and_its_manifest() -> None:
+    manifest, data = source = backup("pg", 1)
+    lacks, _ = lacking(source, copies([manifest]), ALL)
+
+    assert [not_arrived(lacks, copies(there)) for there in (source, [manifest], [data])] == [
+        [],
+        [data],
+        [data],
+    ]

@@ -448,6 +448,16 @@ def test_a_backup_that_has_shrunk_is_named_and_not_repeated() -> None:
     assert [one.obstacle for one in site.status().broken] == ["backup.shrunk"]
 
 
+def test_a_backup_with_an_incomplete_database_is_named_and_not_repeated() -> None:
+    site = FastOperator(backupSchedule="10 12 * * *")
+    site.fate = lambda _kind, _job: Fate(status=ExitCode.PARTIAL, error="backup.incomplete", message="shop")
+
+    site.wait(90)
+
+    assert site.started(Kind.BACKUP) == ["12:10"]
+    assert [breach.obstacle for breach in site.status().broken] == ["backup.incomplete"]
+
+
 def test_damage_is_known_until_a_check_finds_none_and_a_failed_check_is_no_damage() -> None:
     site = FastOperator(checkSchedule="10 * * * *")
     unread, damaged = (

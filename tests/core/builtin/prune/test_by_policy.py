@@ -1,8 +1,11 @@
-"""`hasteward prune --by-policy`: each cluster by its own retention."""
+"""Each cluster by its own retention: with `--by-policy`, and for the rules that are not given by hand."""
 
 from __future__ import annotations
 
+import threading
+from collections import Counter
 from datetime import timedelta
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -99,3 +102,73 @@ def test_a_keep_option_beside_it_is_an_error(store: Any) -> None:
     done = prune(store, "--keep-last", "3")
 
     assert (done.code, "--by-policy and --keep-last exclude each other" in done.err) == (3, True)
+
+
+@pytest.fixture
+def config(tmp_path: Path) -> Path:
+    """The top of the file keeps one backup; the jobs keep more."""
+    (tmp_path / "config.toml").write_text("""
+        keep_last = 1
+        keep_daily = 0
+        keep_weekly = 0
+        keep_monthly = 0
+        backups_path = "near"
+        repositories.near.backups_path = "/nowhere/store"
+        repositories.far.backups_path = "/nowhere/far"
+        clusters.free = {engine = "toy", namespace = "db"}
+        jobs.prune = {keep_last = 2}
+        jobs.recent = {command = "prune", keep_within = "3d"}
+        jobs.archive = {command = "prune", keep_last = 4, repositories = ["far"]}
+        jobs.captures = {command = "prune", keep_last = 4, type = "diverged"}
+    """)
+    return tmp_path / "config.toml"
+
+
+def by_hand(cli: Any, config: Path, *more: str) -> Any:
+    return cli("prune", "--config", str(config), "--dry-run", "--output", "json", *more)
+
+
+def test_by_hand_each_cluster_keeps_what_its_jobs_and_its_policy_keep(store: Any, config: Path) -> None:
+    data = by_hand(store, config).data
+
+    kept = Counter(snapshot["cluster"] for snapshot in data["kept"])
+    assert kept == {"free": 3, "more": 3, "own": 2, "few": 1, "off": 1, "lost": 1, "deleted": 1}
+    assert {policy["cluster"]: policy["takenFrom"] for policy in data["policies"] if policy["takenFrom"]} == {
+        "toy/db/free": ["job prune", "job recent"],
+        "toy/db/more": ["BackupPolicy three"],
+        "toy/db/own": ["BackupPolicy one"],
+    }
+
+
+@pytest.mark.parametrize(
+    ("more", "kept"),
+    [
+        ((), 3),
+        (("--backups-path", "far"), 4),
+        (("--backups-path", "/nowhere/far/"), 4),
+        (("--backups-path", "/nowhere/else"), 1),
+        (("--keep-within", "1h"), 2),
+        (("--keep-within", "1h", "--keep-last", "1"), 1),
+    ],
+)
+def test_by_hand_the_jobs_of_the_repository_give_what_is_not_given(
+    store: Any, config: Path, more: tuple[str, ...], kept: int
+) -> None:
+    assert len(by_hand(store, config, "-c", "free", *more).data["kept"]) == kept
+
+
+def test_a_job_prunes_by_its_own_rules_alone(store: Any, config: Path) -> None:
+    done = store("run", "prune", "--config", str(config), "--dry-run", "--output", "json")
+
+    assert (len(done.data["jobs"][0]["answer"]["data"]["kept"]), store.connected) == (2, 0)
+
+
+def test_by_hand_a_silent_kubernetes_is_a_warning(store: Any, config: Path) -> None:
+    ended = threading.Event()
+    store.kubernetes.on_call = lambda _: ended.wait()
+
+    done = by_hand(store, config, "-c", "free", "--stall-timeout", "1")
+    ended.set()
+
+    assert (done.code, len(done.data["kept"])) == (0, 3)
+    assert [warning["code"] for warning in done.envelope["warnings"]] == ["policy.unread"]

@@ -132,7 +132,9 @@ class History:
         require_whole_jobs(found, gone)
         proven = [one for one in found if one.proven]
         for better in (proven, [one for one in proven if self.good(one, proven)]):
-            alone = ids(each for one in decide(better, policy, self.now) if one.kept for each in one.entries)
+            # the gaps in a part of the history look like jumps
+            decided = [one for one in decide(better, policy, self.now) if "jumped" not in one.reasons[0]]
+            alone = ids(each for one in decided if one.kept for each in one.entries)
             assert alone <= kept, "something good was pushed out by what is worth less"
 
     def good(self, one: SnapshotEntry, among: Iterable[SnapshotEntry]) -> bool:
@@ -142,7 +144,7 @@ class History:
         time, made = one.snapshot.time, one.snapshot.made or self.now
         there = (each.snapshot for each in among if each.snapshot.tags.identity == one.snapshot.tags.identity)
         before = any(time < each.time <= each.made < made for each in there if each.made)
-        return time <= self.now and not (before and made - time > timedelta(days=1))
+        return time <= min(self.now, made) and not (before and made - time > timedelta(days=1))
 
 
 def require_good_backups(before: Sequence[SnapshotEntry], after: Sequence[SnapshotEntry]) -> None:

@@ -9,9 +9,11 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from shutil import copytree, rmtree
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -33,6 +35,7 @@ from hasteward.app.front import (
 from hasteward.builtin.prune.restic import prune
 from hasteward.builtin.prune.rules import decide
 from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.events import Event, PhaseStarted
 from hasteward.domain.snapshot import entries, manifest_path
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
@@ -304,3 +307,42 @@ def test_a_full_disk_is_freed_as_far_as_possible_without_repacking(
     prune(launcher)
     assert store.size() < 1_500_000
     store.restic("check", "--read-data")
+
+
+def test_a_held_snapshot_is_not_pruned(store: Store, open_at: Callable[..., ResticRepository]) -> None:
+    repository = open_at(store.location)
+    oldest, size = entries(repository.snapshots())[-1].snapshot.id, store.size()
+
+    with repository.hold(oldest) as is_held:
+        assert is_held()
+        assert store.prune(LAST_ONE, stall=6).status is ExitCode.REPOSITORY_LOCKED
+
+    assert store.size() == size
+    assert len(store.prune(LAST_ONE).result().removed) == 2
+    with repository.hold(oldest) as is_held:
+        assert not is_held()
+
+
+def test_after_a_wait_it_removes_nothing_that_has_become_the_last_backup(
+    store: Store, open_at: Callable[..., ResticRepository]
+) -> None:
+    repository = open_at(store.location)
+    newest, *_, oldest = (entry.snapshot.id for entry in entries(repository.snapshots()))
+
+    def lose_the_newest(event: Event) -> None:
+        if isinstance(event, PhaseStarted):
+            (store.location / "snapshots" / newest).unlink()
+
+    request = PruneRequest(RepositoryRequest(str(store.location), PasswordText(PASSWORD)), LAST_ONE)
+    with repository.hold(oldest) as is_held:
+        assert is_held()
+        done = run(request, reporter=SimpleNamespace(emit=lose_the_newest))
+
+    assert (done.error and done.error.code, store.types().count("backup")) == ("plan.outdated", 2)
+
+
+def test_two_prunes_at_once_both_succeed(store: Store) -> None:
+    with ThreadPoolExecutor() as pool:
+        errors = list(pool.map(lambda _: store.prune(LAST_ONE, stall=120).error, range(2)))
+
+    assert (errors, store.types()) == ([None, None], ["backup", "manifest"])

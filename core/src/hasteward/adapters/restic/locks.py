@@ -6,8 +6,9 @@ every prune, and the lock of a prune blocks every other command.
 
 from __future__ import annotations
 
+import random
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from hasteward.adapters.restic.process import Launcher
@@ -21,8 +22,13 @@ def remove_stale(launcher: Launcher) -> None:
     plain.run(["unlock", "--json"], doing="removing stale locks")
 
 
-def run_locking(launcher: Launcher, arguments: Sequence[str], *, doing: str) -> bytes:
-    """Run a command that takes a lock. Remove stale locks, and wait some time for others to be released."""
+def run_locking(
+    launcher: Launcher, arguments: Sequence[str], *, doing: str, recheck: Callable[[], None] | None = None
+) -> bytes:
+    """Run a command that takes a lock. Remove stale locks, and wait some time for others to be released.
+
+    Their holders may change the repository, so `recheck` is called before each new try, and may raise.
+    """
     end = time.monotonic() + launcher.patience / 2
     waiting: list[str] = []
     while True:
@@ -33,4 +39,9 @@ def run_locking(launcher: Launcher, arguments: Sequence[str], *, doing: str) -> 
                 raise
         remove_stale(launcher)
         # a lock may become stale later: a killed process exists until its parent has reaped it
-        waiting = ["--retry-lock", "5s"]
+        if recheck is None:
+            waiting = ["--retry-lock", "5s"]
+        else:
+            # at random, so that two that have refused each other do not meet again
+            time.sleep(random.uniform(0.5, 2))  # noqa: S311 (no secret)
+            recheck()

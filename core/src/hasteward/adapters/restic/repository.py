@@ -66,7 +66,7 @@ class ResticRepository:
     With a `witness`, a listing that is under way can take the place of opening it.
 
     Reads take no lock, because a read-only or append-only repository cannot store one, and because they must
-    not wait for a prune or for the lock of a dead process.
+    not wait for a prune or for the lock of a dead process. `hold` takes one beside them, where it can.
     """
 
     def __init__(
@@ -268,6 +268,12 @@ class ResticRepository:
             verify=verify,
             stall_seconds=stall_seconds,
         )
+
+    def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
+        """Keep prunes away with a shared lock, if one can be stored; see the port."""
+        from hasteward.adapters.restic.hold import holding
+
+        return holding(self._for_small_files, snapshot_id)
 
     def read(
         self, snapshot_id: str, path: str, *, stall_seconds: float

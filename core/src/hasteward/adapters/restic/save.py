@@ -326,11 +326,18 @@ def backup_arguments(
         "--force",
         *("--stdin-filename", path),
         *snapshot_flags(tags, time),
+        *from_helper(_HELPER.format(ready=ready, data=data, word=word)),
+    ]
+
+
+def from_helper(script: str) -> list[str]:
+    """The last arguments of a backup of what a shell script writes."""
+    return [
         "--stdin-from-command",
         "--",
         # env -i: the shell must not inherit the backend's credentials from restic
         *(_tool("env"), "-i", f"PATH={os.environ.get('PATH', os.defpath)}"),
-        *(_tool("sh"), "-c", _HELPER.format(ready=ready, data=data, word=word)),
+        *(_tool("sh"), "-c", script),
     ]
 
 

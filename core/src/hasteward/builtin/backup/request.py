@@ -16,6 +16,7 @@ from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.domain.units import size
+from hasteward.kit.dead_scratch import remove_dead
 from hasteward.pipelines.backup import BackupOptions
 from hasteward.pipelines.catalog import incomplete_in
 from hasteward.pipelines.native import native_backup
@@ -143,7 +144,10 @@ class BackupRequest:
             schedule_name=self.schedule_name,
             usual_size=self.usual_size,
         )
-        result = save_member(engine, run.context(self.cluster), cluster, repository, options)
+        context = run.context(self.cluster)
+        if not run.dry_run:
+            remove_dead(context)  # there may never be another drill
+        result = save_member(engine, context, cluster, repository, options)
         return BackupData(
             cluster=ClusterData.of(cluster),
             snapshot=result.snapshot,

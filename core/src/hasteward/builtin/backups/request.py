@@ -104,7 +104,7 @@ class BackupsRequest:
                 predecessor=entry.predecessor.id if entry.predecessor else "",
                 incomplete=entry.snapshot.incomplete,
             )
-            for entry in entries(snapshots)
+            for entry in entries(snapshots, run.clock.now())
             if wanted.matches(entry.snapshot)
         )
         return BackupsData(info.id, info.location, rows, damage.found if damage else None)

@@ -12,13 +12,13 @@ from hasteward.app.execution import launcher_of
 from hasteward.app.lines import plan_data
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData, PlanData
-from hasteward.builtin.copy.rules import MissingBackup, lacking
-from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, RepositoryMissing
+from hasteward.builtin.copy.rules import MissingBackup, lacking, not_arrived
+from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.saved import without_passwords
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter
-from hasteward.domain.units import counted, size
+from hasteward.domain.units import counted, size, some_of
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
 
@@ -116,8 +116,11 @@ class CopyRequest:
             raise targets[0].error or AssertionError
         plan = _plan(info.location, targets)
         if plan is not None and run.approve(plan):
-            for target in targets:
-                _copy(run, source, target)
+            # the lock is on the whole repository, so any snapshot will do
+            with source.hold(next(lack.backup.id for one in targets for lack in one.lacks)) as is_held:
+                is_held()
+                for target in targets:
+                    _copy(run, source, target)
             if all(target.error for target in targets):
                 raise targets[0].error or AssertionError
         return CopyData(
@@ -191,11 +194,22 @@ def _copy(run: Execution, source: Repository, target: _Target) -> None:
             parts,
             lambda done: run.recorder.emit(Progress("copy", done, total)),
         )
+        _require_arrived(target.lacks, target.repository.snapshots())
     except HastewardError as error:
         target.error = error
         run.recorder.emit(Warned("copy.failed", f"{target.location}: {error.message}"))
     else:
         run.recorder.emit(StepDone("copy", f"copied {target}"))
+
+
+def _require_arrived(lacks: Sequence[MissingBackup], there: Sequence[Snapshot]) -> None:
+    """Restic passes over a snapshot that is gone, and reports success."""
+    if missing := [backup.short_id for backup in not_arrived(lacks, there)]:
+        raise RunFailed(
+            f"{some_of(missing)} was not copied completely: a prune has removed all or part of it",
+            hint="run the same command again",
+            code="copy.incomplete",
+        )
 
 
 def _data(target: _Target) -> CopyTargetData:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Hashable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
@@ -21,6 +21,7 @@ class MissingBackup:
 
     backup: Snapshot
     parts: tuple[Snapshot, ...]
+    proven: bool = field(default=False, compare=False)
 
 
 def lacking(
@@ -47,10 +48,18 @@ def lacking(
         beside = [by_id[entry.manifest_id], *verdicts[about]] if entry.proven else []
         parts = tuple(one for one in (*beside, backup) if _content(one) not in present)
         if parts:
-            found.append(MissingBackup(backup, parts))
+            found.append(MissingBackup(backup, parts, entry.proven))
         else:
             complete += 1
     return found, complete
+
+
+def not_arrived(copied: Sequence[MissingBackup], target: Sequence[Snapshot]) -> list[Snapshot]:
+    """The backups that `target` lacks after they were copied, or has without their manifest."""
+    present = {
+        (_content(entry.snapshot), proven) for entry in entries(target) for proven in (False, entry.proven)
+    }
+    return [lack.backup for lack in copied if (_content(lack.backup), lack.proven) not in present]
 
 
 def _content(snapshot: Snapshot) -> Hashable:

@@ -79,8 +79,8 @@ class DiffRequest:
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
-        pair = self._pair(entries(repository.snapshots()))
-        older, newer = sorted(pair, key=lambda one: one.snapshot.time)
+        pair = self._pair(entries(repository.snapshots(), run.clock.now()))
+        older, newer = sorted(pair, key=lambda one: one.position)
         before, after = manifest_of(repository, older), manifest_of(repository, newer)
         tables = recorded(before, "sizes"), recorded(after, "sizes")
         return DiffData(
@@ -104,7 +104,7 @@ class DiffRequest:
             same = one.snapshot.path == newest.path and one.snapshot.tags.engine == newest.tags.engine
             # a backup from before selections were recorded may be of any
             same = same and one.snapshot.tags.selection in {"", newest.tags.selection}
-            if one.proven and same and one.snapshot.time < newest.time:
+            if one.proven and same and one.position < chosen[0].position:
                 return [one, chosen[0]]
         raise _too_few(f"there is no proven backup of {newest.path} before {newest.short_id}")
 

@@ -143,7 +143,7 @@ class ExportRequest:
             if self.snapshot not in {LATEST, LATEST_VERIFIED}:
                 # an id can also name other files of a member, for example WAL that a repair has saved
                 wanted = replace(wanted, path="")
-            return find(repository, self.snapshot, wanted, tell=run.recorder.emit)
+            return find(repository, self.snapshot, wanted, tell=run.recorder.emit, now=run.clock.now())
         layout = engine.layout(self.cluster.options)
         entry = choose(
             engine,
@@ -152,7 +152,10 @@ class ExportRequest:
             layout,
             cluster=cluster,
             instance=instance,
-            selected=self.selection.only(self.options.databases),
+            selected=self.selection,
+            now=run.clock.now(),
+            databases=self.options.databases,
+            table=self.options.table,
             tell=run.recorder.emit,
         )
         if entry.predecessor and self.snapshot in {LATEST, LATEST_VERIFIED}:

@@ -122,6 +122,7 @@ class Fleet:
             host=tag_text(last.tags.host),
             version=last.tags.version,
             size=last.size,
+            copied=last.copied,
             trend=_trend([one.snapshot for one in sound if one.snapshot.time.date() >= first_day]),
         )
 

@@ -46,7 +46,7 @@ class FleetClusterData(Result):
     `lastProven` and `lastVerified` are the times of backups that are not known to be damaged or to differ.
     `host`, `version` and `size` are those of the last proven one, and `trend` is how much its series has
     grown within `days` (0.1 is 10 %). `days` are the last 30, ending today. What is not recorded is empty or
-    null.
+    null. `copied` means that the last proven one was made in another repository.
     """
 
     cluster: ClusterData
@@ -64,6 +64,7 @@ class FleetClusterData(Result):
     trend: float | None = None
     backups: int = 0
     days: tuple[FleetDayData, ...] = ()
+    copied: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -124,6 +124,22 @@ class Jobs:
         chosen = [table for name, table in self._jobs.items() if not only or name in only]
         return [entry for table in chosen for entry in self._entries_of(table)]
 
+    def covering(self, job: Table, location: str) -> tuple[Settings, tuple[ClusterRef, ...]] | None:
+        """The settings and the clusters (none: all) of a job on the repository at `location`; None if it
+        works on others. A job that gets its repository from another environment may work on any.
+        """
+        _, chosen = self._read(job)
+        places = {
+            resolve_job([_PATH], self._set.get(str(repository), {}), {}, self._file).text(_PATH.name)
+            for repository in self._repositories_of(job, chosen)
+        }
+        if not any(not place or _canonical(place) == _canonical(location) for place in places):
+            return None
+        try:
+            return chosen, tuple(filter(None, map(self.ref, self._clusters_of(job))))
+        except InvalidInput:  # as a container that is gone, or a namespace from another kubeconfig
+            return chosen, ()
+
     def _required(self, table: Table, setting: Setting) -> str:
         """The value of a required setting, from the table or the top of the file. Raises InvalidInput."""
         found = resolve_job([setting], self._set.get(str(table), {}), os.environ, self._file)
@@ -135,6 +151,17 @@ class Jobs:
         """One entry for each cluster and repository. A command on a repository gets all clusters in one
         entry.
         """
+        job, chosen = self._read(table)
+        verb = job.verb
+        clusters = self._clusters_of(table) if NAME in verb.settings else []
+        groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
+        repositories = self._repositories_of(table, chosen) if verb.opens_repository(chosen) else [None]
+        for group in groups:
+            for repository in repositories:
+                yield self._planned(job, group, repository)
+
+    def _read(self, table: Table) -> tuple[_Job, Settings]:
+        """The job, and the settings of its command without those of a cluster or repository."""
         command = table.text("command", table.name)
         verb = self._catalog.find(command)
         if verb is None or not verb.job:
@@ -151,13 +178,7 @@ class Jobs:
         # a plugin's command keeps an option that has the name of one of the job's own keys
         known = OWN | known | {"schedule": OWN["schedule"]}
         job = self._job(table, command, verb, table.resolved(known, referring))
-        clusters = self._clusters_of(table) if NAME in verb.settings else []
-        groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
-        chosen = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
-        repositories = self._repositories_of(table, chosen) if verb.opens_repository(chosen) else [None]
-        for group in groups:
-            for repository in repositories:
-                yield self._planned(job, group, repository)
+        return job, resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
 
     def _job(self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]) -> _Job:
         """Separate the job's own keys from the options of its command."""
@@ -236,7 +257,8 @@ class Jobs:
                 raise problem
             found = tuple(one for one in map(self.ref, planned.clusters) if one)
             limits = () if job.verb.about_cluster else found
-            work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=self._top.text("time_zone")))
+            zone = self._top.text("time_zone")
+            work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=zone, job=job.name))
             request, text = work.request, work.text
         except HastewardError as error:
             request, text = error, _nothing
@@ -274,6 +296,13 @@ class Jobs:
         if not namespace:
             raise table.lacks("namespace")
         return ClusterRef(settings.text("engine"), namespace, settings.text("cluster"))
+
+
+def _canonical(location: str) -> str:
+    from hasteward.adapters.restic.location import local_path
+
+    path = local_path(location)
+    return without_passwords(location).rstrip("/") if path is None else os.path.realpath(path)
 
 
 def _with_schedule(planned: Planned) -> Settings:

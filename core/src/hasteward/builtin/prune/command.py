@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.repository import SELECTING, TYPE
+from hasteward.config.resolve import Origin, Settings
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.retention_policy import Policy
 
 if TYPE_CHECKING:
     from hasteward.app.clusters import Search
+    from hasteward.builtin.prune.configured import ByHand, ConfiguredRetention
     from hasteward.cli.inputs import Inputs
+
+#: how long a prune by hand waits for the BackupPolicies
+_POLICY_SECONDS = 15.0
 
 
 def _count(name: str, text: str) -> Setting:
@@ -63,24 +69,62 @@ def _by_policy(inputs: Inputs) -> Search | None:
     return Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
 
 
+def _policy(chosen: Settings) -> Policy:
+    counts = {name.removeprefix("keep_"): chosen.integer(name) or 0 for name in _COUNTS}
+    return Policy(**counts, within=chosen.text("keep_within"))
+
+
+def _by_hand(inputs: Inputs) -> ByHand | None:
+    """Where the rules come from that were not given; None if all were."""
+    from hasteward.app.clusters import Search
+    from hasteward.builtin.prune.configured import ByHand
+
+    chosen = inputs.settings
+    unset = (name for name in _KEEPING if chosen.resolved(name).origin in {Origin.FILE, Origin.DEFAULT})
+    if not (rules := tuple(name.removeprefix("keep_") for name in unset)):
+        return None
+    search = Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
+    return ByHand(
+        rules, tuple(_of_jobs(inputs)), search, min(_POLICY_SECONDS, chosen.seconds("stall_timeout"))
+    )
+
+
+def _of_jobs(inputs: Inputs) -> Iterator[ConfiguredRetention]:
+    """The retentions of the jobs that prune the same repository and type."""
+    from hasteward.builtin.jobs.tables import Jobs
+    from hasteward.builtin.prune.configured import ConfiguredRetention
+    from hasteward.config.tables import tables
+
+    chosen = inputs.settings
+    pruning = [
+        job for job in tables(chosen.file, "jobs").values() if job.values.get("command", job.name) == "prune"
+    ]
+    if not pruning:
+        return
+    jobs = Jobs(inputs)
+    for job in pruning:
+        if covered := jobs.covering(job, chosen.of_repository.text("backups_path")):
+            settings, clusters = covered
+            if len({settings.text("type"), chosen.text("type")} - {"all"}) <= 1:
+                yield ConfiguredRetention(f"job {job.name}", _policy(settings), clusters)
+
+
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.prune.request import PruneRequest
     from hasteward.builtin.prune.text import prune
 
     chosen, kind = inputs.settings, inputs.settings.text("type")
-    policy = Policy(
-        **{name.removeprefix("keep_"): chosen.integer(name) or 0 for name in _COUNTS},
-        within=chosen.text("keep_within"),
-    )
+    repository, by_policy = inputs.repository(), _by_policy(inputs)
     request = PruneRequest(
-        inputs.repository(),
-        policy,
+        repository,
+        _policy(chosen),
         engine=chosen.text("engine"),
         namespace=chosen.text("namespace"),
         cluster=chosen.text("cluster"),
         type="" if kind == "all" else kind,
         clusters=inputs.limits,
-        by_policy=_by_policy(inputs),
+        by_policy=by_policy,
+        by_hand=None if by_policy or inputs.job else _by_hand(inputs),
     )
     return Work(request, prune)
 
@@ -92,13 +136,14 @@ COMMAND = Command(
     "Removes the snapshots that no --keep option keeps, and deletes their data. The snapshots of one run"
     " count as one backup, and each selection of a cluster, such as a directory, is counted separately. Its"
     " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
-    " takes the place of a sound one. A --keep option that is not given has its default; 0 disables it.",
+    " takes the place of a sound one. A --keep option that is not given has its default, or the value of the"
+    " cluster's prune job or BackupPolicy if that keeps more; 0 disables it.",
     settings=(*KEEP, BY_POLICY, _TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
         ExitCode.PARTIAL: "pruned, but the object locks of the files that stay were not extended",
         ExitCode.DEPENDENCY: "restic is missing, or the repository cannot be reached or is append-only",
-        ExitCode.REPOSITORY_LOCKED: "a backup or another prune is running",
+        ExitCode.REPOSITORY_LOCKED: "a backup, restore, verify, export, copy or another prune is running",
     },
     notes={
         **SELECTING,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
@@ -14,6 +14,7 @@ from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
 from hasteward.app.results import ErrorData
 from hasteward.builtin.prune import restic
+from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.retentions import Retentions, key_of, read_retentions
 from hasteward.builtin.prune.rules import Decision, decide, leftovers
 from hasteward.builtin.s3.immutable import keep_locked
@@ -30,7 +31,7 @@ from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import RECORDS, Snapshot, SnapshotEntry, SnapshotFilter, entries
-from hasteward.domain.units import counted
+from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
 
@@ -65,7 +66,8 @@ class PrunedData(Result):
 @dataclass(frozen=True, slots=True)
 class RetentionInEffectData(Result):
     """The values of the ``--keep`` options that were applied. `cluster` is ``ENGINE/NAMESPACE/NAME`` if each
-    cluster has its own policy, else empty.
+    cluster has its own policy, else empty. `takenFrom` are the jobs and BackupPolicies that keep more than
+    the defaults, and have given the values that were not.
     """
 
     cluster: str
@@ -76,6 +78,7 @@ class RetentionInEffectData(Result):
     yearly: int
     within: str
     min_backups: int
+    taken_from: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +119,8 @@ class PruneRequest:
     """Apply `policy` to all matching clusters. An empty filter matches all. More than one must be confirmed.
 
     With `by_policy`, each cluster is pruned by its own BackupPolicy instead. Clusters without one are left
-    alone, and no confirmation is needed.
+    alone, and no confirmation is needed. With `by_hand`, the rules that were not given keep at least what is
+    configured for a cluster.
     """
 
     command: ClassVar[str] = "prune"
@@ -128,6 +132,7 @@ class PruneRequest:
     type: str = "backup"
     clusters: tuple[ClusterRef, ...] = ()
     by_policy: Search | None = None
+    by_hand: ByHand | None = None
 
     def perform(self, run: Execution) -> PruneData:
         """Remove the snapshots, then their manifests and verdicts, then the data that is no longer needed."""
@@ -140,14 +145,17 @@ class PruneRequest:
         there = entries(found)
         left_alone = tuple(sorted(_names(everything) - _names(found))) if rules else ()
         self._require_meant(run, sorted({one.snapshot.cluster for one in there}), left_alone)
-        data = [one for one in there if self.type in {"", one.snapshot.tags.type}]
-        data = _with_selections(run, repository, data)
-        now = run.clock.now()
-        decisions = rules.decide(data, now) if rules else decide(data, self.policy, now)
+        applied = rules or self._widened(run, there)
+        decisions = self._decide(run, repository, applied, there)
         gone = [entry.snapshot.id for one in decisions if not one.kept for entry in one.entries]
+
+        def recheck() -> None:
+            listed = entries(_covered(self._matching(repository), applied))
+            _require_unkept(gone, self._decide(run, repository, applied, listed))
+
         locked, lock_error = 0, None
-        if run.approve(_plan(decisions, by_cluster=rules is not None)):
-            self._remove(run, repository, rules, found, gone)
+        if run.approve(_plan(decisions, by_cluster=applied is not None)):
+            self._remove(run, repository, rules, found, gone, recheck=recheck)
             locked, lock_error = keep_locked(self.repository, run)
         return PruneData(
             info.id,
@@ -156,9 +164,23 @@ class PruneRequest:
             locked=locked,
             dry_run=run.dry_run,
             left_alone=left_alone,
-            policies=self._in_effect(rules, there),
+            policies=self._in_effect(applied, there),
             lock_error=lock_error,
         )
+
+    def _widened(self, run: Execution, there: Sequence[SnapshotEntry]) -> Retentions | None:
+        """The policy of each cluster; None if `policy` applies to all as it is."""
+        if self.by_hand is None or not there:
+            return None
+        retentions = self.by_hand.retentions(run, self.policy, [entry.snapshot for entry in there])
+        return retentions if retentions.sources else None
+
+    def _decide(
+        self, run: Execution, repository: Repository, rules: Retentions | None, there: Sequence[SnapshotEntry]
+    ) -> list[Decision]:
+        data = [entry for entry in there if self.type in {"", entry.snapshot.tags.type}]
+        data, now = _with_selections(run, repository, data), run.clock.now()
+        return rules.decide(data, now) if rules else decide(data, self.policy, now)
 
     def _in_effect(
         self, rules: Retentions | None, there: Sequence[SnapshotEntry]
@@ -166,7 +188,12 @@ class PruneRequest:
         if rules is None:
             return (RetentionInEffectData("", **asdict(self.policy)),)
         clusters = sorted({key_of(one.snapshot) for one in there})
-        return tuple(RetentionInEffectData("/".join(key), **asdict(rules.policies[key])) for key in clusters)
+        return tuple(
+            RetentionInEffectData(
+                "/".join(key), **asdict(rules.policies[key]), taken_from=rules.sources.get(key, ())
+            )
+            for key in clusters
+        )
 
     def _matching(self, repository: Repository) -> list[Snapshot]:
         """All matching snapshots of every type, including manifests and records of checks."""
@@ -206,6 +233,8 @@ class PruneRequest:
         rules: Retentions | None,
         found: Sequence[Snapshot],
         gone: Sequence[str],
+        *,
+        recheck: Callable[[], None],
     ) -> None:
         """Remove the data before the manifests, so that an interruption leaves no backup without its
         manifest.
@@ -220,7 +249,7 @@ class PruneRequest:
         refusal: HastewardError | None = None
         try:
             if gone:
-                restic.forget(launcher, gone)
+                restic.forget(launcher, gone, recheck)
             else:
                 restic.prune(launcher)
         except HastewardError as error:
@@ -235,6 +264,17 @@ class PruneRequest:
         if beside := alone & leftovers(left):
             restic.forget(launcher, sorted(beside))
         restic.prune(launcher)
+
+
+def _require_unkept(gone: Sequence[str], decisions: Sequence[Decision]) -> None:
+    """A drill, a check or another prune may have changed which backups are the good ones."""
+    kept = {entry.snapshot.id for decision in decisions if decision.kept for entry in decision.entries}
+    if needed := sorted(snapshot[:8] for snapshot in kept.intersection(gone)):
+        raise Refused(
+            f"the repository has changed while this prune waited: the policy now keeps {some_of(needed)}",
+            hint="run the same command again",
+            code="plan.outdated",
+        )
 
 
 def _with_selections(

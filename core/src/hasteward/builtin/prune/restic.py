@@ -5,7 +5,7 @@ Without ``--json``, because only then does restic report its deletions, which sh
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from hasteward.adapters.restic.locks import run_locking
 from hasteward.adapters.restic.process import Launcher
@@ -16,14 +16,17 @@ from hasteward.domain.units import counted
 _IDS_AT_ONCE = 20_000
 
 
-def forget(launcher: Launcher, ids: Sequence[str]) -> None:
+def forget(launcher: Launcher, ids: Sequence[str], recheck: Callable[[], None] | None = None) -> None:
     """Remove snapshots by their full ids; restic would have to look up shorter ones.
 
     An append-only server can refuse this although restic reports success, so check which snapshots are left.
+    `recheck` is as in `run_locking`.
     """
     for start in range(0, len(ids), _IDS_AT_ONCE):
         some = ids[start : start + _IDS_AT_ONCE]
-        run_locking(launcher, ["forget", *some], doing=f"forgetting {counted(len(some), 'snapshot')}")
+        run_locking(
+            launcher, ["forget", *some], doing=f"forgetting {counted(len(some), 'snapshot')}", recheck=recheck
+        )
 
 
 def prune(launcher: Launcher) -> None:

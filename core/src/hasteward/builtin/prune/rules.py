@@ -8,8 +8,10 @@ have one. These rules are different:
   new resource) a cluster continues its count; a copy that is backed up at the same time does not.
 - Each selection of a cluster is a series of its own.
 - A worse backup never displaces a better one. Damaged and unproven snapshots, those that a drill found to
-  differ, those with an impossible date, those of an empty successor and those that may share known damage
-  count as worse. Each is counted only with those that are at least as good.
+  differ, those of an empty successor and those that may share known damage count as worse. Each is counted
+  only with those that are at least as good.
+- A doubtful date and an incomplete database are flaws that cannot be ranked: the backup may still be the best
+  one of another database, and the clock that is wrong may be ours. It displaces only those with its flaws.
 - The newest proven and the newest verified backup of a series are always kept.
 - A backup belongs to the day that it was made on in the time zone that it records.
 """
@@ -18,11 +20,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from enum import Enum, auto
 
 from hasteward.domain import zone
 from hasteward.domain.identity import IdentityMatch, kinship
+from hasteward.domain.order import SKEW
 from hasteward.domain.records import open_records
 from hasteward.domain.retention_policy import Policy, before
 from hasteward.domain.series import series_of
@@ -32,6 +36,15 @@ from hasteward.domain.verdict import VerdictResult
 #: snapshots carry the start time of their run, which may wait for a confirmation or a member before it writes
 #: them
 _LONGEST_WAIT = timedelta(days=1)
+#: a longer pause between backups may be a jump of the clock; it is believed after the same time again
+_PAUSE = timedelta(days=7)
+
+
+class _Doubt(Enum):
+    """Why the date of a backup may be wrong."""
+
+    FUTURE = auto()
+    OUT_OF_ORDER = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +56,9 @@ class Decision:
     reasons: tuple[str, ...]
 
 
-#: (damaged, unproven, found to differ, impossible date, of an empty successor, may share damage):
+#: (damaged, unproven, found to differ, of an empty successor, may share damage):
 #: the greater, the worse
-_Rank = tuple[bool, bool, bool, bool, bool, bool]
+_Rank = tuple[bool, bool, bool, bool, bool]
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +68,8 @@ class _Job:
     entries: tuple[SnapshotEntry, ...]
     best: Snapshot
     rank: _Rank
+    #: texts are incomplete databases
+    flaws: frozenset[_Doubt | str]
     #: the time in the zone of the backup
     local: datetime
 
@@ -67,29 +82,45 @@ def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> lis
         diverged = job.best.tags.type == SnapshotType.DIVERGED
         files = () if diverged else tuple(sorted({entry.snapshot.path for entry in job.entries}))
         series[series_of(job.best), files].append(job)
-    decisions = [one for jobs in series.values() for one in _judge(jobs, policy, now)]
+    decisions = [one for jobs in series.values() for one in _judge_warily(jobs, policy, now)]
     return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
 
 
 def _jobs(found: Sequence[SnapshotEntry], now: datetime) -> Iterator[_Job]:
-    misdated = _misdated([entry.snapshot for entry in found if entry.proven], now)
+    doubts = _doubtful_dates(found, now)
     groups: dict[Hashable, list[tuple[_Rank, SnapshotEntry]]] = defaultdict(list)
     for entry in found:
         snapshot = entry.snapshot
-        differs = entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
-        lesser = entry.predecessor is not None
-        rank = entry.damaged, not entry.proven, differs, snapshot.id in misdated, lesser, entry.suspect
         # include the cluster: two with the same name may have been backed up in the same second
-        groups[_cluster_key(snapshot), snapshot.tags.job or snapshot.id].append((rank, entry))
+        groups[_cluster_key(snapshot), snapshot.tags.job or snapshot.id].append((_rank(entry), entry))
     for ranked in groups.values():
         rank, best = min(ranked, key=lambda pair: pair[0])
         local = best.snapshot.time.astimezone(zone.from_tag(best.snapshot.tags.zone))
-        yield _Job(tuple(entry for _, entry in ranked), best.snapshot, rank, local)
+        flaws = {*best.snapshot.incomplete, *doubts.get(best.snapshot.id, ())}
+        yield _Job(tuple(entry for _, entry in ranked), best.snapshot, rank, frozenset(flaws), local)
 
 
-def _misdated(found: Iterable[Snapshot], now: datetime) -> set[str]:
-    """The ids of snapshots from the future, and of those dated before one that existed already."""
-    wrong = {one.id for one in found if one.time > now}
+def _rank(entry: SnapshotEntry) -> _Rank:
+    differs = entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
+    return entry.damaged, not entry.proven, differs, entry.predecessor is not None, entry.suspect
+
+
+def _doubtful_dates(found: Sequence[SnapshotEntry], now: datetime) -> dict[str, list[_Doubt]]:
+    """The backups whose date may be wrong, by id."""
+    doubts: dict[str, list[_Doubt]] = defaultdict(list)
+    proven = [entry for entry in found if entry.proven]
+    misdated = _misdated([entry.snapshot for entry in proven])
+    for entry in proven:
+        if entry.snapshot.time > now:
+            doubts[entry.snapshot.id].append(_Doubt.FUTURE)
+        if entry.followers or entry.snapshot.id in misdated:
+            doubts[entry.snapshot.id].append(_Doubt.OUT_OF_ORDER)
+    return doubts
+
+
+def _misdated(found: Sequence[Snapshot]) -> set[str]:
+    """The ids of snapshots that are dated after they were written, or before one that existed already."""
+    wrong = {one.id for one in found if one.made and one.time > one.made + SKEW}
     latest: dict[Hashable, datetime] = {}
     written = [(one.made, one.time, one) for one in found if one.made is not None and one.time <= one.made]
     for made, time, one in sorted(written, key=lambda each: each[:2]):
@@ -101,16 +132,39 @@ def _misdated(found: Iterable[Snapshot], now: datetime) -> set[str]:
     return wrong
 
 
+def _judge_warily(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Decision]:
+    """Also keep what was kept before a jump. While the clock is ahead, nothing else tells that it is."""
+    spared: set[str] = set()
+    if first := _after_a_jump(jobs, now):
+        earlier = _judge([job for job in jobs if job.best.time < first.best.time], policy, now)
+        # without the first, the end of the pause would stay recent for ever
+        spared = {one.entries[0].snapshot.id for one in earlier if one.kept} | {first.entries[0].snapshot.id}
+    for decision in _judge(jobs, policy, now):
+        is_spared = not decision.kept and decision.entries[0].snapshot.id in spared
+        yield replace(decision, kept=True, reasons=("the clock may have jumped",)) if is_spared else decision
+
+
+def _after_a_jump(jobs: Sequence[_Job], now: datetime) -> _Job | None:
+    """The first backup after a recent pause that is unusual for its series."""
+    written = {job.best.made: job for job in jobs if job.best.made and not any(job.rank)}
+    times = sorted(written)
+    for earlier, last, made in zip(times, times[1:], times[2:], strict=False):
+        if made - last > max(_PAUSE, 2 * (last - earlier)) and now - made < _PAUSE:
+            return written[made]
+    return None
+
+
 def _cluster_key(snapshot: Snapshot) -> Hashable:
     return series_of(snapshot), snapshot.tags.identity
 
 
 def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Decision]:
-    stay = _always_kept(jobs, policy.min_backups)
-    for rank in sorted({job.rank for job in jobs}):
-        for history in _histories(job for job in jobs if job.rank <= rank):
+    for rank, flaws in dict.fromkeys((job.rank, job.flaws) for job in jobs):
+        rivals = [job for job in jobs if job.flaws <= flaws]
+        stay = _always_kept(rivals, policy.min_backups)
+        for history in _histories(job for job in rivals if job.rank <= rank):
             for job, keeps, against in _count(history, policy, now):
-                if job.rank == rank:
+                if (job.rank, job.flaws) == (rank, flaws):
                     reasons = (*keeps, *stay[job.best.id])
                     yield Decision(job.entries, bool(reasons), reasons or (against,))
 

@@ -41,10 +41,11 @@ def _policy(one: RetentionInEffectData) -> str:
     """With all defaults, because they keep backups too."""
     whose = f" of {one.cluster}" if one.cluster else ""
     within = f" --keep-within {one.within}" if one.within else ""
+    taken = f" (raised to the retention of {' and '.join(one.taken_from)})" if one.taken_from else ""
     return (
         f"Policy{whose}: --keep-last {one.last} --keep-daily {one.daily}"
         f" --keep-weekly {one.weekly} --keep-monthly {one.monthly} --keep-yearly {one.yearly}{within}"
-        f" --min-backups {one.min_backups}"
+        f" --min-backups {one.min_backups}{taken}"
     )
 
 

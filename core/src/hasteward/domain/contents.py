@@ -1,0 +1,59 @@
+"""Whether a backup has a database or a table, and where to look for one that was dropped."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+
+from hasteward.domain.manifest import MAX_PARTS, Manifest
+
+#: so many backups are all read; each takes a start of restic
+_FEW = 12
+#: of a longer history, so many of the largest losses of size are read
+_LOSSES = 4
+
+
+def holds(manifest: Manifest, databases: Sequence[str], table: str) -> bool | None:
+    """Whether it has these databases, and `table` in the first; None if the manifest does not tell."""
+    catalog = manifest.catalog.get("databases", manifest.catalog.get("schemas"))
+    if not isinstance(catalog, dict | list):
+        return None
+    if not all(name in catalog for name in databases):
+        return False
+    if not table:
+        return True
+    described = catalog[databases[0]] if isinstance(catalog, dict) else None
+    match described:
+        case {"tables": dict() | list() as tables}:
+            return table in tables
+        case {"counts": {"tables": 0}}:
+            return False
+        case _:
+            return _has_part(manifest, databases[0], table)
+
+
+def _has_part(manifest: Manifest, database: str, table: str) -> bool | None:
+    parts = [name for section in manifest.sections if section.name == database for name, *_ in section.parts]
+    tables = (name.removeprefix("table ").replace('"', "") for name in parts if name.startswith("table "))
+    if any(table.replace('"', "") in {name, name.partition(".")[2]} for name in tables):
+        return True
+    all_recorded = parts and sum(len(section.parts) for section in manifest.sections) < MAX_PARTS
+    return False if all_recorded else None
+
+
+def probes(sizes: Sequence[int | None]) -> list[int]:
+    """Which backups to read for something that the first lacks. `sizes` are theirs, newest first.
+
+    A misspelt name must not cost a read of each. So the steps double, and those are added after which the
+    size fell most: they find what has existed only for a short time.
+    """
+    if len(sizes) <= _FEW:
+        return list(range(1, len(sizes)))
+    last = len(sizes) - 1
+    losses = sorted(
+        (newer - older, place)
+        for place, (newer, older) in enumerate(pairwise(sizes), 1)
+        if newer is not None and older is not None and newer < older
+    )
+    doubling = (2**power for power in range(last.bit_length()))
+    return sorted({*doubling, last, *(place for _, place in losses[:_LOSSES])})

@@ -1,0 +1,30 @@
+"""What the command line says of a backup with a half-loaded database."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from toy_cli import Entry
+
+from hasteward import DumpProof, hookimpl
+from hasteward.hookspecs import ENGINE_GROUP
+from hasteward.testing.toy.engine import ToyEngine
+
+
+class HalfLoaded(ToyEngine):
+    @hookimpl
+    def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
+        options.flag_incomplete(["a,b"])
+        return super().dump(context, cluster, sink, options)
+
+
+def test_it_is_saved_ends_with_5_and_names_the_ways_out(cli: Any, there: Sequence[str]) -> None:
+    cli.entries[0] = Entry("toy", ENGINE_GROUP, HalfLoaded())
+
+    done = cli("backup", *there)
+
+    verbs = [line.split()[2] for line in done.out.splitlines() if "next: " in line]
+    assert (done.code, verbs) == (5, ["restore", "undo", "discard"])
+    assert "proven, incomplete: a,b" in cli("get", "backups", *there).out
+    assert cli("backup", *there, "--output", "json").envelope["errors"][0]["code"] == "backup.incomplete"

@@ -1,0 +1,42 @@
+"""What a manifest tells about the databases and tables of its backup."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from hasteward.domain.contents import holds, probes
+from hasteward.domain.manifest import MAX_PARTS, Manifest, Section
+
+SHOP: dict[str, Any] = {"databases": {"shop": {}}}
+
+
+@pytest.mark.parametrize(
+    ("catalog", "parts", "table", "expected"),
+    [
+        ({}, [], "", None),
+        (SHOP, [], "", True),
+        ({"databases": ["api"]}, [], "", False),
+        ({"schemas": {"shop": {"tables": {"orders": "InnoDB"}}}}, [], "orders", True),
+        ({"schemas": {"shop": {"tables": {}}}}, [], "orders", False),
+        ({"databases": {"shop": {"counts": {"tables": 0}}}}, [], "orders", False),
+        (SHOP, ["table public.orders"], "orders", True),
+        (SHOP, ["table public.Orders"], 'public."Orders"', True),
+        (SHOP, ["view public.orders"], "orders", False),
+        (SHOP, [], "orders", None),
+        (SHOP, ["table public.other"] * MAX_PARTS, "orders", None),
+    ],
+)
+def test_absence_needs_a_complete_list(
+    catalog: dict[str, Any], parts: list[str], table: str, expected: bool | None
+) -> None:
+    section = Section("content", "shop", 0, 1, "", "", parts=tuple((name, 1, "") for name in parts))
+    manifest = Manifest("", "", "", "", "", "", "", "", 1, (section,), "", "", "", "", "", catalog)
+
+    assert holds(manifest, ["shop"], table) is expected
+
+
+def test_of_a_long_history_few_are_read_and_those_before_a_loss_of_size() -> None:
+    assert probes([5] * 12) == list(range(1, 12))
+    assert probes([None, *[5] * 20, 9, *[5] * 50]) == [1, 2, 4, 8, 16, 21, 32, 64, 71]
