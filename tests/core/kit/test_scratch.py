@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -16,6 +17,7 @@ import pytest
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import DependencyError, RunFailed, Unproven, Untried
+from hasteward.kit.dead_scratch import remove_dead
 from hasteward.kit.drill import helper_like
 from hasteward.kit.scratch import scratch_folder
 from hasteward.kit.streaming import capture, upload
@@ -25,7 +27,7 @@ from hasteward.streams.proof import Algorithm
 from hasteward.testing import RecordingReporter, VirtualClock
 
 #: A fake server that writes its PID file.
-SERVER = 'setsid sleep 1000 >/dev/null 2>&1 & echo $! >"$1/pid"'
+SERVER = 'setsid tail -F "$1/log" >/dev/null 2>&1 & echo $! >"$1/pid"'
 HERE = """
 import time
 from hasteward.kit.streaming import capture
@@ -92,6 +94,42 @@ def test_server_and_folder_go_when_we_are_killed() -> None:
         child.kill()
 
     wait_for(lambda: not folder.exists() and is_gone(pid))
+
+
+def test_a_later_run_removes_what_was_killed_with_its_guard_and_nothing_alive(room: Path) -> None:
+    words, later = ["env", f"TMPDIR={room}", sys.executable, "-c", HERE], context(TMPDIR=str(room))
+    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=Path(__file__).parent) as child:
+        assert child.stdout is not None
+        folder = Path(child.stdout.readline().decode().strip())
+        pid = int((folder / "pid").read_text())
+        remove_dead(later, room)
+        for guard in Path(f"/proc/{child.pid}/task/{child.pid}/children").read_text().split():
+            os.killpg(int(guard), signal.SIGKILL)
+        child.kill()
+    assert (folder.exists(), is_gone(pid)) == (True, False)
+
+    with scratch_folder(later, "", 1):
+        assert not folder.exists()
+    wait_for(lambda: is_gone(pid))
+
+
+def test_a_folder_of_4866807c_stays_as_long_as_its_guard_lives(room: Path) -> None:
+    guard = 'd=$(mktemp -d "${TMPDIR:-/tmp}/hasteward-scratch.XXXXXX") || exit 1; echo "$d"; read -r _'
+    (mine := room / "hasteward-scratch.my-notes").mkdir()
+    (mine / "file").touch()
+    (link := room / "hasteward-scratch.linked").symlink_to(mine)
+    words = ["env", f"TMPDIR={room}", "sh", "-c", guard]
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
+        assert child.stdout is not None
+        folder = Path(child.stdout.readline().strip())
+        (folder / "pid").write_text(str(os.getpid()))  # an id that was given out again
+        os.utime(folder, (0, 0))
+        remove_dead(context(), room)
+        assert folder.exists()
+
+    remove_dead(context(), room)
+
+    assert ({*room.iterdir()}, (mine / "file").exists()) == ({mine, link}, True)
 
 
 def test_a_disk_without_room_for_it_is_refused() -> None:

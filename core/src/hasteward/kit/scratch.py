@@ -1,7 +1,7 @@
 """A temporary folder on this machine for a scratch server.
 
 A small shell process waits beside the server. When we end it or die, it stops the server and deletes the
-folder.
+folder. If it is killed with us, a later run does that (`dead_scratch`).
 """
 
 from __future__ import annotations
@@ -10,22 +10,25 @@ import contextlib
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
+from pathlib import Path
 
 from hasteward.domain.errors import DependencyError, HastewardError, Untried
 from hasteward.domain.events import Warned
 from hasteward.domain.units import size
+from hasteward.kit.dead_scratch import NOBODY, TEMPLATE, in_use, remove_dead
 from hasteward.kit.streaming import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, Place
 from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output
 
 #: databases refuse to run as root, and this user owns no files
-_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
+_NOBODY = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
 #: $1 is a folder to search for programs first, or ""
 _WITH_PATH = 'cd / && PATH=${1:+$1:}$PATH && export PATH && shift && exec "$@"'
 #: the file `pid` contains the server's process id while it runs
-_GUARD = """umask 077
-d=$(mktemp -d "${TMPDIR:-/tmp}/hasteward-scratch.XXXXXX") || exit 1
+_GUARD = f"""umask 077
+trap '' TERM HUP PIPE
+d=$(mktemp -d "${{TMPDIR:-/tmp}}/{TEMPLATE}") || exit 1
 printf '%s\\n' "$d"
 cat >/dev/null
 if read -r p <"$d/pid"; then
@@ -37,7 +40,7 @@ if read -r p <"$d/pid"; then
   done
   kill -KILL "$p"
 fi 2>/dev/null
-rm -rf "$d"
+rm -rf "$d" 2>/dev/null || {{ chmod -R u+rwx "$d"; rm -rf "$d"; }}
 """
 
 
@@ -64,9 +67,15 @@ def scratch_folder(
     drop = _NOBODY if os.getuid() == 0 and not as_root else ()
     prefix = (*drop, "sh", "-c", _WITH_PATH, "sh", programs)
     host = HostRef(prefix, "the scratch server")
-    with context.host.run(host, ["sh", "-c", _GUARD], stall_seconds=context.tuning.stall_seconds) as guard:
+    with (
+        context.host.run(host, ["sh", "-c", _GUARD], stall_seconds=context.tuning.stall_seconds) as guard,
+        contextlib.ExitStack() as lock,
+    ):
         folder = _first_line(guard)
         try:
+            with contextlib.suppress(OSError):  # where there are no locks, no run removes it either
+                lock.enter_context(in_use(Path("/", folder)))
+            remove_dead(context, Path("/", folder).parent)
             # the prefix contains the folder, so that no other run mistakes these streams for its orphans
             place = HostRef((*prefix, "env", f"TMPDIR={folder}"), host.name, scratch=True)
             _check_room(context, place, folder, room)
