@@ -16,6 +16,7 @@ from hasteward.domain.errors import InvalidInput, RunFailed
 STDOUT = "-"
 #: SQL compresses nearly as well as at 9, in a third of the time
 _LEVEL = 6
+_DESCRIPTORS = Path("/proc/self/fd")
 
 
 class Writer(Protocol):
@@ -128,18 +129,31 @@ def opened(name: str, run: str, *, force: bool) -> Iterator[Writer]:
     part = path.with_name(f".hasteward-{run}.part")
     with _as_failure(name):
         # readable for us alone: a dump holds everything, password hashes too
-        descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        unnamed = _unnamed(path.parent)
+        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+        descriptor = os.open(part, flags, 0o600) if unnamed is None else unnamed
     try:
         with os.fdopen(descriptor, "wb") as file:
             yield from _filled(file, name)
             with _as_failure(name):
                 file.flush()
                 os.fsync(file.fileno())
+                if unnamed is not None:
+                    # only with a `src_dir_fd`, which an absolute path ignores, does Python follow the link
+                    os.link(_DESCRIPTORS / str(unnamed), part, src_dir_fd=unnamed)
         with _as_failure(name):
             _publish(part, path, force=force)
     except BaseException:
         part.unlink(missing_ok=True)
         raise
+
+
+def _unnamed(directory: Path) -> int | None:
+    """A file without a name, of which a kill leaves nothing; None where there are no such files."""
+    try:
+        return os.open(directory, os.O_WRONLY | os.O_TMPFILE, 0o600) if _DESCRIPTORS.is_dir() else None
+    except OSError:
+        return None
 
 
 def _filled(file: BinaryIO, name: str) -> Iterator[Writer]:
@@ -166,9 +180,11 @@ def _publish(part: Path, path: Path, *, force: bool) -> None:
         try:
             # unlike a rename, a link never replaces what somebody else put there meanwhile
             os.link(part, path)
-        except FileExistsError:
-            raise InvalidInput(f"{path} exists", hint="choose another name", code="output.exists") from None
         except OSError:
+            if os.path.lexists(path):
+                raise InvalidInput(
+                    f"{path} exists", hint="choose another name", code="output.exists"
+                ) from None
             part.rename(path)  # a file system without hard links
         else:
             part.unlink()

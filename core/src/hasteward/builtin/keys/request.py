@@ -187,6 +187,7 @@ class KeyRotateRequest:
         )
         if not run.approve(plan):
             return KeyChangeData(None, (), place.name, dry_run=True, plan=plan_data(plan))
+        self._require_alone(run, place)  # the question may have been open for long
         done = rotate(keys, place, lambda text: run.recorder.emit(StepDone("key", text)))
         removed = tuple(KeyData.of(key) for key in done.removed)
         return KeyChangeData(KeyData.of(done.key), removed, place.name, dry_run=False, plan=plan_data(plan))
