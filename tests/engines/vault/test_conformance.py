@@ -12,6 +12,7 @@ from hasteward import testing
 from hasteward.domain.repair import RepairRequest
 from hasteward.testing import HEALTHY, EngineConformance
 from hasteward.testing.conformance.heal import HealConformance
+from hasteward.testing.conformance.sequence import SequenceConformance
 from hasteward_vault.plugin import plugin
 
 
@@ -71,6 +72,14 @@ class TestVault(EngineConformance):
         return testing.World(
             cluster=CLUSTER, kubernetes=truth.kubernetes(), content=lambda: truth.snapshot, damage=damage
         )
+
+
+class TestSequences(SequenceConformance):
+    engine = plugin
+    world = TestVault.world
+
+    def write(self, world: testing.World) -> None:
+        world.damage()
 
 
 class _AtLength(HealConformance):

@@ -340,3 +340,21 @@ def test_undo_takes_the_file_back_or_says_that_it_only_goes_forward(step: int) -
             assert triaged(later).authority in {Authority.MAJORITY_LOST, Authority.PROVABLE}
         at += step
     assert ends == {"undo.forward_only", "back"}
+
+
+def test_a_majority_that_returns_after_a_kill_is_not_split() -> None:
+    def die_at_the_restart(call: str) -> None:
+        if call.startswith("delete pods"):
+            raise KeyboardInterrupt
+
+    stage, store = lost(), FakeRepository()
+    stage.api.on_call = die_at_the_restart
+    with pytest.raises(KeyboardInterrupt):
+        run(stage, store, instance=0, force=True)
+    assert list(stage.world.told) == ["bao-0"]
+    for name, server in World().servers.items():
+        stage.world.servers[name] = replace(server, active=name == "bao-1", follows="bao-1", marks="bao-1")
+
+    run(later := next_run(stage), store)
+
+    assert (stage.world.told, triaged(later).healthy) == ({}, True)

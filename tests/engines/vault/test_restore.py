@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -8,9 +9,10 @@ from vault_kit import CLUSTER, ENGINE, TOKEN, Stage, World
 
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import Warned
+from hasteward.domain.plan import Plan
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
-from hasteward.ports.context import RestoreOptions
+from hasteward.ports.context import RestoreOptions, Run
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository
 
@@ -50,6 +52,39 @@ def test_without_keeping_nothing_is_kept_and_the_plan_says_so(stage: Stage, stor
     assert stage.world.kept == {}
     assert stage.approval.plans[0].gives_up == ("all data of bao-0 (up to entry 50; NOT kept)",)
     assert stage.approval.plans[0].replaced == ("all data of bao-0",), "a token must outlive the next write"
+
+
+def test_two_restores_of_one_second_keep_two_files(stage: Stage, store: FakeRepository) -> None:
+    stage.world.kept = dict.fromkeys(
+        (f"/openbao/data/hasteward-kept-{end}" for end in ("20260101T000000Z.snap.part", "mine.snap")), b""
+    )
+    for digit in "ab":
+        stage.context = replace(stage.context, run=Run(digit * 16, stage.context.run.started))
+        run(stage, store)
+
+    listed = sorted(
+        (data.run, data.kind, data.size) for data in ENGINE.hooks.kept(context=stage.context, cluster=CLUSTER)
+    )
+    assert listed == [("", "leftover", 8192), ("a" * 16, "replaced", 8192), ("b" * 16, "replaced", 8192)]
+
+
+@pytest.mark.parametrize(
+    ("change", "code"), [({"free": 1}, "restore.space"), ({"cluster_id": "reinstalled"}, "plan.outdated")]
+)
+def test_the_gates_are_checked_again_after_the_question(
+    stage: Stage, store: FakeRepository, change: dict[str, Any], code: str
+) -> None:
+    def confirm_late(_plan: Plan) -> bool:
+        stage.world.servers = {
+            name: replace(server, **change) for name, server in stage.world.servers.items()
+        }
+        return True
+
+    stage.context = replace(stage.context, approve=confirm_late)
+
+    with pytest.raises(Refused) as caught:
+        run(stage, store, force=True)
+    assert (caught.value.code, stage.world.installed, stage.world.kept) == (code, [], {})
 
 
 def test_a_dry_run_shows_the_plan_and_touches_nothing(stage: Stage, store: FakeRepository) -> None:

@@ -204,7 +204,7 @@ def test_what_a_restore_kept_is_told_with_the_command_that_removes_it() -> None:
         ("/openbao/data/hasteward-kept-20261124T0.snap (8192 bytes)",),
     )
     assert found.remedy == (
-        "kubectl exec -it bao-0 -n vault -c openbao -- rm /openbao/data/hasteward-kept-20261124T0.snap"
+        "hasteward discard bao-0:/openbao/data/hasteward-kept-20261124T0.snap -e vault -c bao -n vault"
     )
 
 

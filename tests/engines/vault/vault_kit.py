@@ -186,7 +186,8 @@ class World:
             f"@@ disk 0\nFilesystem 1024-blocks Used Available Capacity Mounted on\n"
             f"/dev/x {size} {used} {free} {100 * used // size}% {words[0]}\n@@ kept 0\n"
         )
-        text += "".join(f"-rw------- 1 bao bao 8192 Nov 25 03:00 {path}\n" for path in self.kept)
+        if server is self.servers["bao-0"]:
+            text += "".join(f"-rw------- 1 bao bao 8192 Nov 25 03:00 {path}\n" for path in self.kept)
         return Result(text.encode())
 
     def _answer(self, name: str, right: str, body: dict[str, Any]) -> str:

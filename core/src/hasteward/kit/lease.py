@@ -20,11 +20,13 @@ from typing import Any
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
+from hasteward.domain.restores import Restores
 from hasteward.ports.context import EngineContext
-from hasteward.ports.kubernetes import LEASES, ApiConflict, ApiNotFound, Json, Kubernetes
+from hasteward.ports.kubernetes import LEASES, ApiConflict, ApiForbidden, ApiNotFound, Json, Kubernetes
 
 DURATION_SECONDS = 60
 RENEW_SECONDS = 15
+_RESTORES = "hasteward.prplanit.com/restores"
 
 
 def lease_name(cluster: ClusterRef) -> str:
@@ -189,6 +191,31 @@ def held_by(kubernetes: Kubernetes, cluster: ClusterRef, now: datetime) -> str:
     renewed, holder = _parse_time(spec.get("renewTime")), str(spec.get("holderIdentity") or "")
     lasts = timedelta(seconds=int(spec.get("leaseDurationSeconds") or DURATION_SECONDS))
     return holder if renewed is not None and abs(now - renewed) < lasts else ""
+
+
+def restores_on_lease(context: EngineContext, cluster: ClusterRef) -> Restores:
+    """The record of restores, for a cluster that has no place of its own which a restore leaves alone."""
+    try:
+        lease = context.kubernetes.get(LEASES, cluster.namespace, lease_name(cluster))
+    except (ApiNotFound, ApiForbidden):  # who may not read it cannot take it, and so only plans
+        return Restores()
+    return Restores.read((lease["metadata"].get("annotations") or {}).get(_RESTORES, ""))
+
+
+def record_on_lease(context: EngineContext, cluster: ClusterRef, restores: Restores) -> None:
+    """Store what `restores_on_lease` reads. The Lease must be held."""
+    api, place = context.kubernetes, (LEASES, cluster.namespace, lease_name(cluster))
+
+    def write() -> None:
+        context.check_lease()
+        lease = api.get(*place)
+        annotations = (lease["metadata"].get("annotations") or {}) | {_RESTORES: restores.text}
+        api.replace(*place, lease | {"metadata": lease["metadata"] | {"annotations": annotations}})
+
+    try:
+        write()
+    except ApiConflict:  # with our own renewal
+        write()
 
 
 def _take(context: EngineContext, cluster: ClusterRef) -> Json:

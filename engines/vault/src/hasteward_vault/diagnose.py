@@ -256,7 +256,7 @@ def _about_member(
         Diagnosis(name, level, text, (*said, *missing), remedy, member.name)
         for name, level, text, remedy in found
     ]
-    return [*named, *_disk(cluster, evidence, member), *_kept(cluster, evidence, member)]
+    return [*named, *_disk(cluster, evidence, member), *_kept(cluster, member)]
 
 
 def _replacement(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis, logs: str) -> str:
@@ -270,14 +270,14 @@ def _replacement(cluster: ClusterRef, member: MemberEvidence, analysis: Analysis
     )
 
 
-def _kept(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Diagnosis]:
+def _kept(cluster: ClusterRef, member: MemberEvidence) -> list[Diagnosis]:
     return [
         Diagnosis(
             "vault-restore-kept",
             Severity.INFO,
             "a restore kept the replaced data; it takes space until you remove it",
             (kept,),
-            _kubectl(cluster, evidence, member.name, f"rm {kept.split()[0]}"),
+            f"hasteward discard {member.name}:{kept.split()[0]} {cluster.flags}",
             member.name,
         )
         for kept in member.kept

@@ -180,7 +180,7 @@ def _treat(
             _rejoin(name),
         ]
         return Treatment(target, tuple(acts), preconditions)
-    _check_majority(cluster, analysis, name)
+    check_majority(cluster, analysis, name)
     acts = []
     if target.capture:
         _check_capture(cluster, target, member)
@@ -219,7 +219,7 @@ def _rejoin(name: str) -> Act:
     return Act("rejoin", Kind.REJOIN, name, text, Reversal.READ_ONLY)
 
 
-def _check_majority(cluster: ClusterRef, analysis: Analysis, name: str) -> None:
+def check_majority(cluster: ClusterRef, analysis: Analysis, name: str) -> None:
     """Raises Refused if the cluster would have no majority without this member."""
     votes = any(match.member == name and match.peer.voter for match in analysis.peers)
     if not votes or analysis.quorum is None:

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
         EngineContext,
         FoundCluster,
         HealRequest,
+        KeptData,
         Manifest,
         Reading,
         RepairPlan,
@@ -168,6 +169,20 @@ class VaultEngine(EngineSpec):
         from hasteward_vault.restore import restore
 
         return restore(context, cluster, source, options)
+
+    @hookimpl
+    def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+        """The snapshots that restores have kept on the members' volumes."""
+        from hasteward_vault.restore.kept import find_kept
+
+        return tuple(find_kept(context, cluster))
+
+    @hookimpl
+    def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+        """Delete some of them."""
+        from hasteward_vault.restore.kept import discard
+
+        discard(context, cluster, chosen)
 
 
 plugin = VaultEngine()

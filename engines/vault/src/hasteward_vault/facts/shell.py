@@ -131,7 +131,7 @@ exit $s
 
 #: $1 the kept file to delete
 FORGET = r"""
-exec rm -f "$1" "$1.part"
+exec rm -f "$1"
 """
 
 #: standard input is a snapshot; $1 is ``-force`` or empty

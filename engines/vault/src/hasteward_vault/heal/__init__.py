@@ -34,7 +34,7 @@ from hasteward_vault.facts.objects import ordinal_of
 from hasteward_vault.facts.shell import CAPTURE, REMOVE_PEER
 from hasteward_vault.heal.alone import Alone, Follow, Lead, StartAlone
 from hasteward_vault.heal.base import POLL_SECONDS, Base, Wait, delete, state_of, uid_of
-from hasteward_vault.plan import Kind
+from hasteward_vault.plan import Kind, check_majority
 from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT, pod_of
 
 _END_MARKER = bytes(512)
@@ -127,6 +127,8 @@ class _RemovePeer(Base):
         peer = act.args["peer"]
         if peer not in {match.peer.id for match in analysis.peers} or self._alive(analysis, peer):
             return
+        if act.member in analysis.reached:
+            check_majority(self.cluster, analysis, act.member)
         context.check_lease()
         allowed = access(context, self.cluster)
         pod = pod_of(self.cluster, analysis.leader, evidence.stateful_set.container)

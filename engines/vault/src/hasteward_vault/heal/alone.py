@@ -22,6 +22,7 @@ from hasteward_vault.collect.ask import script
 from hasteward_vault.evidence import Status
 from hasteward_vault.facts.shell import REMOVE_PEERS_JSON, WRITE_PEERS_JSON
 from hasteward_vault.heal.base import Base, Wait, delete, state_of, uid_of
+from hasteward_vault.plan import Kind
 from hasteward_vault.resources import pod_of
 
 
@@ -92,10 +93,19 @@ class StartAlone(_MajorityLost):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Delete the pod, unless it was replaced since the plan was made or leads already."""
+        """Delete the pod, unless it was replaced since the plan was made, or a member leads."""
         del memo
-        if self.read(context)[1].leader != act.member:
-            delete(context, PODS, self.cluster, act.member, record.preconditions["pod"])
+        leader, planned = self.read(context)[1].leader, record.preconditions["pod"]
+        if not leader:
+            delete(context, PODS, self.cluster, act.member, planned)
+        elif uid_of(context, PODS, self.cluster, act.member) == planned:
+            # the majority has returned since an interrupted run, and the file would split the cluster
+            written = next(entry for entry in record.entries if entry.act.kind == Kind.ALONE)
+            Alone(self.cluster).undo(context, written.act, record, written.memo)
+            text = (
+                f"{leader} leads now, so {act.member} is not restarted, and has no raft/peers.json any more"
+            )
+            context.reporter.emit(Warned("heal.alone", text))
 
 
 class Lead(Wait):
@@ -104,8 +114,8 @@ class Lead(Wait):
     once_unsealed = "it bootstraps the cluster once it is unsealed"
 
     def holds(self, analysis: Analysis, member: str) -> bool:
-        """Whether it leads."""
-        return analysis.leader == member
+        """Whether it leads, or follows a member that has taken over."""
+        return analysis.leader == member or member in analysis.following
 
     def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
         """Whether it still has its data."""

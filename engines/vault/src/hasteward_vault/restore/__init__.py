@@ -12,6 +12,7 @@ import contextlib
 import re
 import zlib
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import partial
 
 from hasteward import (
@@ -20,6 +21,7 @@ from hasteward import (
     EngineContext,
     HastewardError,
     PhaseStarted,
+    Refused,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
@@ -29,6 +31,8 @@ from hasteward import (
     Warned,
     capture,
     end_orphans,
+    record_on_lease,
+    restores_on_lease,
     upload,
 )
 from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
@@ -36,8 +40,9 @@ from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import script
 from hasteward_vault.evidence import Evidence
 from hasteward_vault.facts.archive import Archive, ArchiveError
-from hasteward_vault.facts.shell import FORGET, KEEP, RESTORE
+from hasteward_vault.facts.shell import KEEP, RESTORE
 from hasteward_vault.restore.gates import Target, prepare
+from hasteward_vault.restore.kept import delete_file
 
 _SECTION = "raft"
 _POLL_SECONDS = 0.5
@@ -51,11 +56,21 @@ def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
     """Check, show the plan, keep the live data, install the snapshot and wait."""
-    target = prepare(context, cluster, source, options)
-    if not context.approve(target.plan):
+    planned, restores = prepare(context, cluster, source, options), restores_on_lease(context, cluster)
+    if not context.approve(replace(planned.plan, after=restores.last)):
         return RestoreOutcome(planned_only=True)
-    end_orphans(context, target.pod)
+    restores_on_lease(context, cluster).require_unchanged(restores)
+    end_orphans(context, planned.pod)
+    # the question may have been open for long
+    target = prepare(context, cluster, source, options)
+    if (target.leader, target.differences) != (planned.leader, planned.differences):
+        raise Refused(
+            "the cluster's leader, id or seal has changed since this plan was made; nothing was restored",
+            hint="run the same command again, and read its new plan",
+            code="plan.outdated",
+        )
     kept = _keep(context, target)
+    record_on_lease(context, cluster, restores.swapped(context.run.id, context.run.job))
     context.check_lease()
     context.reporter.emit(PhaseStarted("restore", f"installing the snapshot through {target.leader}"))
     _install(context, target, source)
@@ -90,7 +105,7 @@ def _delete_kept(context: EngineContext, target: Target) -> None:
     """Delete the kept file, since nothing was replaced. Triage reports it if that fails."""
     if target.kept:
         with contextlib.suppress(HastewardError):
-            capture(context, target.pod, script(FORGET, target.kept))
+            delete_file(context, target.pod, target.kept)
 
 
 def _install(context: EngineContext, target: Target, source: RestoreSource) -> None:

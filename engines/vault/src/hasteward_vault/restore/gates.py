@@ -68,7 +68,7 @@ def prepare(
             code="restore.other_cluster",
         )
     folder = evidence.stateful_set.data
-    kept = f"{folder}/{KEPT_PREFIX}{context.run.job}.snap" if options.keep_old else ""
+    kept = _free_file(context, leader, folder) if options.keep_old else ""
     pod = pod_of(cluster, leader.name, evidence.stateful_set.container)
     _check_space(cluster, leader, manifest, _stored(context, pod, folder) if kept else 0)
     _check_temporary(context, pod, manifest)
@@ -95,6 +95,13 @@ def prepare(
         well=tuple(a.member for a in analysis.assessments if a.health is Health.HEALTHY),
         plan=restore_plan(cluster, words),
     )
+
+
+def _free_file(context: EngineContext, leader: MemberEvidence, folder: str) -> str:
+    """An earlier restore may have had the same time."""
+    stem = f"{folder}/{KEPT_PREFIX}{context.run.job}"
+    taken = any(file.startswith(stem) for file in leader.kept)
+    return f"{stem}-{context.run.id}.snap" if taken else f"{stem}.snap"
 
 
 def _check_source(cluster: ClusterRef, manifest: Manifest, options: RestoreOptions) -> None:
