@@ -23,7 +23,7 @@ from hasteward_standalone.resources import DbType
 
 _TROUBLES = {
     "absent": "does not exist",
-    "swapping": "was left half restored by an interrupted restore",
+    "swapping": "is half restored: a restore is running, or was interrupted",
     "empty": "is empty",
 }
 

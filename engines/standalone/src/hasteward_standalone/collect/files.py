@@ -1,6 +1,9 @@
-"""Measures a directory and detects an interrupted restore in it."""
+"""The names that hasteward has in a directory, what its scripts share, and the size of a directory."""
 
 from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
 
 from hasteward import EngineContext, Place, RunFailed, capture
 
@@ -8,8 +11,27 @@ from hasteward import EngineContext, Place, RunFailed, capture
 PREFIX = ".hasteward-"
 #: exists while a restore moves entries
 MARKER = f"{PREFIX}swap"
-#: for scripts: only root can delete what is in a read-only directory
-WIPE = """wipe() {
+#: the record of restores, after the run that has written it
+RECORD = f"{PREFIX}restores"
+#: how the names of locks begin, and those of the folders with extracted and with replaced files
+LOCK, NEW, OLD = f"{PREFIX}lock-", f"{PREFIX}new-", f"{PREFIX}old-"
+#: for scripts: reads the next line of `path_lines` into $p
+NEXT_PATH = r"""next_path() {
+  IFS= read -r p || return
+  case $p in *\\*) p=$(printf '%b/' "$p") p=${p%/} ;; esac
+}
+"""
+#: for scripts: rm would empty a mounted volume, and only root can delete what is in a read-only directory
+WIPE = r"""unmounted() {
+  [ -d "$1" ] && [ ! -L "$1" ] && [ -r /proc/self/mountinfo ] || return 0
+  real=$(cd -P -- "$1" 2>/dev/null && pwd) || return 0
+  while read -r _ _ _ _ mount _; do
+    case $mount in *\\*) mount=$(printf %b "$(printf %s "$mount" | sed 's/\\/\\0/g')") ;; esac
+    case $mount/ in "$real"/*) printf '%s is mounted\n' "$mount" >&2; return 1 ;; esac
+  done </proc/self/mountinfo
+}
+wipe() {
+  unmounted "$1" || return
   rm -rf -- "$1" 2>/dev/null && return
   find "$1" -type d ! -perm -200 -exec chmod u+w {} + 2>/dev/null
   rm -rf -- "$1"
@@ -22,6 +44,40 @@ l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
 [ -z "$4" ] || { du -sk -- "$1/" | cut -f1; exit; }
 echo 0"""
+
+
+def path_lines(paths: Iterable[str]) -> bytes:
+    """A path on each line."""
+    text = "".join(path.replace("\\", "\\\\").replace("\n", "\\n") + "\n" for path in paths)
+    return text.encode("utf-8", "surrogateescape")
+
+
+def paths_in(lines: str) -> tuple[str, ...]:
+    """The reverse of `path_lines`."""
+    return tuple(
+        re.sub(r"\\(.)", lambda escape: escape[1].replace("n", "\n"), line)
+        for line in lines.split("\n")
+        if line
+    )
+
+
+def shown(name: str) -> str:
+    """A name for messages and for the manifest, which have to be UTF-8."""
+    return name.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
+
+
+def ask(context: EngineContext, where: Place, script: str, folder: str, *words: str) -> str:
+    """The output of a script that reads `folder`. Raises RunFailed."""
+    answer = capture(context, where, ["sh", "-c", script, "sh", folder, *words])
+    if answer.exit_status != 0:
+        raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
+    return answer.stdout.decode("utf-8", "surrogateescape")
+
+
+def require_readable(context: EngineContext, where: Place, folders: Sequence[str]) -> None:
+    """Raise RunFailed for a directory that is missing or closed: it would seem to have nothing kept."""
+    for folder in folders:
+        ask(context, where, 'cd -- "$1" && ls >/dev/null', folder)
 
 
 def wiping(folder: str) -> list[str]:

@@ -55,8 +55,11 @@ class Finder:
         return found
 
 
-def local_files(folder: str, exclude: Patterns, excluded: list[str]) -> Iterator[tuple[str, os.stat_result]]:
-    """The regular files below a directory of this machine. What matches `exclude` is added to `excluded`.
+def local_files(
+    folder: str, exclude: Patterns, excluded: list[str], nested: set[str]
+) -> Iterator[tuple[str, os.stat_result]]:
+    """The regular files below a directory of this machine. What matches `exclude` is added to `excluded`,
+    and subdirectories with files of ours to `nested`.
 
     What cannot be read is passed over: restic reports it.
     """
@@ -67,6 +70,7 @@ def local_files(folder: str, exclude: Patterns, excluded: list[str]) -> Iterator
             for entry in entries:
                 path = below + entry.name
                 if entry.name.startswith(PREFIX):
+                    nested.update([below[:-1]] if below else [])
                     continue
                 if exclude.matches(path):
                     excluded.append(path)

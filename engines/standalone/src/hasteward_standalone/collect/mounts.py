@@ -7,10 +7,12 @@ every directory above one, stays in place, and its entries are replaced one by o
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from hasteward import EngineContext, Place, RunFailed, capture
+from hasteward_standalone.collect.files import PREFIX
 
 #: belongs to the file system; where it is closed to the user, it is as fixed as a mount
 LOST = "lost+found"
@@ -56,18 +58,20 @@ class Parts:
         return tuple(one.path for one in self.parts if one.volume)
 
 
-def find_parts(context: EngineContext, where: Place, folder: str) -> Parts:
-    """The parts of a directory, each before the parts below it."""
+def find_parts(context: EngineContext, where: Place, folder: str, staying: Sequence[str] = ()) -> Parts:
+    """The parts of a directory, each before the parts below it. No volume in `staying` is one."""
     answer = capture(context, where, ["sh", "-c", _LIST, "sh", folder])
     real, *lines = answer.stdout.decode("utf-8", "surrogateescape").splitlines() or [""]
-    mounts = sorted({*_below(real, lines), *({LOST} & set(lines))})
+    live = (mount for mount in _below(real, lines) if not mount.startswith(PREFIX))
+    outermost = (next((path for path in staying if _inside(mount, path)), mount) for mount in live)
+    mounts = sorted({*outermost, *({LOST} & set(lines))})
     if not mounts:
         return Parts(folder, (Part(folder, "", volume=False),))
     paths = [str(PurePosixPath(folder, one)) for one in mounts]
     kinds = capture(context, where, ["sh", "-c", _KINDS, "sh", *paths]).stdout.decode().split()
     if len(kinds) != len(mounts):
         raise RunFailed(f"the mounts in {folder} could not be read", code="files.unread")
-    volumes = {one for one, kind in zip(mounts, kinds, strict=True) if kind == "folder"}
+    volumes = {one for one, kind in zip(mounts, kinds, strict=True) if kind == "folder"} - set(staying)
     # mounts below one that is not replaced are not replaced either
     fixed = {one for one in mounts if one not in volumes}
     volumes = {one for one in volumes if not any(_inside(one, other) for other in fixed)}

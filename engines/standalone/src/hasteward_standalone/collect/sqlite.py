@@ -1,22 +1,38 @@
 """Finds SQLite databases, and copies them through SQLite.
 
 A database and its WAL that are read one after the other do not fit together. A copy that SQLite makes within
-one read transaction is consistent. It is made as the owner of the file, because SQLite may create a WAL
-beside it, which the application has to be able to write.
+one read transaction is consistent. The live database is opened read-only: a connection that may write rolls
+back a hot journal, and checkpoints and deletes the WAL if it takes itself for the last. Even a reader creates
+a missing ``-wal`` and ``-shm``, so a database that nobody has open is copied as files, and recovered there.
+SQLite runs as the owner of the file, because the application has to be able to write what it may create.
 """
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Sequence
+from urllib.parse import quote
 
 from hasteward import EngineContext, Place, RunFailed, capture
-from hasteward_standalone.collect.files import PREFIX
+from hasteward_standalone.collect.files import PREFIX, ask
 from hasteward_standalone.collect.listing import is_here
 
 #: the size of every database is a multiple of this
 _PAGE = 512
 _AT_ONCE = 500
+_IN_A_URL = 30
+#: how a database, a WAL and a hot journal begin; a file that cannot be read may be one
+_MAGIC = """cd -- "$1" && shift || exit
+n=0
+for p; do
+  for f in "./$p" "./$p-wal" "./$p-journal"; do
+    [ -f "$f" ] || continue
+    case $(echo $(od -An -tx1 -N8 "$f" || echo unread)) in
+      '53 51 4c 69 74 65 20 66' | '37 7f 06 8'[23]* | 'd9 d5 05 f9 20 a1 63 d7' | unread) echo $n; break ;;
+    esac
+  done
+  n=$((n + 1))
+done"""
 _AMONG = r"""import os, sys
 os.chdir(sys.argv[1])
 for number, name in enumerate(sys.argv[2:]):
@@ -35,24 +51,26 @@ find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %n' {{}} + 2>/dev/n
   done 2>/dev/null
 exit 0"""
 #: the user changes after the imports, because the owner may not be able to read this Python
-_PYTHON = """import os, sqlite3, sys, urllib.parse
-source, copy, owner = sys.argv[1:]
+_PYTHON = """import os, sqlite3, sys
+uri, copy, owner = sys.argv[1:]
 user, group = map(int, owner.split(":"))
 try:
     if user != os.getuid():
         os.setgroups([]), os.setgid(group), os.setuid(user)
-    uri = "file:" + urllib.parse.quote(os.fsencode(source)) + "?mode=rw"
-    live, target = sqlite3.connect(uri, 10, uri=True), sqlite3.connect(copy)
+    live = sqlite3.connect(uri, 10, uri=True)
     live.execute("BEGIN"), live.execute("SELECT count(*) FROM sqlite_master").fetchall()
-    live.backup(target)
-    live.close(), target.close()
+    if copy:
+        target = sqlite3.connect(copy)
+        live.backup(target), target.close()
+    live.rollback(), live.close()
 except (OSError, sqlite3.Error) as error:
     sys.exit(str(error))
 """
-#: Prints a copy of the database $1, or fails before it prints anything. $2 is a Python, $3 the code for it.
+#: Prints a copy of the database $1, or fails before it prints anything. $2 is a Python, $3 the code for it,
+#: $4 the database as a URI.
 #: The folder's name has the process id, so that a later run can remove what a killed one has left.
 _COPY = r"""die() { echo "$1" >&2; exit 1; }
-t=${TMPDIR:-/tmp} me=$(id -u)
+t=$(cd -- "${TMPDIR:-/tmp}" && pwd) && me=$(id -u) || exit
 for d in "$t"/hasteward-sqlite.*.*; do
   p=${d%.*}
   [ -d "/proc/${p##*.}" ] || rm -rf -- "$d" 2>/dev/null
@@ -62,21 +80,42 @@ user=${owner%:*}
 [ "$me" = "$user" ] || [ "$me" = 0 ] || die "it belongs to another user"
 df -P -k -- "$t" | awk -v size="$size" 'NR == 2 && $(NF - 2) * 1024 < size * 1.1 { exit 1 }' ||
   die "there is no space for a copy in $t (TMPDIR)"
-d=$(mktemp -d "$t/hasteward-sqlite.$$.XXXXXX") || exit
-trap 'rm -rf -- "$d"' EXIT
-trap 'exit 1' TERM
-[ "$me" = "$user" ] || chown -h "$owner" "$d" || exit
-if "$2" -I -c 'import sqlite3' 2>/dev/null; then
-  "$2" -I -c "$3" "$1" "$d/copy" "$owner" || exit
-else
+db=$1 python=$2 code=$3 uri=$4 d=
+if ! "$python" -I -c 'import sqlite3' 2>/dev/null; then
   command -v sqlite3 >/dev/null || die "neither sqlite3 nor python3 is installed there"
-  setpriv="setpriv --reuid=$user --regid=${owner#*:} --clear-groups"
+  python= setpriv="setpriv --reuid=$user --regid=${owner#*:} --clear-groups"
   for as in env "$setpriv" "su-exec $owner" "gosu $owner" ''; do
     [ "$($as id -u 2>/dev/null)" = "$user" ] && break
     [ -n "$as" ] || die "neither setpriv, su-exec nor gosu is installed there, to open it as its owner"
   done
-  (cd -- "$d" && $as sqlite3 -batch -bail -init /dev/null "$1" '.timeout 10000' \
-    'BEGIN; SELECT count(*) FROM sqlite_master' '.backup copy' >/dev/null) || exit
+fi
+trap 'rm -rf -- "$d"' EXIT
+trap 'exit 1' TERM
+fresh() { cd / && rm -rf -- "$d"; d=$(mktemp -d "$t/hasteward-sqlite.$$.XXXXXX") && cd -- "$d" || exit; }
+open() { # URI [COPY]
+  [ "$me" = "$user" ] || chown -hR "$owner" "$d" || exit
+  if [ -n "$python" ]; then "$python" -I -c "$code" "$1" "$2" "$owner"; return; fi
+  $as sqlite3 -batch -bail -init /dev/null "$1" '.timeout 10000' \
+    'BEGIN; SELECT count(*) FROM sqlite_master' ${2:+".backup $2"} ROLLBACK >/dev/null
+}
+live() { fresh; open "$uri?mode=ro$1" copy; }
+state() { stat -c '%n %i %s %y %z' -- "$db" "$db-wal" "$db-journal" 2>/dev/null; }
+at_rest() { # files that do not change while they are copied are as after a crash
+  fresh
+  before=$(state) failed=
+  for end in '' -wal -journal; do
+    [ ! -f "$db$end" ] || error=$(cp -P -- "$db$end" "copy$end" 2>&1) || failed="$error."
+  done
+  [ "$(state)" = "$before" ] || return
+  [ -z "$failed" ] || die "$failed"
+  case $before in *.000000000*) cmp -s "$db" copy || return ;; esac # times in whole seconds prove little
+  chmod -R u+w . && open 'file:copy?mode=rw' || exit
+  [ ! -s copy-wal ] || die "its WAL could not be applied to the copy"
+}
+if [ -e "$db-wal" ] || [ "$(echo $(od -An -tu1 -j18 -N1 "$db"))" = 2 ]; then
+  { [ -e "$db-wal" ] && [ -e "$db-shm" ] && live '&readonly_shm=1' 2>/dev/null; } || at_rest || live || exit
+else
+  live || { [ -s "$db-journal" ] && { at_rest || live; }; } || exit
 fi
 exec <"$d/copy" && rm -rf -- "$d" && cat
 """
@@ -99,6 +138,13 @@ def databases_among(context: EngineContext, where: Place, folder: str, paths: Se
         yield from (some[int(number)] for number in answer.stdout.split())
 
 
+def recognized(context: EngineContext, where: Place, folder: str, paths: Sequence[str]) -> Iterator[str]:
+    """The databases among files that seem to have sidecars. An encrypted one is known by these."""
+    for start in range(0, len(paths), _IN_A_URL):
+        some = paths[start : start + _IN_A_URL]
+        yield from (some[int(number)] for number in ask(context, where, _MAGIC, folder, *some).split())
+
+
 def find_databases(context: EngineContext, where: Place, folder: str) -> list[str]:
     """The databases below `folder`, relative to it. Raises RunFailed if `where` lacks the programs."""
     answer = capture(context, where, ["sh", "-c", _FIND, "sh", folder])
@@ -109,4 +155,5 @@ def find_databases(context: EngineContext, where: Place, folder: str) -> list[st
 
 def copying(where: Place, path: str) -> list[str]:
     """The command that prints a consistent copy of a database."""
-    return ["sh", "-c", _COPY, "sh", path, sys.executable if is_here(where) else "python3", _PYTHON]
+    python = sys.executable if is_here(where) else "python3"
+    return ["sh", "-c", _COPY, "sh", path, python, _PYTHON, f"file:{quote(path)}"]

@@ -7,7 +7,7 @@ import os
 import re
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -35,11 +35,13 @@ from hasteward import (
 )
 from hasteward_sql.formatting import human
 from hasteward_standalone.collect import sqlite
-from hasteward_standalone.collect.files import PREFIX, measure
+from hasteward_standalone.collect.files import LOCK, NEW, OLD, PREFIX, RECORD, measure, shown
 from hasteward_standalone.collect.listing import Finder, is_here, local_files
 from hasteward_standalone.collect.mounts import LOST, Parts, find_parts
 from hasteward_standalone.collect.saved import FILES, SQLITE
+from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.tar import GNU, PLAIN, READ, Tar, find_tar, has_special
+from hasteward_standalone.collect.traces import read_traces
 from hasteward_standalone.facts.patterns import Patterns, escaped
 
 #: a tar ends with at least two zeroed blocks
@@ -49,11 +51,13 @@ _CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
 #: the manifest names no more changed files, because it is read into memory
 _RECORDED = 100
 _BLOCK = 512
+#: left out at every depth, because a subdirectory may have been restored by itself
+_OURS = (RECORD, f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
 
 
 @dataclass(slots=True)
 class _Folder:
-    """A directory before its backup. `excluded` and `databases` are relative to it."""
+    """A directory before its backup. `excluded`, `databases` and `nested` are relative to it."""
 
     name: str
     parts: Parts
@@ -62,6 +66,7 @@ class _Folder:
     has_files: bool = False
     excluded: list[str] = field(default_factory=list)
     databases: list[str] = field(default_factory=list)
+    nested: set[str] = field(default_factory=set)
 
     @property
     def own(self) -> list[str]:
@@ -81,15 +86,23 @@ def dump(
     trees: TreeSink | None = None,
     databases: bool = True,
 ) -> DumpProof:
-    """Save each directory. Without `databases`, SQLite databases are files like any other."""
+    """Save each directory. Without `databases`, SQLite databases are files like any other.
+
+    It takes no lock, which would write to the directory, and fails instead if a restore has come between.
+    """
     tar = find_tar(context, where)
     trees = trees if is_here(where) else None
-    found = [_look(context, where, name, exclude, measured=trees is None) for name in folders]
+    mounted = [find_parts(context, where, name) for name in folders]
+    paths = [part.path for parts in mounted for part in parts.parts]
+    before = _settled(context, where, paths)
+    found = [_look(context, where, parts, exclude, measured=trees is None) for parts in mounted]
     for folder in found:
         if trees:
             _survey_here(context, where, folder)
         else:
             _survey(Finder(context, where, tar.algorithm), folder, databases=databases)
+    if nested := _nested(context, where, found, walked=bool(trees)):
+        before |= _settled(context, where, nested)
     _check_patterns(context, found, exclude)
     if not tar.gnu and not trees:
         text = (
@@ -103,14 +116,23 @@ def dump(
     context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in found)))
     saving = _Saving(context, where, found)
     if trees:
-        return saving.as_tree(trees, tar.algorithm)
-    return saving.as_stream(SectionWriter(context, sink, tar.algorithm), tar)
+        proof = saving.as_tree(trees, tar.algorithm)
+    else:
+        proof = saving.as_stream(SectionWriter(context, sink, tar.algorithm), tar)
+    if runs := _settled(context, where, paths + _nested(context, where, found, walked=bool(trees))) - before:
+        raise Refused(
+            f"run {min(runs)} has worked on these files while they were read, so there is no backup",
+            hint="run the same command again",
+            code="lock.held",
+        )
+    return proof
 
 
 def _look(
-    context: EngineContext, where: Place, name: str, exclude: Sequence[str], *, measured: bool
+    context: EngineContext, where: Place, parts: Parts, exclude: Sequence[str], *, measured: bool
 ) -> _Folder:
     """Raises InvalidInput or Refused if the directory cannot be backed up as it is."""
+    name = parts.folder
     size, trouble = measure(context, where, name, sized=measured)
     if trouble == "absent":
         raise InvalidInput(f"there is no directory {name} in {where}", code="files.absent")
@@ -120,20 +142,40 @@ def _look(
             hint="check whether the volume is mounted",
             code="dump.empty",
         )
-    parts = find_parts(context, where, name)
-    for part in parts.parts:
-        if (measure(context, where, part.path, sized=False)[1] if part.below else trouble) == "swapping":
+    return _Folder(name, parts, Patterns.of(exclude, name), size)
+
+
+def _settled(context: EngineContext, where: Place, paths: Sequence[str]) -> set[str]:
+    """The runs that last worked on these directories. Raises Refused if one has not ended."""
+    overlap = read_traces(context, where, paths)
+    overlap.require_free()
+    waiting = [folder.run for traces in overlap.at.values() for folder in traces.leftovers]
+    for path, traces in overlap.all.items():
+        # or it has swapped this directory, and not yet the next
+        if traces.half or any(map(traces.of, waiting)):
+            state = "was interrupted" if context.via else "is running, or was interrupted"
             raise Refused(
-                f"a restore of {part.path} in {where} was interrupted while it moved entries",
+                f"a restore of {path} in {where} {state} while it moved entries",
                 hint="run the same hasteward restore again: it recovers the directory first",
                 code="dump.half_restored",
             )
-    return _Folder(name, parts, Patterns.of(exclude, name), size)
+    return overlap.writers
+
+
+def _nested(context: EngineContext, where: Place, folders: Sequence[_Folder], *, walked: bool) -> list[str]:
+    """The saved subdirectories that have restores of their own."""
+    context = replace(context, own_paths=tuple)
+    return [
+        f"{folder.name}/{below}"
+        for folder in folders
+        for below in (folder.nested if walked else search(context, where, folder.name).nested)
+        if not folder.exclude.matches(below)
+    ]
 
 
 def _survey_here(context: EngineContext, where: Place, folder: _Folder) -> None:
     candidates = []
-    for path, status in local_files(folder.name, folder.exclude, folder.excluded):
+    for path, status in local_files(folder.name, folder.exclude, folder.excluded, folder.nested):
         folder.has_files = True
         folder.size += min(status.st_size, status.st_blocks * _BLOCK) // max(status.st_nlink, 1)
         if sqlite.may_be_database(status.st_size):
@@ -177,7 +219,7 @@ def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude:
 
 def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude: Sequence[str]) -> Plan:
     steps = [Step(f"save {folder.name} ({human(folder.size)})") for folder in folders]
-    if databases := [_shown(f"{one.name}/{path}") for one in folders for path in one.databases]:
+    if databases := [shown(f"{one.name}/{path}") for one in folders for path in one.databases]:
         steps.append(Step(f"copy through SQLite: {some_of(databases)}"))
     notes = ["files are read one after the other; one that changes meanwhile is saved as it was read"]
     notes += [f"left out: {', '.join(exclude)}"] if exclude else []
@@ -203,7 +245,7 @@ class _Saving:
         exclude = [
             f"{escaped(real[one.name])}/{pattern}"
             for one in self._folders
-            for pattern in (*one.own, *one.exclude.relative)
+            for pattern in (*one.own, *(f"**/{name}" for name in _OURS), *one.exclude.relative)
         ]
         with contextlib.ExitStack() as stack:
             scratch = ""
@@ -220,7 +262,7 @@ class _Saving:
         changed = [
             f"{one.name}/{path}"
             for one in self._folders
-            for path, status in local_files(one.name, one.exclude, [])
+            for path, status in local_files(one.name, one.exclude, [], one.nested)
             if status.st_ctime_ns >= begun
         ]
         return DumpProof(
@@ -254,7 +296,7 @@ class _Saving:
             argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
             argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.own)]
             flags, feed = tar.excluding(folder.exclude, folder.excluded)
-            argv += [*flags, "-cf", "-", "."]
+            argv += [*flags, *(f"--exclude={name}" for name in _OURS), "-cf", "-", "."]
             said = writer.stream(FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed)
             paths = dict.fromkeys(_CHANGED.findall(said))
             changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
@@ -270,23 +312,23 @@ class _Saving:
     ) -> None:
         for name in (f"{folder.name}/{path}" for path in folder.databases):
             try:
-                if name != _shown(name):
+                if name != shown(name):
                     raise RunFailed("its name is not UTF-8", code="dump.failed")
                 self._copies[name] = copy(name)
             except RunFailed as error:
                 if error.code != "dump.failed" or torn():
                     raise
                 reason = re.sub(r"^.*? exited with \d+: ", "", error.message)
-                text = f"{_shown(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
+                text = f"{shown(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
                 self._context.reporter.emit(Warned("files.sqlite", text))
-                self._as_files.append(_shown(name))
+                self._as_files.append(shown(name))
             else:
                 self._context.reporter.emit(StepDone("dump", f"{name} is copied through SQLite"))
 
     def _catalog(self, changed: Sequence[str]) -> dict[str, Any]:
         """The part that both kinds have. Warns of changed files."""
         changed = sorted(
-            _shown(name) for name in changed if re.sub("-(wal|shm|journal)$", "", name) not in self._copies
+            shown(name) for name in changed if re.sub("-(wal|shm|journal)$", "", name) not in self._copies
         )
         if changed:
             text = f"changed during the backup, and saved as they were read: {some_of(changed)}"
@@ -297,8 +339,3 @@ class _Saving:
             SQLITE: self._copies,
             "sqlite_as_files": self._as_files,
         }
-
-
-def _shown(name: str) -> str:
-    """A name for messages and for the manifest, which have to be UTF-8."""
-    return name.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")

@@ -41,6 +41,14 @@ class Patterns:
                 found.append(pattern.removeprefix(start))
         return cls(tuple(found))
 
+    @classmethod
+    def exactly(cls, paths: Iterable[str]) -> Patterns:
+        """Those that match only these relative paths."""
+        return cls(tuple(map(escaped, paths)))
+
+    def __or__(self, other: Patterns) -> Patterns:
+        return Patterns(tuple(dict.fromkeys((*self.relative, *other.relative))))
+
     def __bool__(self) -> bool:
         return bool(self.relative)
 

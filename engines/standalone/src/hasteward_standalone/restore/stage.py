@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
 from hasteward import EngineContext, InvalidInput, Place, RunFailed, capture, upload
-from hasteward_standalone.collect.files import PREFIX, WIPE, wiping
+from hasteward_standalone.collect.files import NEW, NEXT_PATH, PREFIX, WIPE, path_lines, wiping
 from hasteward_standalone.collect.listing import Finder, is_here
 from hasteward_standalone.collect.mounts import Parts
 from hasteward_standalone.collect.saved import Chunks, Saved
+from hasteward_standalone.collect.search import search
+from hasteward_standalone.collect.sqlite import recognized
 from hasteward_standalone.collect.tar import Tar
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.plan import Wanted, replaced
+from hasteward_standalone.plan import Wanted, above, parent, replaced, selected, with_sidecar_names
 from hasteward_standalone.resources import folder as name_of
+from hasteward_standalone.restore.files_swap import limit
 from hasteward_standalone.restore.spread import spread
 
 #: not with -C, which takes a backslash for an escape
@@ -34,24 +37,17 @@ t=.hasteward-time closed=
 touch -r "$d" $t.d && touch -r "$f" $t.f && cat >"$f" && rm -f -- "$f-wal" "$f-shm" "$f-journal" &&
   touch -r $t.f "$f" && touch -r $t.d "$d" && rm $t.f $t.d && { [ -z "$closed" ] || chmod u-w -- "$f"; }
 """
-#: for scripts: reads the next line of `_lines` into $p
-NEXT_PATH = r"""next_path() {
-  IFS= read -r p || return
-  case $p in *\\*) p=$(printf '%b/' "$p") p=${p%/} ;; esac
-}
-"""
 _DROP = WIPE + NEXT_PATH + 'while next_path; do wipe "$1/$p" || exit; done'
-#: without `.hasteward-own`, the directory itself stays as it is
-_LIMIT = 'cat >"$1/.hasteward-paths" && { [ "$2" = own ] || rm -f -- "$1/.hasteward-own"; }'
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The saved directory `folder`, and where it goes."""
+    """The saved directory `folder`, and where it goes. `staying` is what hasteward needs there."""
 
     folder: str
     parts: Parts
     wanted: Wanted
+    staying: Sequence[str]
 
     @property
     def path(self) -> str:
@@ -60,8 +56,23 @@ class Target:
 
 
 @dataclass(frozen=True, slots=True)
+class Arranged:
+    """The `parts` of a directory that are ready for their swaps.
+
+    If these take only some entries: the paths that were `extracted`, those of them that are `incoming`, and
+    the entries that are `replaced` and `added`.
+    """
+
+    parts: Parts
+    extracted: Collection[str] = ()
+    incoming: Collection[str] = ()
+    replaced: Sequence[str] = ()
+    added: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class Stage:
-    """The folders ``.hasteward-new-JOB`` of one restore."""
+    """The folders ``.hasteward-new-JOB-RUN`` of one restore."""
 
     context: EngineContext
     where: Place
@@ -69,14 +80,19 @@ class Stage:
     saved: Saved
 
     @property
-    def _name(self) -> str:
-        return f"{PREFIX}new-{self.context.run.job}"
+    def name(self) -> str:
+        """Of the folder in each directory."""
+        return f"{NEW}{self.context.run.job}-{self.context.run.id}"
+
+    @property
+    def _tree(self) -> str:
+        return self.name.replace(NEW, f"{NEW}tree-")
 
     def fill(self, targets: Sequence[Target]) -> list[str]:
         """Write the files; returns what was checked."""
         by_folder = {target.folder: target for target in targets}
         databases = {
-            f"{target.folder}/{path}": (f"{target.path}/{self._name}", path)
+            f"{target.folder}/{path}": (f"{target.path}/{self.name}", path)
             for target in targets
             for path in self.saved.databases(target.folder)
             if target.wanted.includes(path)
@@ -89,7 +105,7 @@ class Stage:
             if name in databases:
                 argv = ["sh", "-c", _DATABASE, "sh", *databases[name]]
             else:
-                argv = ["sh", "-c", _EXTRACT, "sh", f"{by_folder[name].path}/{self._name}", *self.tar.extract]
+                argv = ["sh", "-c", _EXTRACT, "sh", f"{by_folder[name].path}/{self.name}", *self.tar.extract]
             length = self._upload(argv, chunks, f"the files of {name}", known)
             checks.append(f"{name}: {length} bytes, digest verified")
         return checks
@@ -114,62 +130,81 @@ class Stage:
     def _by_restic(self, target: Target) -> str:
         assert self.saved.tree  # noqa: S101  for the type checker
         self.context.check_lease()
-        place, into = (
-            self.saved.place(target.folder),
-            f"{target.path}/{PREFIX}new-tree-{self.context.run.job}",
-        )
+        place, into = self.saved.place(target.folder), f"{target.path}/{self._tree}"
         self.saved.tree.restore_path(place, into, include=target.wanted.extracted.relative)
-        self._run(["sh", "-c", _TAKE, "sh", into, PurePosixPath(place).name, f"{target.path}/{self._name}"])
+        self._run(["sh", "-c", _TAKE, "sh", into, PurePosixPath(place).name, f"{target.path}/{self.name}"])
         return f"{target.folder}: every piece of every file verified by restic"
 
-    def arrange(self, targets: Sequence[Target], include: Sequence[str]) -> list[Parts]:
-        """Put the files beside the parts that they replace; returns those parts.
+    def arrange(self, targets: Sequence[Target], include: Sequence[str]) -> list[Arranged]:
+        """Put the files beside the parts that they replace.
 
-        Raises InvalidInput if a pattern in `include` matches nothing.
+        Raises InvalidInput if nothing would be restored, at all or for a pattern in `include`.
         """
-        finder = Finder(self.context, self.where, self.tar.algorithm)
-        partly = [target for target in targets if target.wanted.include or target.wanted.exclude]
-        staged = {target.folder: finder.all(f"{target.path}/{self._name}") for target in partly}
+        arranged = {target.folder: self._arranged(target) for target in targets}
         for pattern in include:
-            if not any(
-                any(map(Patterns.of([pattern], name).matches, paths)) for name, paths in staged.items()
-            ):
+            matching = [(Patterns.of([pattern], name).matches, files) for name, files in arranged.items()]
+            if not any(any(map(matches, files.extracted)) for matches, files in matching):
                 raise InvalidInput(
                     f"nothing in the snapshot matches --include-path {pattern}",
                     hint="check the pattern; one that begins with a slash is a full path",
                     code="restore.no_such_file",
                 )
-        found = [
-            self._arranged(target, finder.all(target.path), staged[target.folder])
-            if target in partly
-            else spread(self.context, self.where, target.parts, self._name)
-            for target in targets
-        ]
-        return [parts for parts in found if parts.parts]
+            if not any(any(map(matches, files.incoming)) for matches, files in matching):
+                raise _nothing(f"all that matches --include-path {pattern}")
+        if not any(files.parts.parts for files in arranged.values()):
+            raise _nothing("every file")
+        return [files for files in arranged.values() if files.parts.parts]
 
-    def _arranged(self, target: Target, live: Mapping[str, bool], staged: Mapping[str, bool]) -> Parts:
-        if dropped := list(filter(target.wanted.exclude.begins_at, staged)):
-            argv = ["sh", "-c", _DROP, "sh", f"{target.path}/{self._name}"]
-            self._upload(argv, _lines(dropped), f"leaving out files of {target.folder}")
+    def _arranged(self, target: Target) -> Arranged:
+        context, where, new = self.context, self.where, f"{target.path}/{self.name}"
+        # again, because a repository may have been made during the load
+        staying = {*target.staying, *search(context, where, target.path).staying}
+        wanted = replace(target.wanted, exclude=target.wanted.exclude | Patterns.exactly(sorted(staying)))
+        if not (wanted.include or wanted.exclude):
+            return Arranged(spread(context, where, target.parts, self.name))
+        finder = Finder(context, where, self.tar.algorithm)
+        live, extracted = dict.fromkeys(staying, True) | finder.all(target.path), finder.all(new)
+        unknown = [path for path in with_sidecar_names(live, extracted) if path not in wanted.databases]
+        databases = (
+            path for folder in (target.path, new) for path in recognized(context, where, folder, unknown)
+        )
+        wanted = replace(wanted, databases={*wanted.databases, *databases})
+        staged = selected(wanted, extracted)
+        if dropped := [
+            path for path in extracted if path not in staged and staged.get(parent(path), "/" not in path)
+        ]:
+            argv = ["sh", "-c", _DROP, "sh", new]
+            self._upload(argv, [path_lines(dropped)], f"leaving out files of {target.folder}")
         belows = [part.below for part in target.parts.parts]
         left = [path.removeprefix(f"{target.path}/") for path in target.parts.left]
-        paths = replaced(target.wanted, live, staged, parts=belows, left=left)
-        parts = spread(self.context, self.where, target.parts, self._name)
-        if paths is None:
-            return parts
-        within: dict[str, list[str]] = {}
-        for path in paths:
-            below = max((one for one in belows if path.startswith(f"{one}/")), key=len, default="")
-            within.setdefault(below, []).append(path.removeprefix(f"{below}/"))
+        scope = replaced(wanted, live, staged, parts=belows, left=left)
+        parts = spread(context, where, target.parts, self.name)
+        if scope is None:
+            return Arranged(parts)
+        swapped, moved = [], set[str]()
         for part in parts.parts:
-            new = f"{part.path}/{self._name}"
-            if part.below in within:
-                whole = not target.wanted.include and (not part.below or part.below in staged)
-                argv = ["sh", "-c", _LIMIT, "sh", new, "own" if whole else ""]
-                self._upload(argv, _lines(within[part.below]), f"the list of files for {part.path}")
-            else:
-                self._run(wiping(new))
-        return replace(parts, parts=tuple(part for part in parts.parts if part.below in within))
+            source, share = f"{part.path}/{self.name}", scope.within(part.below, belows)
+            if not (scope.paths and (share.paths or share.complete)):
+                self._run(wiping(source))
+                continue
+            if wanted.include or (part.below and part.below not in staged):
+                self._run(["rm", "-f", "--", f"{source}/{PREFIX}own"])  # the directory itself stays as it is
+            limit(context, where, source, share, self.tar.algorithm)
+            swapped.append(part)
+            moved.update(f"{part.below}/{path}".lstrip("/") for path in share.paths)
+        return Arranged(
+            replace(parts, parts=tuple(swapped)),
+            extracted,
+            [path for path in staged if moved.intersection((path, *above(path)))],
+            replaced=sorted(moved & live.keys()),
+            added=sorted(moved & staged.keys() - live.keys()),
+        )
+
+    def discard(self, paths: Iterable[str]) -> None:
+        """Remove what was written in these directories, as far as that is possible."""
+        for path in paths:
+            for name in (self.name, self._tree):
+                capture(self.context, self.where, wiping(f"{path}/{name}"))
 
     def _upload(self, argv: Sequence[str], chunks: Chunks, what: str, known: str = "") -> int:
         algorithm = self.tar.algorithm
@@ -187,7 +222,10 @@ class Stage:
             )
 
 
-def _lines(paths: Iterable[str]) -> Chunks:
-    """A path on each line, as `NEXT_PATH` reads them."""
-    text = "".join(path.replace("\\", "\\\\").replace("\n", "\\n") + "\n" for path in paths)
-    return [text.encode("utf-8", "surrogateescape")]
+def _nothing(what: str) -> InvalidInput:
+    return InvalidInput(
+        f"nothing was restored, because {what} stays as it is: it is excluded, mounted, a repository, needed"
+        " by hasteward, or the log of a SQLite database",
+        hint="restore it to another place with --into; name a database instead of its log",
+        code="restore.no_such_file",
+    )

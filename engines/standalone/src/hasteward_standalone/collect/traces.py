@@ -1,0 +1,90 @@
+"""Reads the records, locks and folders of restores: in directories, and in those above and below them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from hasteward import EngineContext, Place, Refused
+from hasteward_standalone.collect.files import LOCK, MARKER, NEW, OLD, PREFIX, RECORD, ask
+from hasteward_standalone.facts.traces import Traces
+
+#: For scripts: whether the holder of the lock file $1 is alive. flock(1) fails silently only if it is. Where
+#: either side lacks it, the holder is found among the processes; the brackets hide grep from itself.
+HELD = r"""held() {
+  [ -f "$1" ] && [ ! -L "$1" ] || return
+  [ "$({ flock -sn 0; echo $?; } 2>&1 <"$1")" = 1 ] || grep -qs "holds[:]${1##*/}" /proc/[0-9]*/cmdline
+}
+"""
+#: Everybody can write to a sticky directory, such as /tmp, so it has no say in what is below it.
+_READ = rf"""{HELD}
+show() {{
+  printf '\0%s\0' "$2"
+  [ ! -f "$1/{RECORD}" ] || printf 'record %s\n' "$(head -n 1 "$1/{RECORD}" | tr -d '\000')"
+  for e in "$1"/{PREFIX}*; do
+    n=${{e##*/}} mark=
+    case $n in *[!A-Za-z0-9._-]*) continue ;; {LOCK}*) held "$e" && echo "lock $n" ;; esac
+    [ -d "$e" ] && [ ! -L "$e" ] || continue
+    case $n in
+      {NEW}*) echo "new $n" ;;
+      {OLD}*) [ ! -f "$e/{PREFIX}run" ] || read -r mark <"$e/{PREFIX}run"
+        if [ -x "$e" ]; then echo "kept $n $mark"; else echo "closed $n"; fi ;;
+    esac
+  done
+  [ ! -f "$1/{MARKER}" ] || echo "half $(head -n 1 "$1/{MARKER}")"
+}}
+for d; do show "$d"; done
+for d; do
+  until cd -P -- "$d/" 2>/dev/null; do [ -n "$d" ] || exit; d=${{d%/*}}; done
+  d=$PWD
+  while [ -n "${{d#/}}" ]; do [ -k "$d" ] || show "$d" "$d"; d=${{d%/*}}; done
+done
+exit 0"""
+
+
+@dataclass(frozen=True, slots=True)
+class Overlap:
+    """The traces of some directories, `at` their names; `around` has those above them too, by real path."""
+
+    where: Place
+    at: Mapping[str, Traces]
+    around: Mapping[str, Traces]
+
+    @property
+    def all(self) -> dict[str, Traces]:
+        """Both."""
+        return {**self.around, **self.at}
+
+    @property
+    def last(self) -> str:
+        """For `Plan.after`."""
+        return " ".join(sorted({traces.restores.last for traces in self.all.values()} - {""}))
+
+    @property
+    def writers(self) -> set[str]:
+        """Every restore and undo adds itself before it moves anything."""
+        return {traces.writer for traces in self.all.values()} - {""}
+
+    def require_free(self, ours: Iterable[str] = ()) -> None:
+        """Raise Refused if a lock is held. In the directories that are `ours`, others are giving way."""
+        passed = {name for path in ours for name in self.at[path].running}
+        for path, traces in self.all.items():
+            if names := set(traces.running) - passed:
+                raise lock_held(self.where, path, min(names))
+
+
+def lock_held(where: Place, path: str, name: str) -> Refused:
+    """The refusal for the lock file `name`."""
+    return Refused(
+        f"run {name.removeprefix(LOCK).rpartition('-')[0]} of hasteward is working on {path} in {where}",
+        hint=f"wait until it has ended; if it has lost its connection, delete {path}/{name}",
+        code="lock.held",
+    )
+
+
+def read_traces(context: EngineContext, where: Place, paths: Sequence[str]) -> Overlap:
+    """A directory that is missing has none."""
+    _, *fields = ask(context, where, _READ, *paths).split("\0")
+    names, traces = fields[::2], [Traces.parse(text.splitlines()) for text in fields[1::2]]
+    around = {name: found for name, found in zip(names, traces, strict=True) if name}
+    return Overlap(where, dict(zip(paths, traces, strict=False)), around)

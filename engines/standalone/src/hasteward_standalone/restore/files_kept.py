@@ -1,0 +1,92 @@
+"""Lists and deletes the folders that restores have left in directories."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from hasteward import EngineContext, KeptData, KeptKind, Place, Refused, RunFailed, capture, require_listed
+from hasteward_standalone.collect.files import PREFIX, WIPE, ask, require_readable, shown
+from hasteward_standalone.collect.search import search
+from hasteward_standalone.restore.files_site import Site, store
+
+_SIZES = 'for d; do size=$(du -skx -- "$d" 2>/dev/null) || size=; echo "${size%%[!0-9]*}"; done'
+#: the mark goes first, so that no undo brings back what a kill leaves
+_DELETE = f"""{WIPE}[ ! -L "$1" ] && unmounted "$1" && rm -f -- "$1/{PREFIX}run" || exit
+sync "$1" 2>/dev/null
+wipe "$1"
+"""
+
+
+def list_kept(context: EngineContext, where: Place, folders: Sequence[str]) -> tuple[KeptData, ...]:
+    """Each has its full path as its name. Raises RunFailed if a directory cannot be read."""
+    require_readable(context, where, folders)
+    listed = list(_listed(Site.read(context, where, folders)))
+    sizes = ask(context, where, _SIZES, *(data.name for data in listed)).splitlines() if listed else []
+    return tuple(
+        replace(data, size=int(size) * 1024 if size else None)
+        for data, size in zip(listed, sizes, strict=True)
+    )
+
+
+def _listed(site: Site, *, locked: bool = False) -> Iterator[KeptData]:
+    for path, traces in site.traces.items():
+        of = f"directory {path}"
+        for folder in traces.kept:
+            run = folder.run.removeprefix(folder.name) or traces.run_at(folder.job)
+            yield KeptData(f"{path}/{folder.name}", of, run, folder.job)
+        if locked or not traces.running:
+            for folder in traces.leftovers:
+                yield KeptData(f"{path}/{folder.name}", of, folder.run, folder.job, KeptKind.LEFTOVER)
+
+
+def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen: Sequence[KeptData]) -> None:
+    """Delete `chosen`. Nothing is deleted if one of them is still needed."""
+    with Site.read(context, where, folders).locked(context) as (locked, site):
+        require_listed(chosen, list(_listed(site, locked=True)))
+        for data in chosen:
+            path, _, name = data.name.rpartition("/")
+            traces = site.traces[path]
+            if traces.half and (name in {traces.half.name, traces.source} or not traces.source):
+                raise Refused(
+                    f"{data.name} has files of a swap that was interrupted; nothing was discarded",
+                    hint="hasteward undo   # with the same options",
+                    code="kept.needed",
+                )
+            if data.kind is KeptKind.REPLACED:
+                require_unneeded(locked, where, data.name)
+        # runs that only their folders tell of must not be forgotten; a full volume has room only afterwards
+        records = {path: record for path, record in site.records.items() if record.entries}
+        records = {
+            path: record for path, record in records.items() if record.text != site.traces[path].stored
+        }
+        with contextlib.suppress(RunFailed):
+            store(locked, where, records)
+            records = {}
+        for data in chosen:
+            delete(locked, where, data.name)
+        if records:
+            store(locked, where, records)
+
+
+def require_unneeded(context: EngineContext, where: Place, folder: str) -> None:
+    """Raise Refused if replaced files include a repository, as restores of older versions have left them."""
+    if needed := search(context, where, folder).needed:
+        raise Refused(
+            f"{folder}/{shown(needed[0])} in {where} is a repository, or hasteward needs it",
+            hint="move it out of that folder first; a repository may have backups that no other has",
+            code="kept.repository",
+        )
+
+
+def delete(context: EngineContext, where: Place, folder: str) -> None:
+    """Delete a folder of ours. It follows no link, and fails if something is mounted in it."""
+    context.check_lease()
+    answer = capture(context, where, ["sh", "-c", _DELETE, "sh", folder])
+    if answer.exit_status != 0:
+        raise RunFailed(
+            f"{folder} in {where} could not be deleted completely: {answer.stderr.strip()}",
+            hint="remove the cause, then run hasteward discard",
+            code="restore.files",
+        )

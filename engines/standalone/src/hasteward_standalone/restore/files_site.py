@@ -1,0 +1,200 @@
+"""The directories that a restore, an undo or a discard works on: their state, their lock and their records.
+
+The lock is a file ``.hasteward-lock-RUN-NONCE`` in each, which counts while its holder is alive. A run makes
+its own first and then looks for others, also above and below, so of two runs at least one sees the other.
+The directory itself is not locked, because applications do that (Badger, systemd-tmpfiles).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from hasteward import EngineContext, HostRef, Place, Refused, Restores, RunFailed, capture, coprocess
+from hasteward_standalone.collect.files import LOCK, OLD, RECORD, shown
+from hasteward_standalone.collect.mounts import Part, Parts, find_parts
+from hasteward_standalone.collect.search import search
+from hasteward_standalone.collect.traces import HELD, Overlap, lock_held, read_traces
+from hasteward_standalone.facts.traces import Traces
+
+#: Arguments: "holds:" and the name of the file, then the directories. Answers each line with "held", "lost",
+#: or the lock that was there first. Where no file can be made, no other run can restore either. A shell has
+#: few descriptors, so each directory gets a nested call, whose caller saves and keeps its own.
+_HOLD = rf"""{HELD}
+name=${{1#holds:}} other=
+shift
+umask 022
+trap : HUP PIPE TERM
+serve() {{
+  while read -r line; do
+    answer=${{other:-held}}
+    for file; do [ -e "$file" ] || answer=lost; done
+    printf '%s\n' "$answer"
+  done
+  rm -f -- "$@"
+}}
+take() {{ # COUNT DIRECTORY... FILE...
+  n=$1 d=$2
+  shift
+  [ "$n" != 0 ] && [ -z "$other" ] || {{ shift "$n"; serve "$@"; return; }}
+  shift
+  (set -C; : >"$d/$name") 2>/dev/null || {{ take $((n - 1)) "$@"; return; }}
+  {{
+    flock 9 2>/dev/null
+    for e in "$d"/{LOCK}*; do
+      [ "$e" != "$d/$name" ] || continue
+      if held "$e"; then other="$n ${{e##*/}}"; else rm -f -- "$e"; fi
+    done
+    take $((n - 1)) "$@" "$d/$name"
+  }} 9>>"$d/$name"
+}}
+take $# "$@"
+"""
+#: for scripts: stores the record $2 in the directory $1
+STORE = rf"""store() {{
+  r=$1/{RECORD}
+  rm -f -- "$r.tmp" && (umask 022; set -C; printf '%s\n' "$2" >"$r.tmp") &&
+    {{ sync "$r.tmp" 2>/dev/null; mv -f -- "$r.tmp" "$r"; }} || {{ rm -f -- "$r.tmp"; false; }}
+}}
+"""
+_STORE_ALL = STORE + 'while [ $# != 0 ]; do [ ! -w "$1" ] || store "$1" "$2" || exit; shift 2; done'
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    """Directories as they were read. `staying` has for each what hasteward needs in it."""
+
+    where: Place
+    folders: Mapping[str, Parts]
+    staying: Mapping[str, Sequence[str]]
+    overlap: Overlap
+
+    @classmethod
+    def read(cls, context: EngineContext, where: Place, folders: Sequence[str]) -> Site:
+        """Changes nothing."""
+        found = {folder: search(context, where, folder) for folder in folders}
+        staying = {folder: found[folder].staying for folder in folders}
+        parts = {folder: find_parts(context, where, folder, staying[folder]) for folder in folders}
+        paths = [part.path for folder in folders for part in parts[folder].parts]
+        paths += [f"{folder}/{below}" for folder in folders for below in found[folder].nested]
+        return cls(where, parts, staying, read_traces(context, where, paths))
+
+    def reread(self, context: EngineContext) -> Site:
+        """With the traces as they are now."""
+        return replace(self, overlap=read_traces(context, self.where, list(self.overlap.at)))
+
+    @property
+    def parts(self) -> dict[str, Part]:
+        """By path."""
+        return {part.path: part for parts in self.folders.values() for part in parts.parts}
+
+    @property
+    def traces(self) -> dict[str, Traces]:
+        """Of each part."""
+        return {path: self.overlap.at[path] for path in self.parts}
+
+    @property
+    def records(self) -> dict[str, Restores]:
+        """Those that every run adds itself to, also if it changes only some: that orders it among all."""
+        records = {path: traces.restores for path, traces in self.traces.items()}
+        return {path: record for path, record in records.items() if path in self.folders or record.entries}
+
+    @property
+    def needed(self) -> list[str]:
+        """`staying`, as full paths."""
+        return [f"{folder}/{path}" for folder, paths in self.staying.items() for path in paths]
+
+    @property
+    def notes(self) -> list[str]:
+        """For the plan of a restore or an undo."""
+        return [
+            "stop the programs that use the directory: the entries are moved one by one",
+            *(
+                f"{shown(path)} stays as it is: it is a repository, or hasteward needs it"
+                for path in self.needed
+            ),
+        ]
+
+    def free_name(self, job: str, *reserved: str) -> str:
+        """For a folder with replaced files. Another run may have begun in the same second."""
+        taken = {kept.name.removesuffix("-failed") for traces in self.traces.values() for kept in traces.kept}
+        names = (f"{OLD}{job}-{number}".removesuffix("-1") for number in itertools.count(1))
+        return next(name for name in names if name not in {*taken, *reserved})
+
+    @contextlib.contextmanager
+    def locked(self, context: EngineContext) -> Iterator[tuple[EngineContext, Site]]:
+        """A context whose `check_lease` checks the lock too, and the directories as they are under it.
+
+        Raises Refused if another run works on them, or has done so since they were read.
+        """
+        with contextlib.ExitStack() as stack:
+            ours = []
+            if isinstance(self.where, HostRef) and not self.where.scratch:
+                ours = sorted(self.parts)
+                context = stack.enter_context(_holding(context, self.where, ours))
+            now = Site.read(context, self.where, list(self.folders))
+            if now.folders != self.folders:
+                raise outdated(f"the mounts in {', '.join(self.folders)} have changed")
+            now.overlap.require_free(ours)
+            for path, traces in now.traces.items():
+                traces.restores.require_unchanged(self.traces[path].restores)
+                if traces.half != self.traces[path].half:
+                    raise outdated(f"another run has moved files of {path}")
+            if now.overlap.last != self.overlap.last:
+                raise outdated("a directory above or below was restored")
+            yield context, now
+
+
+def outdated(what: str) -> Refused:
+    """The refusal of a plan that no longer says what would happen."""
+    return Refused(
+        f"{what} since this plan was made; this run has changed nothing",
+        hint="run the same command again, and read its new plan",
+        code="plan.outdated",
+    )
+
+
+def record_line(context: EngineContext, record: Restores) -> str:
+    """The content of the file."""
+    return f"{context.run.id} {record.text}"
+
+
+def store(context: EngineContext, where: Place, records: Mapping[str, Restores]) -> None:
+    """Write the record of each directory that can be written."""
+    context.check_lease()
+    words = [word for path, record in records.items() for word in (path, record_line(context, record))]
+    answer = capture(context, where, ["sh", "-c", _STORE_ALL, "sh", *words])
+    if answer.exit_status != 0:
+        raise RunFailed(
+            f"the record of restores cannot be written in {where}: {answer.stderr.strip()}",
+            hint="check the free space of the volume",
+            code="restore.files",
+        )
+
+
+@contextlib.contextmanager
+def _holding(context: EngineContext, where: HostRef, paths: Sequence[str]) -> Iterator[EngineContext]:
+    argv = ["sh", "-c", _HOLD, "sh", f"holds:{LOCK}{context.run.id}-{secrets.token_hex(4)}", *paths]
+
+    def check() -> None:
+        context.check_lease()
+        with contextlib.suppress(RunFailed):
+            if holder.ask("") == "held":
+                return
+        raise Refused(
+            f"this run has lost its lock on {', '.join(paths)} in {where}, and stops",
+            hint="run the same command again",
+            code="lock.lost",
+        )
+
+    with coprocess(context, where, argv, what="the lock") as holder:
+        try:
+            count, _, name = holder.ask("").partition(" ")
+            if count.isdigit():
+                raise lock_held(where, paths[-int(count)], name)
+            yield replace(context, check_lease=check)
+        finally:
+            holder.end()  # if it were killed, it would leave its files

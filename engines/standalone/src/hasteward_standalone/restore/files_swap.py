@@ -1,0 +1,372 @@
+"""Exchanges the entries of a directory with those of a folder in it. Nothing else moves live files.
+
+A mount point cannot be renamed, so its entries are moved: the old ones into ``.hasteward-old-JOB``, which is
+closed to other users because it may be in a web root, and then the new ones in. Meanwhile ``.hasteward-swap``
+records what moves where, so that the next run can finish or revert an interrupted swap.
+
+In the folder with the old entries, ``.hasteward-run`` names the run, and says that they are whole. If only
+some entries were replaced, ``.hasteward-paths`` lists them, and ``.hasteward-scope`` has the rest of their
+`Scope`. ``.hasteward-own`` carries the owner, mode and attributes of the directory itself if it is a folder,
+and else marks its parent as the one that does.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from hasteward import (
+    Algorithm,
+    Captured,
+    EngineContext,
+    Place,
+    Plan,
+    Refused,
+    Reversal,
+    RunFailed,
+    Step,
+    StepDone,
+    Unproven,
+    Warned,
+    capture,
+    upload,
+)
+from hasteward_standalone.collect.files import NEXT_PATH, WIPE, ask, path_lines, paths_in, shown
+from hasteward_standalone.collect.mounts import Part
+from hasteward_standalone.collect.tar import SHELL
+from hasteward_standalone.facts.traces import Traces
+from hasteward_standalone.plan import Scope
+from hasteward_standalone.restore.files_site import STORE
+
+#: exit statuses of a swap that has changed nothing
+_REVERTED, _CLOSED = 3, 4
+#: For a user who is not root: prints "foreign" if the directory ($1) is another user's, and a slash and the
+#: name of the first entry that cannot be moved, except those that stay ($2).
+_RIGHTS = r"""cd -- "$1" || exit 9
+[ "$(id -u)" = 0 ] && exit 0
+[ -O . ] || printf foreign
+for e in * .[!.]* ..?*; do
+  [ -e "$e" ] && [ ! -L "$e" ] && [ ! -O "$e" ] || continue
+  case $e in .hasteward-*) continue ;; esac
+  case $2 in *"/$e/"*) continue ;; esac
+  if { [ -d "$e" ] && [ ! -w "$e" ]; } || { [ -k . ] && [ ! -O . ]; }; then printf '/%s' "$e"; break; fi
+done
+"""
+# The marker says "out" before the first old entry moves and "in" after the last one, so it tells where every
+# entry belongs. A move is a rename on one volume and is atomic. Prints what the user has to be told.
+_MOVES = r"""
+cd -- "$1" || exit 9
+stay=/
+there() { [ -e "$1" ] || [ -L "$1" ]; }
+folder() { [ -d "$1" ] && [ ! -L "$1" ]; }
+database() { [ -f "$1" ] && [ "$(head -c 15 "$1" | tr -d '\000')" = 'SQLite format 3' ]; }
+flush() { sync -f . 2>/dev/null || sync; }
+say() {
+  echo "$1 $from $old $mark" >.hasteward-swap.tmp && flush &&
+    mv -f .hasteward-swap.tmp .hasteward-swap && flush
+}
+own() { # FROM TO: copy owner, mode and attributes of the directory itself
+  tar -C "$1" $x $c --numeric-owner --exclude='./?*' -cf - . | tar -C "$2" $x --numeric-owner -xpf -
+}
+adopt() { # FOLDER: only its owner and root may change the directory itself
+  [ -e "$1/.hasteward-own" ] && { [ -O . ] || [ "$(id -u)" = 0 ]; } || return 0
+  if [ -d "$1/.hasteward-own" ]; then own "$1/.hasteward-own" .; else own "$1" .; fi
+}
+close() { # make the directory that `move` has opened read-only again, whether it has moved or not
+  [ -e .hasteward-open ] || return 0
+  { read -r here yonder; name=$(cat); } <.hasteward-open
+  case $name in ?*/)
+    [ -d "$here/$name" ] || here=$yonder
+    ! folder "$here/${name%/}" || chmod u-w -- "$here/$name" || exit 5 ;;
+  esac
+  rm -f .hasteward-open
+}
+move() { # FROM TO PATH [FLAG]
+  e=$1/$3 to=$2/$3
+  [ -d "${to%/*}" ] || mkdir -p -- "${to%/*}" || return
+  if folder "$e" && [ ! -w "$e" ] && [ -O "$e" ]; then # a move rewrites its ".."
+    printf '%s %s\n%s/' "$1" "$2" "$3" >.hasteward-open && flush && chmod u+w -- "$e" || { close; return 1; }
+  fi
+  mv "${4:--f}" -- "$e" "${to%/*}"/ || ! there "$e" || { close; return 1; }
+  close
+}
+move_in() { # a program may have made it again since it was moved out
+  if there "$2/$3"; then
+    move "$2" "$old/.hasteward-since" "$3" || return
+    printf '%s was made during the swap, and is kept in %s\n' "$3" "$old/.hasteward-since"
+  fi
+  move "$@"
+}
+move_if_free() { # replaces nothing, follows no link, and puts no log beside another database
+  case $3 in *-wal | *-shm | *-journal) ! database "$1/${3%-*}" || return 0 ;; esac
+  up=./$3
+  while up=${up%/*}; [ "$up" != . ]; do ! there "$2/$up" || folder "$2/$up" || return 0; done
+  there "$2/$3" || move "$@" -n || there "$2/$3"
+}
+each() { # ACTION FROM TO: for the listed paths, or without a list for every entry except hasteward's own
+  list=$old/.hasteward-paths
+  [ -d "$old" ] || list=$from/.hasteward-paths
+  if [ -f "$list" ]; then
+    while next_path; do ! there "$2/$p" || "$@" "$p" || return; done <"$list"
+    return 0
+  fi
+  for entry in "$2"/* "$2"/.[!.]* "$2"/..?*; do
+    case ${entry##*/} in .hasteward-*) continue ;; esac
+    case $stay in *"/${entry##*/}/"*) continue ;; esac
+    ! there "$entry" || "$@" "${entry##*/}" || return
+  done
+}
+line() { # as `next_path` reads it; a database with its sidecars
+  for end in '' -wal -shm -journal; do
+    printf '%s\n' "$3$end" | LC_ALL=C sed 's/\\/\\\\/g; $!s/$/\\n/' | tr -d '\n'
+    echo
+    database "$1/$3" || break
+  done
+}
+blocked() { # FOLDER: whether entries could not leave it. They become its list, for an undo
+  rest=$(each line "$1" . | LC_ALL=C sort -u)
+  [ -n "$rest" ] || return
+  printf '%s\n' "$rest" >"$1/.hasteward-next" && rm -f -- "$1/.hasteward-scope" &&
+    mv -f -- "$1/.hasteward-next" "$1/.hasteward-paths" || exit 5
+  printf 'made since the swap stopped, and not replaced: %s\n' \
+    "$(head -n 5 "$1/.hasteward-paths" | tr '\n' ' ')"
+}
+bare() { # FOLDER: whether it has nothing but directories, and files of ours
+  [ -r "$1" ] && [ -x "$1" ] || return
+  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+    if folder "$entry"; then bare "$entry" || return; continue; fi
+    case ${entry##*/} in .hasteward-*) ;; *) ! there "$entry" || return ;; esac
+  done
+}
+conclude() { # FOLDER that the entries have left
+  flush
+  rm -f .hasteward-swap || exit 5
+  folder "$1" || return 0
+  if [ ! -e "$1/.hasteward-run" ] && bare "$1"; then wipe "$1"
+  else echo "what was not put back is kept in $1"; fi
+  return 0
+}
+revert() {
+  rm -f .hasteward-swap.tmp
+  if folder "$old"; then
+    each move_if_free "$old" . || exit 8
+    ! blocked "$old" || echo "$mark" >"$old/.hasteward-run" || exit 5
+  fi
+  conclude "$old"
+}
+finish() {
+  blocked "$from" || rm -f -- "$from/.hasteward-run" || exit 5
+  case $from in .hasteward-new-*) wipe "$from" || exit 5 ;; esac
+  ! folder "$old" || echo "$mark" >"$old/.hasteward-run" || exit 5
+  conclude "$from"
+}
+"""
+#: the arguments are the fields of `Swap`
+_SWAP = r"""from=$2 old=$3 mark=$4 stay=$5 next=$2/.hasteward-next-${4%% *}
+prepare() {
+  mkdir -- "$old/.hasteward-own" && own . "$old/.hasteward-own" || return
+  if [ -f "$next" ]; then
+    head -n 1 "$next" >"$old/.hasteward-scope" && tail -n +2 "$next" >"$old/.hasteward-paths"
+    return
+  fi
+  for file in "$from/.hasteward-scope" "$from/.hasteward-paths"; do
+    [ ! -f "$file" ] || cp -- "$file" "$old"/ || return
+  done
+}
+enter() { # the directories above the listed paths must be writable, and no links
+  top=$(pwd -P) last=.
+  while next_path; do
+    p=./$p d=${p%/*}
+    [ "$d" != "$last" ] && last=$d && [ "$d" != . ] || continue
+    [ ! -d "$from/$d" ] || [ -w "$from/$d" ] || chmod u+w -- "$from/$d"
+    until there "$d"; do d=${d%/*}; done
+    (cd -P -- "$d" && [ -w . ] && [ "$PWD" = "$top${d#.}" ]) ||
+      { printf '%s is no directory that can be written\n' "$top${d#.}" >&2; return 1; }
+  done <"$old/.hasteward-paths"
+}
+[ -e .hasteward-swap ] && exit 6
+folder "$from" || { echo "$from is gone" >&2; exit 3; }
+mkdir -m 700 -- "$old" || exit 3
+prepare || { wipe "$old"; exit 3; }
+[ ! -f "$old/.hasteward-paths" ] || enter || { wipe "$old"; exit 4; }
+say out && { [ -z "$6" ] || store . "$6"; } && each move . "$old" && say in || { revert; exit 3; }
+if each move_in "$from" . && adopt "$from"; then finish; exit 0; fi
+each move_if_free . "$from" && say out || exit 8
+# what was live, if only for a moment, may have been written to
+case $from in .hasteward-new-*) chmod 700 "$from"; mv -- "$from" "$old-failed" ;; esac
+adopt "$old"
+revert
+exit 3
+"""
+#: People and programs may have worked since the kill, so whatever is live stays.
+_RECOVER = r"""rm -f .hasteward-swap.tmp
+close
+if [ -e .hasteward-swap ]; then
+  read -r way from old run kind <.hasteward-swap
+  mark="$run $kind"
+  case $from$old in */*) way= ;; esac
+  [ ! -L "$from" ] && [ ! -L "$old" ] || way=
+  [ ! -d "$old" ] || [ -x "$old" ] || { echo "$old belongs to another user" >&2; exit 6; }
+  case "$way $from $old $kind" in
+    'out .hasteward-'*' .hasteward-old-'*' '?*) echo "reverted an interrupted ${kind%% *}"
+      revert ;;
+    'in .hasteward-'*' .hasteward-old-'*' '?*) echo "finished an interrupted ${kind%% *}"
+      each move_if_free "$from" . && adopt "$from" || exit 8
+      finish ;;
+    *) echo '.hasteward-swap cannot be read' >&2; exit 6 ;;
+  esac
+fi
+for left in .hasteward-new-*; do
+  folder "$left" && wipe "$left" && echo "removed $left, left by an interrupted restore"
+done
+for left in .hasteward-old-*; do
+  folder "$left" && [ ! -e "$left/.hasteward-run" ] && bare "$left" && wipe "$left"
+done
+exit 0
+"""
+_SCOPE = """cd -- "$1" || exit
+[ -f .hasteward-paths ] || exit 0
+if [ -f .hasteward-scope ]; then cat .hasteward-scope; else echo '[[], [], ""]'; fi && cat .hasteward-paths"""
+
+
+@dataclass(frozen=True, slots=True)
+class Swap:
+    """In `part`, the entries of the folder `source` replace the live ones, which go to the folder `old`.
+
+    `mark` is the run and "restore", or the run, "undo" and the run that it undoes. `record` is stored before
+    the first move. `back` is `old` and `mark` for the swap that takes this one back.
+    """
+
+    part: Part
+    source: str
+    old: str
+    mark: str
+    back: tuple[str, str]
+    record: str = ""
+
+
+def swap_all(
+    context: EngineContext,
+    where: Place,
+    swaps: Sequence[Swap],
+    *,
+    what: str,
+    reverted: Callable[[], None] = lambda: None,
+) -> None:
+    """All or none: if one fails, the earlier ones are taken back, and `reverted` is called.
+
+    `what` is for messages, with ``{}`` for the directory.
+    """
+
+    def run(swap: Swap) -> Captured:
+        path = swap.part.path
+        answer = _run(
+            context, where, _SWAP, path, swap.source, swap.old, swap.mark, swap.part.stay, swap.record
+        )
+        for line in answer.stdout.decode("utf-8", "replace").splitlines():
+            context.reporter.emit(Warned("restore.left", f"{path}: {line}"))
+        return answer
+
+    for number, swap in enumerate(swaps):
+        answer, doing = run(swap), f"{what.format(swap.part.path)} in {where}"
+        if answer.exit_status not in {_REVERTED, _CLOSED}:
+            _require(answer, doing)
+            continue
+        for done in reversed(swaps[:number]):
+            _require(
+                run(replace(done, source=done.old, old=done.back[0], mark=done.back[1], record="")), doing
+            )
+        reverted()
+        if answer.exit_status == _CLOSED:
+            raise Refused(
+                f"{doing} cannot begin: {answer.stderr.strip()}",
+                hint="make it one (chmod u+w), or run this as root; then run the same command again",
+                code="restore.files",
+            )
+        raise RunFailed(
+            f"{doing} stopped, and was reverted: {answer.stderr.strip()}",
+            hint="remove the cause, then run the same command again",
+            code="restore.files",
+        )
+
+
+def with_recovery(plan: Plan, directories: Mapping[str, Traces]) -> Plan:
+    """`plan`, after what `recover` will do. In Kubernetes, the other run may still be at work."""
+    halves = [path for path, traces in directories.items() if traces.half]
+    steps = [Step(f"finish or revert the unfinished swap in {path}", Reversal.REVERSIBLE) for path in halves]
+    steps += [
+        Step(f"remove {path}/{folder.name}, of an unfinished restore", Reversal.FORWARD_ONLY)
+        for path, traces in directories.items()
+        for folder in traces.leftovers
+    ]
+    unnamed = (text for path in halves if (text := f"the files in {path}") not in plan.replaced)
+    gives_up = (*plan.gives_up, *(f"{text} (half swapped; missing ones are moved in)" for text in unnamed))
+    return replace(plan, steps=(*steps, *plan.steps), gives_up=gives_up)
+
+
+def recover(context: EngineContext, where: Place, directories: Mapping[str, Traces]) -> list[str]:
+    """Finish or revert interrupted swaps, and remove leftovers. The lock excludes running ones."""
+    done = []
+    for path, traces in directories.items():
+        if traces.half or traces.leftovers or not all(folder.run for folder in traces.kept):
+            answer = _run(context, where, _RECOVER, path)
+            _require(answer, f"recovering {path} in {where}")
+            done += [
+                f"{path}: {line.strip()}" for line in answer.stdout.decode("utf-8", "replace").splitlines()
+            ]
+    for text in done:
+        context.reporter.emit(StepDone("restore", text))
+    return done
+
+
+def _run(context: EngineContext, where: Place, script: str, *words: str) -> Captured:
+    """The script is too long for the URL of an exec. In braces, a part of it does not run."""
+    context.check_lease()
+    feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{STORE}{_MOVES}{script}}}"
+    return capture(context, where, ["sh", "-c", 'eval "$(cat)"; exit 9', "sh", *words], feed=feed)
+
+
+def _require(answer: Captured, doing: str) -> None:
+    if answer.exit_status != 0:
+        raise RunFailed(
+            f"{doing} stopped (status {answer.exit_status}): {answer.stderr.strip()}",
+            hint="run the same command again: it finishes or reverts the interrupted restore",
+            code="restore.files",
+        )
+
+
+def limit(context: EngineContext, where: Place, source: str, scope: Scope, algorithm: Algorithm) -> None:
+    """Limit this run's swap from the folder `source` to `scope`."""
+    head = json.dumps([scope.complete, scope.exclude, scope.below]).encode()
+    argv = ["sh", "-c", 'cat >"$1"', "sh", f"{source}/.hasteward-next-{context.run.id}"]
+    chunks = [head + b"\n" + path_lines(scope.paths)]
+    upload(context, where, argv, chunks, what=f"the list of files for {source}", algorithm=algorithm)
+
+
+def scope_of(context: EngineContext, where: Place, kept: str) -> Scope | None:
+    """What the swap that made the folder `kept` was limited to; None if it took every entry."""
+    head, _, lines = ask(context, where, _SCOPE, kept).partition("\n")
+    if not head:
+        return None
+    try:
+        complete, exclude, below = json.loads(head)
+        return Scope(paths_in(lines), tuple(complete), tuple(exclude), below)
+    except (ValueError, TypeError) as error:
+        raise Unproven(f"{kept}/.hasteward-scope in {where} cannot be read") from error
+
+
+def check_rights(context: EngineContext, where: Place, parts: Sequence[Part]) -> list[str]:
+    """Notes for the plan. Raises Refused if the moves would stop halfway for lack of rights."""
+    notes = []
+    for part in parts:
+        foreign, _, fixed = ask(context, where, _RIGHTS, part.path, part.stay).partition("/")
+        if fixed:
+            raise Refused(
+                f"{part.path}/{shown(fixed)} in {where} belongs to another user and cannot be moved",
+                hint="run this as root there, or give it to the user who restores (chown)",
+                code="restore.files",
+            )
+        if foreign:
+            notes.append(f"{part.path} belongs to another user: its own mode and attributes stay as they are")
+    return notes
