@@ -151,7 +151,10 @@ def test_root_help_lists_every_command_and_those_of_plugins(cli: Any) -> None:
     done = cli("--help")
 
     assert done.code == 0
-    assert re.findall(r"^  ([a-z][a-z-]*(?: [a-z]+)?)  ", done.out, re.MULTILINE) == [*COMMANDS, "extra"]
+    specs = CATALOG.specs()
+    sections = [spec.section for spec in specs.values()]
+    ordered = sorted(specs, key=lambda name: sections.index(specs[name].section))
+    assert re.findall(r"^  ([a-z][a-z-]*(?: [a-z]+)?)  ", done.out, re.MULTILINE) == [*ordered, "extra"]
     assert "Something more." in done.out
 
 

@@ -63,7 +63,7 @@ GET = Command(
     settings=_CLUSTER,
     exit_codes=_CODES,
     data="hasteward.builtin.kept.request:KeptListData",
-    examples=("hasteward get kept -c shop -n db",),
+    examples=("hasteward get kept -c shop -n db", "hasteward get kept -c shop -n db --output json"),
 )
 DISCARD = Command(
     _discard,
