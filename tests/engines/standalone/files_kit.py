@@ -79,6 +79,19 @@ def warned(keeper: Any, code: str) -> list[str]:
     return [event.text for event in keeper.reporter.events if getattr(event, "code", "") == code]
 
 
+def with_tool(tmp_path: Path, name: str, script: str) -> Any:
+    """The local host, with one program wrapped in a script."""
+    tools = Path(tempfile.mkdtemp(dir=tmp_path))
+    (tools / name).write_text(f'#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {name} "$@"\n')
+    (tools / name).chmod(0o755)
+    return standalone_kit.HostRef(("sh", "-c", f'PATH={tools}:$PATH; exec "$@"', "sh"))
+
+
+def killed_at(tmp_path: Path, name: str, arguments: str) -> Any:
+    """The local host, where a script is killed when it calls a program with arguments of this pattern."""
+    return with_tool(tmp_path, name, f'case "$*" in {arguments}) kill -KILL $PPID; exit 1 ;; esac')
+
+
 def busybox(tmp_path: Path, *more: str) -> Any:
     """A machine with nothing but busybox, tar and the programs in `more`."""
     if shutil.which("busybox") is None:

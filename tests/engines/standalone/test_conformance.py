@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import Any
 
 import pytest
+import standalone_kit
 import sweeps
 from scratch_pods import ScratchPods
 
@@ -26,6 +27,7 @@ from hasteward.testing.conformance import (
     ChecksConformance,
     DrillConformance,
     EngineConformance,
+    SequenceConformance,
     ViaConformance,
 )
 from hasteward.testing.kubernetes import FakeKubernetes, Result
@@ -83,7 +85,7 @@ class _Directory:
             residue=lambda: sorted(
                 path.name
                 for path in folder.glob(".hasteward-*")
-                if not path.name.startswith(".hasteward-old-")
+                if not path.name.startswith((".hasteward-old-", ".hasteward-restores"))
             ),
             options=dict(self.options),
         )
@@ -130,6 +132,33 @@ class TestWhatDoctorAsks(_Directory, ChecksConformance):
         ]
 
 
+class _Host(FakeHost):
+    """A fake program cannot hold a dialogue, so the holder of the lock is a process."""
+
+    folder: Path
+
+    def run(self, host: Any, argv: Sequence[str], *, stall_seconds: float) -> Any:
+        if not argv[3].startswith("hasteward-coprocess"):
+            return super().run(host, argv, stall_seconds=stall_seconds)
+        words = [str(self.folder) if word == DATA else word for word in argv]
+        return standalone_kit.local(self.folder).run(host, words, stall_seconds=stall_seconds)
+
+
+@pytest.mark.wide
+class TestSequences(_Directory, SequenceConformance):
+    """In a pod, with a sample of the kills."""
+
+    stride = 47
+
+    def world(self, state: str = HEALTHY) -> World:
+        world = super().world(state)
+        world.damage = partial(tempfile.mkstemp, dir=self.made[-1])
+        return world
+
+    def write(self, world: World) -> None:
+        os.close(world.damage()[0])
+
+
 class TestFilesOnAHost(_Directory, ViaConformance):
     """The same through ``--via``, without the sweeps."""
 
@@ -142,7 +171,8 @@ class TestFilesOnAHost(_Directory, ViaConformance):
         world = super().world(state)
         pods = world.kubernetes.program
         nowhere = PodRef("", "", "")
-        world.host = FakeHost(lambda _place, argv, stdin: pods(nowhere, argv, stdin))
+        world.host = _Host(lambda _place, argv, stdin: pods(nowhere, argv, stdin))
+        world.host.folder = self.made[-1]
         world.kubernetes = FakeKubernetes()
         return world
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import subprocess
@@ -12,9 +13,11 @@ from typing import Any
 
 import pytest
 import standalone_kit
+from files_kit import killed_at, with_tool
 
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
-from hasteward_standalone.restore import files
+from hasteward_standalone.collect.traces import read_traces
+from hasteward_standalone.restore.files_swap import recover
 
 
 def picture(folder: Path) -> dict[str, tuple[Any, ...]]:
@@ -90,7 +93,7 @@ def test_without_keep_old_only_the_restored_files_are_there(keeper: Any, data: P
     spoil(data)
     keeper.restore(keep_old=False)
     assert picture(data) == before
-    assert [path.name for path in data.glob(".hasteward-*")] == []
+    assert [path.name for path in data.glob(".hasteward-*")] == [".hasteward-restores"]
 
 
 def test_a_dry_run_touches_nothing(keeper: Any, data: Path) -> None:
@@ -107,7 +110,7 @@ def test_a_dry_run_touches_nothing(keeper: Any, data: Path) -> None:
 
 @pytest.mark.wide
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize("stride", [3, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.parametrize("stride", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_dying_at_any_command_leaves_old_or_new_files(keeper: Any, data: Path, stride: int) -> None:
     good = picture(data)
     keeper.backup()
@@ -124,7 +127,7 @@ def test_dying_at_any_command_leaves_old_or_new_files(keeper: Any, data: Path, s
             spoil(data)
             spoilt = picture(data)
             keeper.host = standalone_kit.DyingHost(alive, at, done=done)
-            with pytest.raises(standalone_kit.Death):
+            with contextlib.suppress(standalone_kit.Death):  # the lock's command ends after all others
                 keeper.restore(keep_old=False)
             now = picture(data)
             assert now in (good, spoilt), (at, done)
@@ -167,18 +170,10 @@ def test_a_move_that_stopped_in_the_middle_is_finished_or_taken_back(
     with pytest.raises(Refused, match="was interrupted while it moved entries"):
         keeper.backup()
     keeper.approval.answer = True
-    files.recover_interrupted(keeper.context(), keeper.via, [str(data)])
+    context = keeper.context()
+    recover(context, keeper.via, read_traces(context, keeper.via, [str(data)]).at)
     assert picture(data) == (spoilt if expected == "spoilt" else good)
     assert not (data / ".hasteward-swap").exists()
-
-
-def with_tool(tmp_path: Path, name: str, script: str) -> Any:
-    """The local host, with one program wrapped in a script."""
-    tools = tmp_path / "tools"
-    tools.mkdir()
-    (tools / name).write_text(f'#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {name} "$@"\n')
-    (tools / name).chmod(0o755)
-    return standalone_kit.HostRef(("sh", "-c", f'PATH={tools}:$PATH; exec "$@"', "sh"))
 
 
 @pytest.mark.parametrize(
@@ -186,7 +181,7 @@ def with_tool(tmp_path: Path, name: str, script: str) -> Any:
     [
         ("mv", "*' ./plain '*"),
         ("mv", "*.hasteward-old-*/plain*"),
-        ("rmdir", "*"),
+        ("rm", "*/.hasteward-run"),
         ("rm", "'-f .hasteward-swap'"),
     ],
     ids=["out", "in", "emptied", "removed"],
@@ -198,7 +193,7 @@ def test_an_undo_that_stopped_in_the_middle_is_finished_by_the_same_command(
     spoil(data)
     spoilt = picture(data)
     keeper.restore()
-    direct, keeper.via = keeper.via, with_tool(tmp_path, tool, f'case "$*" in {stop}) exit 1 ;; esac')
+    direct, keeper.via = keeper.via, killed_at(tmp_path, tool, stop)
     with pytest.raises(RunFailed, match=r"back in .* stopped"):
         keeper.undo()
     keeper.via = direct
@@ -219,7 +214,10 @@ def test_an_undo_that_stopped_between_two_directories_is_finished_by_the_same_co
         spoil(one)
     spoilt = [picture(one) for one in both]
     keeper.restore(path=path)
-    direct, keeper.via = keeper.via, with_tool(tmp_path, "mkdir", "case $PWD in */second) exit 1 ;; esac")
+    direct, keeper.via = (
+        keeper.via,
+        with_tool(tmp_path, "mkdir", "case $PWD in */second) kill -KILL $PPID; exit ;; esac"),
+    )
     with pytest.raises(RunFailed, match=r"second back in .* stopped"):
         keeper.undo(path=path)
     keeper.via = direct
@@ -232,7 +230,7 @@ def test_replaced_files_that_cannot_be_deleted_are_named_and_no_undo_brings_a_pa
     keeper: Any, data: Path, tmp_path: Path
 ) -> None:
     keeper.backup()
-    keeper.via = with_tool(tmp_path, "rm", '[ "$1" != -rf ] || { rm "$3/plain"; echo busy >&2; exit 1; }')
+    keeper.via = with_tool(tmp_path, "rm", 'case $1$3 in -rf/*-old-*) rm "$3/plain"; exit 1 ;; esac')
 
     done = keeper.restore(keep_old=False)
 

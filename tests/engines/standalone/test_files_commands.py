@@ -112,6 +112,25 @@ def test_the_files_of_another_cluster_are_restored(tool: Callable[..., Any], sit
     assert texts(Path(f"{site}-staging")) == {"conf": "saved"}
 
 
+def test_what_the_configuration_names_stays_in_a_restored_directory(
+    tool: Callable[..., Any], site: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config = tmp_path / "hasteward" / "config.toml"
+    text = f'{config.read_text()}restic_password_command = ["cat", "{site}/etc/password"]\n'
+    write(site, {"etc/config": text, "etc/password": "saved", "etc/other": "saved"})
+    config.unlink()
+    config.symlink_to(site / "etc" / "config")
+    monkeypatch.setenv("XDG_STATE_HOME", str(site / "state"))
+    tool("backup", "-c", "site")
+    write(site, {"etc/config": f"{text}\n", "etc/password": "live", "etc/other": "live"})
+    state = (site / "state" / "hasteward").stat().st_ino
+
+    tool("restore", "-c", "site", "--yes")
+
+    assert texts(site / "etc") == {"config": f"{text}\n", "password": "live", "other": "saved"}
+    assert (site / "state" / "hasteward").stat().st_ino == state
+
+
 def test_a_job_has_its_own_exclusions(tool: Callable[..., Any], site: Path) -> None:
     write(site, {"conf": "", "cache/x": ""})
 

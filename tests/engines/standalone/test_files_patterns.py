@@ -51,9 +51,10 @@ def test_bad_input_is_named(options: dict[str, object], message: str) -> None:
 
 
 def moved(live: str, saved: str, *, include: str = "", exclude: str = "") -> list[str] | None:
-    wanted = Wanted(Patterns.of(include.split(), "/d"), Patterns.of(exclude.split(), "/d"))
+    wanted = Wanted(Patterns.of(include.split(), "/d"), Patterns.of(exclude.split(), "/d"), ["db"])
     listings = ({one.rstrip("/"): one.endswith("/") for one in each.split()} for each in (live, saved))
-    return replaced(wanted, *listings, parts=[""], left=[])
+    scope = replaced(wanted, *listings, parts=[""], left=[])
+    return scope and list(scope.paths)
 
 
 def test_only_directories_that_hold_something_excluded_are_entered() -> None:
@@ -67,9 +68,9 @@ def test_an_included_file_brings_the_directories_that_are_missing_above_it() -> 
     assert moved("a/ a/other.jpg", "a/ a/f.jpg a/b/ a/b/g.jpg", include="*.jpg") == ["a/b", "a/f.jpg"]
 
 
-def test_a_wal_goes_with_its_database_also_in_a_backup_that_knows_of_none() -> None:
-    assert moved("db db-wal", "db", include="db") == ["db", "db-wal"]
-    assert moved("db db-wal", "db", exclude="*-wal") == ["db", "db-wal"]
+def test_a_wal_goes_with_its_database() -> None:
+    assert moved("db db-wal", "db", include="db") == ["db", "db-journal", "db-shm", "db-wal"]
+    assert moved("db db-wal", "db", exclude="*-wal") == ["db", "db-journal", "db-shm", "db-wal"]
     assert moved("db db-wal f", "db-wal f", exclude="db") == ["f"]
 
 

@@ -81,5 +81,5 @@ def test_replaced_files_are_closed_to_others_and_undo_brings_the_mode_back(
 
     assert modes(keeper.restore().outcome.kept[0]) == [0o755, 0o700]
     keeper.undo()
-    (kept,) = site.glob(".hasteward-*")
+    (kept,) = site.glob(".hasteward-old-*")
     assert modes(str(kept)) == [0o775, 0o700]

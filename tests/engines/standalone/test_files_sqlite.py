@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import sqlite3
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -13,6 +15,7 @@ import pytest
 from files_kit import *  # noqa: F403  fixtures
 from files_kit import busybox, exported, warned, write
 
+from hasteward.domain.errors import InvalidInput
 from hasteward.domain.verdict import VerdictResult
 
 NAME = "data/it's #1?"
@@ -61,6 +64,7 @@ def test_a_database_in_use_comes_back_whole_and_without_a_wal(
 def test_a_database_is_opened_as_its_owner(
     streamed: Any, site: Path, app: sqlite3.Connection, tmp_path: Path, programs: tuple[str, ...]
 ) -> None:
+    app.execute("PRAGMA journal_mode=DELETE")
     app.close()
     streamed.via = busybox(tmp_path, *programs) if programs else streamed.via
     os.chown(site / NAME, 65534, 65534)
@@ -84,3 +88,37 @@ def test_without_sqlite_the_backup_and_the_restore_say_so(streamed: Any, site: P
     assert warning.endswith("neither sqlite3 nor python3 is installed there")
     assert f"may be inconsistent: {site}/{NAME}" in str(streamed.approval.plans[-1].notes)
     assert rows(tmp_path / "copy" / NAME) == ["saved"]
+    with pytest.raises(InvalidInput, match="nothing was restored"):
+        streamed.restore(include_path=("*-wal",))
+
+
+#: ends without closing its databases; the small cache spills the open transaction into the file
+CRASH = """import os, sqlite3
+used = {name: sqlite3.connect(name, isolation_level=None) for name in ("closed", "wal", "alone", "hot")}
+used["alone"].execute("PRAGMA locking_mode=EXCLUSIVE")
+for name, database in used.items():
+    mode = "DELETE" if name == "hot" else "WAL"
+    database.executescript(f"PRAGMA journal_mode={mode}; CREATE TABLE t (v); INSERT INTO t VALUES ('saved')")
+used["closed"].close()
+used["hot"].executescript("PRAGMA cache_size=1; BEGIN; DELETE FROM t; INSERT INTO t VALUES (zeroblob(1e6))")
+os._exit(0)
+"""
+
+
+@pytest.mark.parametrize("programs", [(), ("sqlite3",)], ids=["python", "sqlite3"])
+def test_a_backup_neither_recovers_a_database_nor_leaves_a_file_beside_it(
+    streamed: Any, site: Path, tmp_path: Path, programs: tuple[str, ...]
+) -> None:
+    subprocess.run([sys.executable, "-c", CRASH], cwd=site, check=True)
+    streamed.via = busybox(tmp_path, *programs) if programs else streamed.via
+    before = {path.name: path.read_bytes() for path in site.iterdir()}
+    assert {"wal-wal", "alone-wal", "hot-journal"} < before.keys()
+
+    streamed.backup()
+
+    assert {path.name: path.read_bytes() for path in site.iterdir()} == before
+    assert streamed.reporter.warnings() == []
+    tar = exported(streamed)
+    for name in ("closed", "wal", "alone", "hot"):
+        (tmp_path / name).write_bytes(tar.extractfile(f"./{name}").read())
+        assert rows(tmp_path / name) == ["saved"]

@@ -48,7 +48,7 @@ def picture(folder: Path) -> dict[str, tuple[int, str]]:
     return {
         str(path.relative_to(folder)): (path.stat().st_mode, path.read_text() if path.is_file() else "")
         for path in folder.rglob("*")
-        if ".hasteward-old-" not in str(path)
+        if ".hasteward-old-" not in str(path) and path.name != ".hasteward-restores"
     }
 
 
