@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -326,6 +327,28 @@ def test_the_refusal_says_what_the_stopped_member_showed(stopped: dict[str, Data
         repair(world)
 
     assert (caught.value.code, truth.volumes["pg-3"]) == ("heal.holds_more", stopped)
+
+
+def test_a_member_that_was_unfenced_and_promoted_meanwhile_is_not_fenced_again() -> None:
+    truth, world = make("stuck")
+    fences: list[str] = []
+
+    def check_lease() -> None:
+        if fences:
+            fences.append(truth.annotations(world.kubernetes)[FENCED_INSTANCES])
+        elif "clone" in truth.ran:
+            annotate(world, FENCED_INSTANCES, '["pg-9"]')
+            status(world, currentPrimary="pg-3", targetPrimary="pg-3")
+            fences.append('["pg-9"]')
+
+    def heal(context: Any, cluster: Any, order: Any) -> None:
+        plugin.heal(replace(context, check_lease=check_lease), cluster, order)
+
+    hooks: Any = SimpleNamespace(triage=plugin.triage, plan=plugin.plan, heal=heal)
+    with pytest.raises(Refused, match="pg-3 is the current or the next primary"):
+        world.repair(Engine(plugin.info(), hooks, frozenset(vars(hooks))), RepairRequest(escrow=False))
+
+    assert set(fences) == {'["pg-9"]'}
 
 
 def test_what_others_write_into_the_annotation_meanwhile_stays() -> None:

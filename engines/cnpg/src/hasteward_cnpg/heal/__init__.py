@@ -11,7 +11,7 @@ from hasteward_cnpg.heal.pods import HelperPod, MarkUnrecoverable, Rejoin, Resta
 from hasteward_cnpg.heal.promote import promotion_steps
 from hasteward_cnpg.heal.recycle import Recycle
 from hasteward_cnpg.heal.space import relief_handlers
-from hasteward_cnpg.heal.switches import Fence, Pause, Remove
+from hasteward_cnpg.heal.switches import FenceReplica, Pause, Remove
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.plan.space import SpaceKind
 
@@ -32,7 +32,7 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
 def _steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
     """The steps on one member."""
     isolation: dict[Kind, StepHandler] = {
-        Kind.FENCE: Fence(client),
+        Kind.FENCE: FenceReplica(client),
         Kind.PAUSE: Pause(client),
         Kind.REMOVE: Remove(client),
         Kind.HELPER: HelperPod(client),

@@ -189,6 +189,18 @@ class Fence:
             context.clock.sleep(POLL_SECONDS)
 
 
+class FenceReplica(Fence):
+    """Never fences the primary. Later steps and their rollbacks repeat this one, and by then a person may
+    have removed the fence and promoted the member.
+    """
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Refused if it is no longer fenced, and is the current or the next primary."""
+        if act.member not in parse_fences(annotation(context, self.client, FENCED_INSTANCES) or "")[0]:
+            self.client.check_not_primary(context, act.member)
+        super().do(context, act, record, memo)
+
+
 @dataclass(frozen=True, slots=True)
 class Pause:
     """Pauses reconciliation by the operator."""
