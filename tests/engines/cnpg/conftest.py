@@ -62,6 +62,7 @@ def wipe(server: Server) -> None:
     roles = server.psql("SELECT quote_ident(rolname) FROM pg_roles WHERE oid > 16383")
     for role in roles.splitlines():
         server.psql(f"DROP OWNED BY {role}; DROP ROLE {role}")
+    server.psql("ALTER ROLE postgres IN DATABASE template0 RESET ALL")
 
 
 @pytest.fixture

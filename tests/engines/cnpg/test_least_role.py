@@ -332,7 +332,7 @@ def test_a_role_and_a_database_of_a_dead_run_are_removed_by_the_next(
     plugin.restore(context, CLUSTER, source, RestoreOptions())
 
     step = plan_of(context).steps[0].text
-    assert step == "drop what an interrupted run left: hasteward_new_dead, hasteward_load_dead"
+    assert step == "drop what an unfinished run left: hasteward_new_dead, hasteward_load_dead"
     assert small.psql("SELECT rolname FROM pg_roles WHERE rolname ~ '^hasteward'") == "hasteward_load_mine"
     small.psql("DROP ROLE hasteward_load_mine")
 

@@ -207,7 +207,7 @@ def test_the_plan_says_what_is_given_up(single: LocalKubernetes, small: Server, 
     assert given_up.startswith("database app (")
     assert given_up.endswith(") as it is now; kept as hasteward_old_20260821T090021Z_app")
     text = "\n".join([*(step.text for step in plan.steps), *plan.notes])
-    assert "drop what an interrupted run left: hasteward_new_dead" in text
+    assert "drop what an unfinished run left: hasteward_new_dead" in text
     assert "left as they are: hasteward_new_mine" in text
     (untouched,) = (note for note in plan.notes if note.startswith("not in the snapshot, left as they are:"))
     assert "other" in untouched

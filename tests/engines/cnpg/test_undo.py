@@ -41,12 +41,17 @@ def offered(api: LocalKubernetes) -> str:
 def test_the_last_restore_is_taken_back(restored: LocalKubernetes, small: Server) -> None:
     assert offered(restored) == "hasteward undo -e cnpg -c pg -n db"
     result = back(restored)
-    assert f'DROP DATABASE "{result.kept[0]}"' in offered(restored), "there is nothing left to undo"
+    assert f"hasteward discard {result.kept[0]} " in offered(restored), "there is nothing left to undo"
 
     assert result == PutBack(
         "run2", ("database app is as before the restore",), ("hasteward_old_20260821T090321Z_app",)
     )
     assert (rows(small), rows(small, result.kept[0])) == ("2", "1,2")
+    context = context_for(restored, run="run5", minute=5)
+    (kept,) = plugin.kept(context, CLUSTER)
+    assert (kept.name, kept.of, kept.run) == (result.kept[0], "database app", "run3")
+    plugin.discard(context, CLUSTER, (kept,))
+    assert not small.psql("SELECT datname FROM pg_database WHERE datname ~ '^hasteward'")
 
 
 def test_the_plan_is_about_the_primary_and_a_dry_run_changes_nothing(

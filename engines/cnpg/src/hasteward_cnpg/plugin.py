@@ -32,6 +32,7 @@ if TYPE_CHECKING:
         FoundCluster,
         HealRequest,
         Identity,
+        KeptData,
         Manifest,
         NativeOutcome,
         PutBack,
@@ -277,6 +278,20 @@ class CnpgEngine(EngineSpec):
         from hasteward_cnpg.restore import undo_restore
 
         return undo_restore(context, cluster, run)
+
+    @hookimpl
+    def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+        """The databases and tables that restores and undos have left."""
+        from hasteward_cnpg.restore import list_kept
+
+        return list_kept(context, cluster)
+
+    @hookimpl
+    def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+        """Drop them on the primary."""
+        from hasteward_cnpg.restore import discard
+
+        discard(context, cluster, chosen)
 
 
 plugin = CnpgEngine()

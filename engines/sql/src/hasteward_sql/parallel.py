@@ -117,14 +117,13 @@ def machine_of(
     cores, memory = host.get("cores", []), [kib * 1024 for kib in host.get("MemAvailable:", [])]
     measured = []
     for group in groups:
-        match group:
-            case {"cpu.max": [quota, period]} | {"cpu.cfs_quota_us": [quota], "cpu.cfs_period_us": [period]}:
-                cores.append(math.ceil(quota / period))
-        match group:
-            case {"memory.max": [limit], "memory.current": [used]}:
-                untouched = max(0, buffers - sum(group.get("shmem", [])))
-                memory.append(limit - used + sum(group.get("inactive_file", [])) - untouched)
-                measured.append(limit)
+        share = group.get("cpu.max") or group.get("cpu.cfs_quota_us", []) + group.get("cpu.cfs_period_us", [])
+        if len(share) > 1:
+            cores.append(math.ceil(share[0] / share[1]))
+        if (most := group.get("memory.max")) and (used := group.get("memory.current")):
+            untouched = max(0, buffers - sum(group.get("shmem", [])))
+            memory.append(most[0] - used[0] + sum(group.get("inactive_file", [])) - untouched)
+            measured += most
     if isinstance(pod_limit, Known) and all(pod_limit.value < limit for limit in measured):
         # no cgroup tells what is in use, so half of what the buffers leave counts as free
         memory.append((pod_limit.value - buffers) // 2)

@@ -6,7 +6,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -54,10 +53,9 @@ OURS = (
 
 
 @pytest.fixture
-def shop(app: Postgres) -> Iterator[Postgres]:
+def shop(app: Postgres) -> Postgres:
     app.psql(SHOP, "app")
-    yield app
-    app.psql("ALTER ROLE postgres IN DATABASE template0 RESET ALL")
+    return app
 
 
 def test_a_copy_equals_its_original_and_undo_takes_only_the_copy_away(shop: Postgres, keeper: Any) -> None:

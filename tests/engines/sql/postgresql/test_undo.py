@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 OURS = "SELECT datname FROM pg_database WHERE datname ~ '^hasteward' ORDER BY 1"
 ROLES = "SELECT rolname FROM pg_roles WHERE rolname ~ '^hasteward' ORDER BY 1"
-MARKS = "SELECT count(*) FROM pg_db_role_setting WHERE array_to_string(setconfig, ',') ~ 'hasteward'"
+MARKS = "SELECT count(*) FROM pg_db_role_setting WHERE array_to_string(setconfig, ',') ~ 'role....kept'"
 #: the rows after and before the restore
 NEW, OLD = "1,2", "9"
 
@@ -232,32 +232,7 @@ def die_in_an_undo(server: Postgres, keeper: Any, calls: Iterable[int] | None) -
 
 
 def test_a_restore_that_dies_is_taken_back_by_undo(spoilt: Postgres, keeper: Any) -> None:
-    assert die_in_a_restore(spoilt, keeper, (9, 21)) == {OLD, NEW}
-
-
-def test_a_killed_restore_under_a_free_name_is_closed_and_removed_by_undo_or_the_next_run(
-    spoilt: Postgres, keeper: Any
-) -> None:
-    spoilt.psql("DROP DATABASE app")
-    alive = keeper.host
-
-    def die_once_created(_argv: object) -> None:
-        if spoilt.names():
-            raise standalone_kit.Death
-
-    for again in (keeper.undo, keeper.restore):
-        keeper.host = standalone_kit.Watched(alive, die_once_created)
-        with pytest.raises(standalone_kit.Death):
-            keeper.restore()
-        keeper.host = alive
-        assert spoilt.names() == ["app"]
-        assert spoilt.psql("SELECT has_database_privilege('app', 'app', 'CONNECT')") == "f"
-
-        again()
-
-        assert spoilt.names() == ([] if again == keeper.undo else ["app"])
-    assert rows(spoilt) == NEW
-    assert spoilt.psql("SELECT has_database_privilege('app', 'app', 'CONNECT')") == "t"
+    assert die_in_a_restore(spoilt, keeper, (12, 99)) == {OLD, NEW}
 
 
 @pytest.mark.long

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from typing import Any
 
@@ -37,7 +38,6 @@ from hasteward_cnpg.diagnose.member import (
 from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, DatabaseSize, Evidence, MemberEvidence
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import RECONCILIATION
-from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
 _ORDER = {Severity.CRITICAL: 0, Severity.WARNING: 1, Severity.INFO: 2}
@@ -198,25 +198,26 @@ def _restore_leftovers(cluster: ClusterRef, evidence: Evidence, analysis: Analys
     found = []
     for database in member.server.value.databases:
         size = "size not read" if database.size is None else human(database.size)
-        if database.loading or database.name.startswith(NEW_PREFIX):
-            found.append(
-                Diagnosis(
-                    "cnpg-restore-unfinished",
-                    Severity.WARNING,
-                    "a restore is loading, or was interrupted before its swap; the live databases are"
-                    " unchanged",
-                    (f"database {database.name} ({size})",),
-                    f"hasteward restore {cluster.flags}",
-                    member.name,
-                )
-            )
-        elif database.name.startswith(OLD_PREFIX):
-            found.append(_kept(cluster, member.name, database, f"database {database.name} ({size})"))
+        which = f"database {database.name} ({size})"
+        if database.name.startswith(OLD_PREFIX):
+            found.append(_kept(cluster, member.name, database, which))
+        elif database.loading or database.name.startswith(NEW_PREFIX):
+            found.append(_unfinished(cluster, member.name, database, which))
     return tuple(found)
 
 
+def _unfinished(cluster: ClusterRef, member: str, database: DatabaseSize, which: str) -> Diagnosis:
+    summary = "a restore is loading, or was interrupted before its swap; the live databases are unchanged"
+    evidence, remedy = [which], f"hasteward restore {cluster.flags}"
+    if not database.name.startswith(NEW_PREFIX):
+        name = shlex.quote(database.name)
+        evidence.append(f"if you have completed it by hand: hasteward discard --mark {name} {cluster.flags}")
+        remedy += f" --database {name}"
+    return Diagnosis("cnpg-restore-unfinished", Severity.WARNING, summary, tuple(evidence), remedy, member)
+
+
 def _kept(cluster: ClusterRef, member: str, database: DatabaseSize, which: str) -> Diagnosis:
-    drop = commands.psql(cluster, member, f"DROP DATABASE {identifier(database.name)}")
+    drop = f"hasteward discard {shlex.quote(database.name)} {cluster.flags}"
     if database.undone:
         summary = "an undo kept the restored database; it takes space until you drop it"
         return Diagnosis("cnpg-undo-kept", Severity.INFO, summary, (which,), drop, member)

@@ -46,6 +46,8 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     )
     if not context.approve(plan):
         return DumpProof(choice.member, choice.server.version, (), planned_only=True)
+    if databases.incomplete:
+        options.flag_incomplete(databases.incomplete)
     source = Source(
         login,
         Release(choice.server.version, choice.server.version_number),

@@ -8,6 +8,7 @@ from dataclasses import replace
 from hasteward import (
     ClusterRef,
     EngineContext,
+    KeptData,
     PutBack,
     RestoreOptions,
     RestoreOutcome,
@@ -24,8 +25,8 @@ from hasteward_cnpg.resources import SUPERUSER, pod_of
 from hasteward_cnpg.restore.gates import check_cluster, check_space
 from hasteward_cnpg.restore.related_objects import check_related_objects
 from hasteward_sql.postgresql.facts.release import Release
+from hasteward_sql.postgresql.restore import kept, undo
 from hasteward_sql.postgresql.restore import restore as restore_into
-from hasteward_sql.postgresql.restore import undo
 from hasteward_sql.postgresql.restore.target import Destination, Texts, UnchangedCheck
 
 #: the operator's default pg_hba.conf allows password logins there; the local socket is for the superuser
@@ -55,6 +56,16 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
         return [*notes, *check_related_objects(context, cluster, names)]
 
     return undo.undo_restore(context, destination, run, notes_for=notes_for)
+
+
+def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+    """What restores have left on the primary."""
+    return kept.list_kept(context, _primary(context, cluster, force=True)[0])
+
+
+def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
+    """Remove it, also while a replica is down: kept data may be what has filled its volume."""
+    kept.discard(context, _primary(context, cluster, force=True)[0], chosen)
 
 
 def _primary(

@@ -11,6 +11,9 @@ NEW_PREFIX: Final = "hasteward_new_"
 OLD_PREFIX: Final = "hasteward_old_"
 #: prefix of the unprivileged role that loads a dump; it exists only during a restore
 LOAD_ROLE_PREFIX: Final = "hasteward_load_"
+#: the schema and the event triggers that aid a load (a pattern); dropped before the database becomes live
+AIDS_SCHEMA: Final = "hasteward_aids"
+AIDS_TRIGGER: Final = "hasteward_[a-z]+_ddl_command_"
 #: databases that every server has; a restore replaces them only when they are named (for an exception, see
 #: `restore.selection`)
 BUILTIN_DATABASES: Final = ("postgres", "template1")

@@ -50,6 +50,7 @@ from hasteward_sql.postgresql.facts.without_rows import WithoutRows
 from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
 from hasteward_sql.postgresql.restore.load import Loader
+from hasteward_sql.postgresql.restore.survey import survey
 from hasteward_sql.postgresql.restore.target import Destination, Item, Target, Texts
 
 #: it connects to nothing, accepts no remote connection and runs no external program; no option changes these
@@ -151,6 +152,7 @@ class PostgresScratch:
         self._target = prepare(
             self.context,
             destination,
+            survey(self.context, login, loading=True),
             source,
             options,
             notes_for=lambda _: [],
@@ -177,7 +179,10 @@ class PostgresScratch:
 
     def inventory(self) -> DumpInventory:
         """Reads dumps of the cluster and of the scratch server."""
-        return DumpInventory(_superuser(self.manifest), self.blocks, self.columns)
+        incomplete = [
+            name for name, entry in self.manifest.catalog["databases"].items() if "incomplete" in entry
+        ]
+        return DumpInventory(_superuser(self.manifest), self.blocks, self.columns, incomplete)
 
     def reworded(self, stored: Inventory, restored: Inventory) -> set[str]:
         """The restored definitions that are what the server makes of the stored ones.

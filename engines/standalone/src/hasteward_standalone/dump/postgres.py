@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from hasteward import (
     ClusterRef,
+    DumpOptions,
     DumpProof,
     DumpSink,
     EngineContext,
     Known,
     Plan,
     Refused,
-    Selection,
     Step,
 )
 from hasteward_sql.formatting import human
@@ -19,21 +19,24 @@ from hasteward_sql.postgresql.collect.catalog import read_counts, read_globals
 from hasteward_sql.postgresql.collect.replica import unlogged_tables
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.dump import Choice, Source, choose_databases, select, write
+from hasteward_sql.postgresql.dump.selection import require_not_swapped
 from hasteward_sql.postgresql.facts.capacity import producer_limit
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 
 def dump(
-    context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink, selection: Selection
+    context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink, options: DumpOptions
 ) -> DumpProof:
     """Show the plan and write every section to `sink`."""
     login = server.login
     found = read_globals(context, login)
-    databases = select(context, login, server.release.major, found, selection)
+    databases = select(context, login, server.release.major, found, options.selection)
     _refuse_empty(context, server, choose_databases(found))
     unlogged = unlogged_tables(context, login, databases.names) if server.in_recovery else []
     if not context.approve(_plan(cluster, server, databases)):
         return DumpProof(str(login), server.release.text, (), planned_only=True)
+    if databases.incomplete:
+        options.flag_incomplete(databases.incomplete)
     free = free_memory(context, login.place, str(login.place))
     source = Source(
         login,
@@ -42,6 +45,7 @@ def dump(
         memory_limit=producer_limit(free.value) if isinstance(free, Known) else 0,
     )
     writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
+    require_not_swapped(context, login, found, databases)
     catalog |= {"standby": server.in_recovery}
     return DumpProof(str(login), server.release.text, writer.sections, catalog)
 

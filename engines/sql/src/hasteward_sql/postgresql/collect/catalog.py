@@ -12,9 +12,10 @@ from typing import Any
 
 from hasteward import Algorithm, EngineContext
 from hasteward_sql import SIZED
-from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query_all
+from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query, query_all
 from hasteward_sql.postgresql.facts.configuration import RECORDED
-from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX
+from hasteward_sql.postgresql.facts.marks import RECORDS
+from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX
 
 #: seconds; the statistics of a large catalog take long
 _SECONDS = 60
@@ -32,10 +33,10 @@ _CONFIGURATION = f"""
 #: the size of database `d`; null if we may not ask for it
 BYTES_OF_D = "CASE WHEN has_database_privilege(d.oid, 'CONNECT') THEN pg_database_size(d.oid) END"
 #: Not what the restore of a table leaves if it is killed: the schema that it loads into, and the privileges
-#: of its role.
+#: of its role. What a loading role owns in an incomplete database is dumped with its own privileges.
 _NO_LOAD_ROLE = f"!~ '^{LOAD_ROLE_PREFIX}'"
-LASTING_GRANT = f"pg_get_userbyid(grantee) {_NO_LOAD_ROLE}"
-USER_SCHEMA = f"nspname !~ '^(pg_|{NEW_PREFIX})' AND nspname <> 'information_schema'"
+LASTING_GRANT = f"(pg_get_userbyid(grantee) {_NO_LOAD_ROLE} OR grantee = grantor)"
+USER_SCHEMA = f"nspname !~ '^(pg_|{NEW_PREFIX})' AND nspname NOT IN ('information_schema', '{AIDS_SCHEMA}')"
 
 #: roles, tablespaces, settings and databases of the server
 GLOBALS_SQL = f"""
@@ -47,7 +48,7 @@ SELECT json_build_object(
     WHERE r.rolname !~ '^(pg_|{LOAD_ROLE_PREFIX})'),
  'superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
  'settings', (SELECT s.setconfig FROM pg_db_role_setting s WHERE s.setrole = 0 AND s.setdatabase = 0),
- 'configuration', {_CONFIGURATION},
+ 'configuration', {_CONFIGURATION}, 'records', {RECORDS},
  'memberships', (SELECT coalesce(json_agg(to_jsonb(m) || jsonb_build_object('role', g.rolname,
     'member_name', u.rolname, 'grantor_name', b.rolname) ORDER BY g.rolname, u.rolname, b.rolname), '[]')
     FROM pg_auth_members m JOIN pg_authid g ON g.oid = m.roleid JOIN pg_authid u ON u.oid = m.member
@@ -197,7 +198,7 @@ class Globals:
 
     `settings` are ``name=value`` entries for all roles. `garbled` names texts that were written from a
     database of another encoding: psql drops the bytes that are no UTF-8. `configuration` has the settings of
-    the server on which a load depends.
+    the server on which a load depends. `records` are those of its restores.
     """
 
     roles: tuple[Mapping[str, Any], ...]
@@ -209,6 +210,7 @@ class Globals:
     settings: tuple[str, ...] = ()
     garbled: tuple[str, ...] = ()
     configuration: Mapping[str, str] = field(default_factory=dict)
+    records: tuple[str, ...] = ()
 
 
 def read_globals(context: EngineContext, login: Login) -> Globals:
@@ -225,7 +227,14 @@ def read_globals(context: EngineContext, login: Login) -> Globals:
         settings=tuple(document["settings"] or ()),
         garbled=tuple(what for what, stored in document.get("texts") or () if not _is_utf8(stored)),
         configuration=document.get("configuration") or {},
+        records=tuple(document.get("records", ())),
     )
+
+
+def read_databases(context: EngineContext, login: Login) -> dict[str, Mapping[str, Any]]:
+    """The ``oid`` and ``comment`` of every database, by name."""
+    row = "json_build_object('oid', oid::bigint, 'comment', shobj_description(oid, 'pg_database'))"
+    return dict(query(context, login, f"SELECT json_object_agg(datname, {row}) FROM pg_database"))  # noqa: S608  constants
 
 
 def _is_utf8(hexadecimal: str) -> bool:

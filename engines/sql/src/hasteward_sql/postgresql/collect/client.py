@@ -178,13 +178,18 @@ def environment(
 
 
 def psql(
-    context: EngineContext, login: Login, database: str, *options: str, settings: Sequence[str] = SETTINGS
+    context: EngineContext,
+    login: Login,
+    database: str,
+    *options: str,
+    settings: Sequence[str] = SETTINGS,
+    role: str = "",
 ) -> list[str]:
     """``psql`` without start-up files, stopping at the first error."""
     # within one host TLS protects nothing and would cost a third of a load
     plain = ["PGSSLMODE=allow"] if login.host == _LOOPBACK else []
     return [
-        *environment(context, *login.settings, *options, settings=settings, login=login),
+        *environment(context, *login.settings, *options, role=role, settings=settings, login=login),
         *plain,
         *("psql", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", *login.options),
         *("-d", conninfo(database or login.home)),

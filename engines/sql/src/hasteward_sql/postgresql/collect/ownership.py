@@ -16,6 +16,7 @@ from hasteward_sql.postgresql.collect.client import Login, Query, json_queries
 from hasteward_sql.postgresql.collect.extension_tables import MEMBERS
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.ownership import Key, Ownership, parse_owners, parse_ownership
+from hasteward_sql.postgresql.names import AIDS_TRIGGER
 
 _SECONDS = 120
 #: objects of initdb have lower oids
@@ -25,6 +26,7 @@ _PUBLICATION_SCHEMAS_FROM = 15
 _HERE = "(SELECT oid FROM pg_database WHERE datname = current_database())"
 #: pg_dump leaves them out for any role but a superuser
 _DUMPED_SUBSCRIPTION = f"subdbid = {_HERE} AND current_setting('is_superuser')::bool"
+_USER_TRIGGER = f"evtname !~ '^{AIDS_TRIGGER}'"
 #: schemas with user content, and pg_catalog, whose privileges are dumped too
 _SPACES = (
     "n AS (SELECT oid, nspname <> 'pg_catalog' AS own FROM pg_namespace"
@@ -88,7 +90,7 @@ _WITHOUT = (
     _in_schema("'TEXT SEARCH DICTIONARY'", "pg_ts_dict", "dict"),
     _in_schema("'TEXT SEARCH CONFIGURATION'", "pg_ts_config", "cfg"),
     _without_schema("PUBLICATION", "pg_publication", "pub"),
-    _without_schema("EVENT TRIGGER", "pg_event_trigger", "evt"),
+    _without_schema("EVENT TRIGGER", "pg_event_trigger", "evt", where=_USER_TRIGGER),
     _without_schema("SUBSCRIPTION", "pg_subscription", "sub", where=_DUMPED_SUBSCRIPTION),
 )
 _HEAD = f"WITH {_SPACES}, {_MEMBERS}, t(kind, class, id, owner, acl, own) AS ("
@@ -125,7 +127,10 @@ SELECT json_build_object('rights', (SELECT coalesce(json_agg(json_build_object('
  'defaults', (SELECT coalesce(json_agg(json_build_object('role', pg_get_userbyid(defaclrole), 'schema',
  (SELECT nspname FROM pg_namespace s WHERE s.oid = defaclnamespace), 'type', defaclobjtype,
  'grants', {_GRANTS.format("defaclacl")}) ORDER BY defaclrole, defaclnamespace, defaclobjtype), '[]')
- FROM pg_default_acl))
+ FROM pg_default_acl),
+ 'named', array(SELECT rolname FROM pg_roles WHERE oid IN (SELECT unnest(polroles) FROM pg_policy
+ UNION ALL SELECT umuser FROM pg_user_mappings)
+ OR 'role=' || rolname IN (SELECT unnest(proconfig) FROM pg_proc WHERE oid >= {_FIRST_OWN_OID})))
 """
 
 
@@ -167,7 +172,7 @@ def _user_mappings(words: str, option: str) -> str:
 
 
 _SUPERUSERS = (
-    _named("event trigger", "pg_event_trigger", "evtname"),
+    _named("event trigger", "pg_event_trigger", "evtname", _USER_TRIGGER),
     _ROUTINES.format("language %s", ", lanname", _UNTRUSTED),
     _ROUTINES.format("leakproof", "", "proleakproof"),
     _ROUTINES.format("planner support", "", "prosupport <> 0"),

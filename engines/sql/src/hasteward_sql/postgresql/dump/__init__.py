@@ -37,6 +37,7 @@ from hasteward_sql.postgresql.dump.sql import (
 )
 from hasteward_sql.postgresql.facts.grants import membership_entry
 from hasteward_sql.postgresql.facts.without_rows import shown
+from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
 __all__ = ["Choice", "Source", "choose_databases", "select", "write"]
 
@@ -57,7 +58,8 @@ def write(
     end_orphans(context, source.login.place)
     reporter = context.reporter
     for name in choice.excluded:
-        reporter.emit(Warned("dump.excluded", f"database {name} is not part of the dump"))
+        if not name.startswith((NEW_PREFIX, OLD_PREFIX)):
+            reporter.emit(Warned("dump.excluded", f"database {name} is not part of the dump"))
     reporter.emit(Progress("dump", 0, about=sum(size for _, size in choice.sizes)))
     if source.in_recovery and unlogged:
         text = f"a replica has no rows of unlogged tables, so these are dumped empty: {', '.join(unlogged)}"

@@ -14,6 +14,8 @@ JSON::
                           "left_out": [table of an extension whose rows are not in the dump, ...],
                           "emptied": [[schema, table whose rows were excluded], ...], and with it
                           "not_valid": [[schema, table, foreign key into one of them], ...],
+                          "roles": [role that its content and rights name, ...],
+                          "incomplete": true, only if it had traces of a load, see `dump.incomplete`,
                           "superuser": [what only a superuser can create, ...],
                           "extensions": [{"name", "version", "schema", "config": has tables whose rows are
                           dumped, "outside": its schema is there before the content is}, ...]}},

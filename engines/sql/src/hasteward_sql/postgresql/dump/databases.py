@@ -35,6 +35,7 @@ from hasteward_sql.postgresql.collect.replica import Position, positions_query
 from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
 from hasteward_sql.postgresql.dump.catalog import database_entry
 from hasteward_sql.postgresql.dump.failures import explained
+from hasteward_sql.postgresql.dump.incomplete import without_load
 from hasteward_sql.postgresql.dump.sql import SESSION, connect_sql, sequences_sql
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, printable
 from hasteward_sql.postgresql.facts.inventory import title
@@ -43,7 +44,7 @@ from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.facts.spans import SpanRecorder
 from hasteward_sql.postgresql.facts.without_rows import WithoutRows
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX
+from hasteward_sql.postgresql.names import AIDS_SCHEMA, BUILTIN_DATABASES, NEW_PREFIX
 
 _END_MARKER = b"-- PostgreSQL database dump complete"
 _UNRESTRICT = re.compile(rb"\n(\\unrestrict [A-Za-z0-9]+\n)\n*\Z")
@@ -143,7 +144,7 @@ class DatabaseWriter:
             before = before_query(context, source.login, name, major).run(context)
             created = self._create_query(name)
             run_each(context, created)
-        spans = self._content(name, str(row["encoding_name"]), created)
+        spans = self._content(row, created)
         asked = after_query(context, source.login, name, major, following=following)
         positions = self._positions_query(name)
         created = self._create_query(following)
@@ -156,7 +157,7 @@ class DatabaseWriter:
             # a dropped "public" exists again in a new database and must not stay with the loading role
             owner = "pg_database_owner" if major >= _DATABASE_OWNER_FROM else source.login.user
             owners = {**owners, _PUBLIC: owner}
-        self._writer.text("rights", name, rights_sql(owners, ownership))
+        self._writer.text("rights", name, without_load(rights_sql(owners, ownership), row))
         if counts != after:
             text = (
                 f"objects of database {name} were created or dropped during its dump; their counts are not"
@@ -165,6 +166,10 @@ class DatabaseWriter:
             context.reporter.emit(Warned("dump.counts", text))
         entry = database_entry(row, after if counts == after else None, ownership)
         entry["sizes"] = sizes
+        entry["roles"] = printable(sorted({*owners.values(), *ownership.roles}))
+        if "incomplete" in row:
+            # pg_dump does not see the CHECKs that the load had put off
+            entry |= {"incomplete": True, "counts": None}
         if spans and (size := len(ascii(spans))) <= self._room:
             entry["spans"] = spans
             self._room -= size
@@ -253,13 +258,14 @@ class DatabaseWriter:
             argv = ["sh", "-c", _LIMITED, "sh", str(source.memory_limit // 1024), *argv]
         return Query(Question(source.login.place, argv, source.login.feed), parse)
 
-    def _content(self, name: str, encoding: str, created: Query[bytes] | None) -> list[str]:
+    def _content(self, row: Mapping[str, Any], created: Query[bytes] | None) -> list[str]:
         """Returns the spans of the content."""
         source, writer, recorder = self._source, self._writer, SpanRecorder()
+        name, encoding = str(row["datname"]), str(row["encoding_name"])
         if created is None:
             writer.text("create", name, connect_sql(name))
         else:
-            writer.text("create", name, created.result(), closing=closing_length)
+            writer.text("create", name, without_load(created.result(), row), closing=closing_length)
             writer.text("session", name, SESSION)
         argv, feed = [*content_argv(self._context, name, encoding, source.login), *self._options], ""
         if tables := self._without_rows.get(name, WithoutRows()).tables:
@@ -305,7 +311,12 @@ def content_argv(
     # Owners and privileges have their own section, so that an unprivileged role can load the content. The
     # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
     plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
-    return [*_pg_dump(context, login), *plain, f"--exclude-schema={NEW_PREFIX}*"]
+    return [
+        *_pg_dump(context, login),
+        *plain,
+        f"--exclude-schema={NEW_PREFIX}*",
+        f"--exclude-schema={AIDS_SCHEMA}",
+    ]
 
 
 def _pg_dump(context: EngineContext, login: Login | None) -> list[str]:

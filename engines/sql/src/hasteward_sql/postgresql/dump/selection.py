@@ -11,13 +11,14 @@ from typing import Any
 
 from hasteward import EngineContext, InvalidInput, Refused, RunFailed, Selection, Warned
 from hasteward_sql.formatting import some
-from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, Globals
+from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, Globals, read_databases
 from hasteward_sql.postgresql.collect.client import Login, json_queries, query
+from hasteward_sql.postgresql.collect.lock import HOLDERS, require_free
+from hasteward_sql.postgresql.dump.incomplete import is_incomplete, unmarked
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.marks import marked_loading
+from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RECORDS, Record, has_our_name, marked_loading
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.without_rows import WithoutRows, check_pattern, shown, without_rows
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
 _INVALID = -2
 _SECONDS = 60
@@ -57,13 +58,15 @@ SELECT json_build_object('denied', array(
 class Choice:
     """The databases to dump, template1 first as in pg_dumpall, and the names of those that cannot be dumped.
 
-    `without_rows` is by database. `unseen` describes what the login may not read.
+    `without_rows` is by database. `unseen` describes what the login may not read. `incomplete` are those
+    that a restore has marked as loading.
     """
 
     databases: tuple[Mapping[str, Any], ...]
     excluded: tuple[str, ...]
     without_rows: Mapping[str, WithoutRows] = field(default_factory=dict)
     unseen: tuple[str, ...] = ()
+    incomplete: tuple[str, ...] = ()
 
     @property
     def names(self) -> list[str]:
@@ -81,12 +84,12 @@ class Choice:
 
 
 def choose_databases(found: Globals) -> Choice:
-    """Every database that accepts connections, except template0 and those created by a restore."""
+    """Every database that accepts connections, except template0 and those that a restore has named."""
     databases: list[Mapping[str, Any]] = []
     excluded: list[str] = []
     for row in found.databases:
         name = str(row["datname"])
-        ours = name.startswith((NEW_PREFIX, OLD_PREFIX)) or marked_loading(row["comment"])
+        ours = has_our_name(name, row["comment"])
         if row["datallowconn"] and row["datconnlimit"] != _INVALID and not ours:
             databases.append(row)
         elif name != "template0":
@@ -116,7 +119,40 @@ def select(context: EngineContext, login: Login, major: int, found: Globals, sel
         raise InvalidInput(f"no database of {login} is left to dump", code="dump.no_such_database")
     if selection.exclude_table_data:
         choice = _without_rows(context, login, major, choice, selection.exclude_table_data)
-    return choice
+    return (
+        _with_incomplete(context, login, found, choice)
+        if any(map(is_incomplete, choice.databases))
+        else choice
+    )
+
+
+def _with_incomplete(context: EngineContext, login: Login, found: Globals, choice: Choice) -> Choice:
+    """Raises Refused if their restore is still running."""
+    holders, stored = query(context, login, f"SELECT json_build_array({HOLDERS}, {OWN_RECORD})")
+    require_free(context, login, holders)
+    record = Record.of(stored)
+    return replace(
+        choice,
+        databases=tuple(
+            unmarked(row, record, found) if is_incomplete(row) else row for row in choice.databases
+        ),
+        incomplete=tuple(row["datname"] for row in choice.databases if marked_loading(row["comment"])),
+    )
+
+
+def require_not_swapped(context: EngineContext, login: Login, found: Globals, choice: Choice) -> None:
+    """After a dump: raise Refused if a restore or an undo has swapped one of its databases meanwhile."""
+    if tuple(query(context, login, f"SELECT to_json({RECORDS})")) == found.records:
+        return
+    now = read_databases(context, login)
+    for row in found.databases:
+        name = row["datname"]
+        if name in choice.names and now.get(name) != {"oid": int(row["oid"]), "comment": row["comment"]}:
+            raise Refused(
+                f"a restore or an undo has replaced database {name} during the backup; nothing was saved",
+                hint="run the same command again",
+                code="dump.swapped",
+            )
 
 
 def _within_reach(context: EngineContext, login: Login, choice: Choice, selection: Selection) -> Choice:
@@ -126,6 +162,9 @@ def _within_reach(context: EngineContext, login: Login, choice: Choice, selectio
     readable, unseen = [], ["the passwords of roles"]
     for row in choice.databases:
         name = str(row["datname"])
+        if marked_loading(row["comment"]) and row["datconnlimit"] == 0:
+            unseen.append(f"database {name} (incomplete, and closed to all but superusers)")
+            continue
         try:
             # the size is known if we have CONNECT
             reach = (

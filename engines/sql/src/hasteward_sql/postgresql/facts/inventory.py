@@ -17,13 +17,14 @@ from __future__ import annotations
 
 import operator
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, heading, ignored, whole
 from hasteward_sql.postgresql.facts.statements import NAME
+from hasteward_sql.postgresql.names import AIDS_TRIGGER
 
 _TITLE = re.compile(rb"(?:Data for )?Name: (.*); Type: (.*); Schema: (.*); Owner: .*?(; Tablespace: .*)?$")
 #: with the table and its columns; a table without columns has no list
@@ -70,14 +71,21 @@ class Definitions:
 
 class DumpInventory(LineInventory):
     """`superuser` is the bootstrap superuser of the dumped server. Inventories that are compared share
-    `columns`, and can share `blocks`: the rows in a block are then hashed only once.
+    `columns`, and can share `blocks`: the rows in a block are then hashed only once. The properties of
+    `incomplete` databases were those of a load, and are not compared.
     """
 
-    def __init__(self, superuser: str, blocks: Blocks | None = None, columns: Columns | None = None) -> None:
+    def __init__(
+        self,
+        superuser: str,
+        blocks: Blocks | None = None,
+        columns: Columns | None = None,
+        incomplete: Collection[str] = (),
+    ) -> None:
         super().__init__()
         #: by database
         self.definitions: dict[str, Definitions] = {}
-        self._superuser = superuser
+        self._superuser, self._incomplete = superuser, incomplete
         self._blocks: Blocks = {} if blocks is None else blocks
         self._columns: Columns = {} if columns is None else columns
         self._about = self._name = ""
@@ -96,7 +104,7 @@ class DumpInventory(LineInventory):
         match kind:
             case "create":
                 self._read = self._properties
-                return self._content
+                return ignored if name in self._incomplete else self._content
             case "database":
                 self._defined = self.definitions.setdefault(name, Definitions())
                 return self._content
@@ -173,6 +181,8 @@ class DumpInventory(LineInventory):
             self._thing = self._named(self._name)
         elif kind == b"TABLE DATA":
             self._in_table, self._read = True, self._around_rows
+        elif kind == b"EVENT TRIGGER" and re.match(AIDS_TRIGGER.encode(), name):
+            self._read = _nothing
         elif kind in _LARGE_OBJECTS:
             self._read = self._large_objects
         elif kind == b"SEQUENCE SET":

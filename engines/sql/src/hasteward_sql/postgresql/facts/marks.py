@@ -11,10 +11,11 @@ writes that mark in the same transaction as the rename. JSON::
      "template": whether it was one, "kept": [all databases that this swap keeps, ...],
      "free": {NAME: oid of a restored database that replaced none, ...}}
 
-A copy that replaces nothing keeps no database, and a mark on the copy would be part of its dumps. Its record
-is in the same setting for template0, which no dump reads (`Additions`)::
+What belongs to no kept database is in the same setting for template0, which no dump reads and no restore
+replaces (`Record`)::
 
-    {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...]}
+    {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...], "restores": Restores.text,
+     "serial", "access": {NAME: Access, ...}}
 
 Only a superuser may store a setting that the server does not know. Any other role uses `KEPT_BY_OWNER`.
 """
@@ -23,8 +24,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
+
+from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX, TEST_DATABASE
 
 #: the setting with the mark of a kept database
 KEPT = "hasteward.kept"
@@ -36,8 +39,14 @@ KEPT_OF_D = (
     " AND s.setrole = CASE WHEN rolsuper THEN 10 ELSE r.oid END"
     " AND c ~ '^(hasteward.kept=|application_name=[{])' LIMIT 1)"
 )
-#: the database with the `Additions`
-ADDED_IN = "template0"
+#: the database with the `Record`
+RECORD_IN = "template0"
+#: SQL expressions for the record of our login, and for those of all logins
+OWN_RECORD = f"(SELECT {KEPT_OF_D} FROM pg_database d WHERE datname = '{RECORD_IN}')"  # noqa: S608  constants
+RECORDS = (
+    "array(SELECT substring(c, '=(.*)') FROM pg_db_role_setting, unnest(setconfig) c, pg_database d"  # noqa: S608  constants
+    f" WHERE setdatabase = d.oid AND datname = '{RECORD_IN}' ORDER BY setrole)"
+)
 #: this many copies, and as many tables, can be undone
 _REMEMBERED = 20
 
@@ -80,39 +89,66 @@ class AddedTable:
 
 
 @dataclass(frozen=True, slots=True)
-class Additions:
-    """What the last restores have added without replacing anything, oldest first."""
+class Access:
+    """The `owner` that a database gets when it is loaded, and whether it is then open to the `public`."""
+
+    owner: str
+    public: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """The `restores` of a server, and what the last ones have added without replacing anything.
+
+    A login can write only its own record; the `serial` orders those of several. `access` is by the name of a
+    database that is being loaded. It is not in that one's mark, which code of the dump could change.
+    """
 
     copies: tuple[Swap, ...] = ()
     tables: tuple[AddedTable, ...] = ()
+    restores: str = ""
+    serial: int = 0
+    access: Mapping[str, Access] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, setting: str | None) -> Additions:
-        """Empty if the mark is missing or unreadable."""
+    def of(cls, setting: str | None) -> Record:
+        """Empty if the mark is missing. `Restores.read` knows an unreadable one for damaged."""
         mark = read_mark(setting)
         try:
-            copies = tuple(Swap(**{**one, "kept": ()}) for one in mark["copies"])
-            return cls(copies, tuple(AddedTable(**one) for one in mark["tables"]))
-        except (KeyError, TypeError):
-            return cls()
+            return cls(
+                tuple(Swap(**{**swap, "kept": ()}) for swap in mark["copies"]),
+                tuple(AddedTable(**table) for table in mark["tables"]),
+                str(mark.get("restores", "")),
+                int(mark.get("serial", 0)),
+                {name: Access(**access) for name, access in mark.get("access", {}).items()},
+            )
+        except (KeyError, TypeError, ValueError, AttributeError, OverflowError):
+            return cls(restores="damaged" if setting else "")
 
     @property
     def mark(self) -> str:
         """The text of the setting."""
         return json.dumps({"role": "added", **asdict(self)})
 
-    @property
-    def finished(self) -> Additions:
-        """Without the tables that were still being loaded."""
-        return Additions(self.copies, tuple(one for one in self.tables if one.oid))
+    def with_swap(self, swap: Swap) -> Record:
+        """With `swap`, if that keeps no database to put its mark on."""
+        return self if swap.kept else replace(self, copies=(*self.copies, swap)[-_REMEMBERED:])
 
-    def with_copy(self, swap: Swap) -> Additions:
-        """The `finished` ones, and `swap`."""
-        return Additions((*self.copies, swap)[-_REMEMBERED:], self.finished.tables)
+    def with_table(self, new: AddedTable) -> Record:
+        """With `new`. Tables under a name of ours are never forgotten: nothing else lists them."""
+        tables = (*self.tables, new)
+        ours = (
+            table for table in tables[:-_REMEMBERED] if not table.oid or table.name.startswith(OLD_PREFIX)
+        )
+        return replace(self, tables=(*ours, *tables[-_REMEMBERED:]))
 
-    def with_table(self, table: AddedTable) -> Additions:
-        """The `finished` ones, and `table`."""
-        return Additions(self.copies, (*self.finished.tables, table)[-_REMEMBERED:])
+    def without_table(self, gone: AddedTable) -> Record:
+        """Without a table that was dropped."""
+        return replace(self, tables=tuple(table for table in self.tables if table != gone))
+
+    def access_to(self, comment: str | None, otherwise: str) -> Access:
+        """For the database with this mark. Older versions recorded none; then `otherwise` is its owner."""
+        return self.access.get(str(read_mark(comment).get("database")), Access(otherwise))
 
 
 def new_mark(run: str, database: str) -> str:
@@ -124,6 +160,12 @@ def marked_loading(comment: str | None) -> bool:
     """Whether this comment marks a database that is being loaded, whatever its name is."""
     mark = read_mark(comment)
     return mark.get("role") == "new" and {"run", "database"} <= mark.keys()
+
+
+def has_our_name(name: str, comment: str | None) -> bool:
+    """Whether a restore has chosen the name of this database. Any other is the user's."""
+    borrowed = name in TEST_DATABASE.values() and marked_loading(comment)
+    return name.startswith((NEW_PREFIX, OLD_PREFIX)) or (borrowed and read_mark(comment)["database"] != name)
 
 
 def load_mark(run: str) -> str:

@@ -56,6 +56,20 @@ class Ownership:
     extensions: tuple[Row, ...]
     #: tables of extensions with rows that pg_dump leaves out
     members: tuple[Row, ...] = ()
+    #: roles that the content names: in policies, user mappings and the settings of functions
+    named: tuple[str, ...] = ()
+
+    @property
+    def roles(self) -> set[str]:
+        """Every role that a restore of the content and its rights needs."""
+        grants = [grant for row in (*self.rights, *self.defaults) for grant in row["grants"] or ()]
+        return {
+            *self.named,
+            *self.owners.values(),
+            *(role for row in self.rights for role in (row["owner"], *row["before"])),
+            *(row["role"] for row in self.defaults),
+            *(role for grant in grants for role in (grant["grantor"], grant["grantee"]) if role),
+        }
 
 
 def parse_owners(answer: Sequence[Any]) -> dict[Key, str]:
@@ -74,6 +88,7 @@ def parse_ownership(answers: Mapping[str, Any]) -> Ownership:
         superuser=tuple(sorted({printable(str(name)) for name in superuser["superuser"]})),
         extensions=tuple(printable(superuser["extensions"])),
         members=tuple(superuser.get("members", ())),
+        named=tuple(rights.get("named", ())),
     )
 
 

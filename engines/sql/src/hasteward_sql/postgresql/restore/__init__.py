@@ -1,12 +1,12 @@
 """Loads a proven snapshot into new databases beside the live ones and swaps them by rename.
 
 If the run dies before the swap commits, the live databases are unchanged and the next run drops what was
-loaded. After the commit, the restored databases are live and the replaced ones are kept beside them.
+loaded under names of ours. After the commit, the restored databases are live and the replaced ones are kept.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -23,12 +23,17 @@ from hasteward import (
     StepDone,
     Warned,
 )
+from hasteward_sql.parallel import with_oom_kill
+from hasteward_sql.postgresql.collect.catalog import read_databases
+from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
 from hasteward_sql.postgresql.facts.errors import what_to_provide
-from hasteward_sql.postgresql.facts.marks import Swap
+from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.quoting import setting_items
-from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.names import NAME_BYTES, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore import copies, timescale
+from hasteward_sql.postgresql.restore.cleanup import drop_leftovers, drop_replaced
+from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_live,
@@ -39,19 +44,20 @@ from hasteward_sql.postgresql.restore.gates import (
     name_taken,
     source_major,
 )
+from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
 from hasteward_sql.postgresql.restore.load import Loader
 from hasteward_sql.postgresql.restore.owner import OwnerLoader, owned_only, within_rights
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, restore_plan
-from hasteward_sql.postgresql.restore.selection import expected_counts, select_databases
+from hasteward_sql.postgresql.restore.selection import expected_counts, select_databases, select_roles
 from hasteward_sql.postgresql.restore.server_settings import server_settings
-from hasteward_sql.postgresql.restore.sql import drop_database, record, swap_record
+from hasteward_sql.postgresql.restore.sql import swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.swap import (
     SwapUnknown,
-    drop_kept,
-    oids,
+    session_database,
     standbys_caught_up,
     swap_all,
+    swap_session,
     swapped,
 )
 from hasteward_sql.postgresql.restore.table import restore_table
@@ -78,45 +84,60 @@ def restore(
     check_capacity: CapacityCheck,
 ) -> RestoreOutcome:
     """Check, show the plan, and restore the databases or the table."""
-    asked = (context, destination, source, options)
+    # the server is queried first, while the manifest is still being fetched
+    found = survey(context, destination.login, loading=not options.table)
+    require_free(context, destination.login, found.holders)
+    context = with_free_job(context, found)
+    asked = (context, destination, found, source, options)
     if options.table:
         return restore_table(*asked, notes_for=notes_for, check_capacity=check_capacity)
     target = prepare(*asked, notes_for=notes_for, check_capacity=check_capacity)
-    if not context.approve(target.plan):
+    if not context.approve(replace(target.plan, after=restores_of(found).last)):
         return RestoreOutcome(planned_only=True)
-    return execute(context, target, source)
+    with exclusive(context, destination) as held:
+        names = [item.name for item in target.items]
+        held.require_as(found, names, target.new_roles)
+        drop_leftovers(held, target.leftovers.names)
+        held.begin(target.items)
+        swap_context = held.swap_context([*names, *target.leftovers.names], more=target.swap_context.more)
+        outcome = execute(held.context, replace(target, swap_context=swap_context), source)
+        if not target.keep_old:
+            outcome = replace(outcome, kept=drop_replaced(held, target.items))
+    caught_up = standbys_caught_up(context, swap_context)
+    return replace(outcome, checks=(*outcome.checks, *filter(None, [caught_up])))
 
 
 def prepare(
     context: EngineContext,
     destination: Destination,
+    found: Survey,
     source: RestoreSource,
     options: RestoreOptions,
     *,
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> Target:
-    """Check the snapshot and the server, and build the plan. Changes nothing.
-
-    The server is queried first, while the manifest is still being fetched.
-    """
-    found = survey(context, destination.login, loading=True)
+    """Check the snapshot and the server, and build the plan. Changes nothing."""
     manifest = source.manifest
     wanted = check_source(manifest, select_databases(context, destination.login, manifest, found, options))
     if not destination.login.superuser:
         wanted = owned_only(found, options, wanted)
     check_version(manifest, destination.server, destination.texts.whole)
     check_name(options.rename)
-    left, foreign = leftovers(found, context.run.id)
+    left, foreign = leftovers(found)
     items = tuple(
         _item(context, manifest, found, options, name, number=n) for n, name in enumerate(wanted, 1)
     )
-    items = tuple(replace(item, live=None) if item.name in left.databases else item for item in items)
-    if options.rename and items[0].live:
+    if options.rename and items[0].live and not items[0].live.incomplete:
         raise name_taken(f"{destination.texts.whole} has a database {options.rename} already")
     names = [item.name for item in items]
-    notes = [*notes_for(names), *copies.notes(items)]
-    snapshot_roles = [str(role["name"]) for role in manifest.catalog.get("roles", [])]
+    notes = [*notes_for(names), *copies.notes(items), *found.replica_notes]
+    notes += [
+        f"{item.name} was left incomplete by run {item.live.loaded_by}, and may have been written to since"
+        for item in items
+        if item.live and item.live.incomplete
+    ]
+    snapshot_roles = select_roles(manifest.catalog, options)
     new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
     check_commits(destination.texts, found)
     check_live(destination.texts, items, found, found.roles | set(snapshot_roles))
@@ -146,7 +167,6 @@ def prepare(
         as_superuser=options.as_superuser,
         analyse=not found.autovacuum,
         source_major=source_major(manifest),
-        additions=found.additions,
         sessions=found.sessions,
         plan=Plan("", ()),
     )
@@ -178,73 +198,73 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
     if target.as_superuser and superuser:
         text = "the dump is replayed as superuser: its functions can do anything"
         context.reporter.emit(Warned("restore.as_superuser", text))
-    exchanges: tuple[Exchange, ...] = ()
+    swap_context, run, live = target.swap_context, context.run, False
     try:
-        loader.drop_leftovers()
         loader.load(source)
-        create_session_database(target.swap_context, loader.script)
-        target.swap_context.destination.check_unchanged(context)
-        exchanges = _exchanges(context, target)
-        run = context.run
-        noted = swap_record(exchanges, run.id, run.job, undo=False, keep=target.keep_old)
-        swap_all(context, _recording(target, noted), exchanges, noted)
+        with swap_session(context, swap_context, [item.name for item in target.items]):
+            swap_context.destination.check_unchanged(context)
+            exchanges = _exchanges(context, target)
+            noted = swap_record(exchanges, run.id, run.job, undo=False, keep=target.keep_old)
+            swap_context = replace(swap_context, record=swap_context.record.with_swap(noted))
+            try:
+                swap_all(context, swap_context, exchanges, noted)
+            except SwapUnknown:
+                raise
+            except BaseException:
+                live = swapped(context, swap_context, exchanges)
+                _resume_jobs(context, target, [item for item in target.items if item.live])
+                raise
+            live = True
     except SwapUnknown:
         raise
     except HastewardError as error:
-        told = _explained(context, target.swap_context.destination, error)
-        _revert(context, target, loader, exchanges)
+        told = _explained(context, swap_context.destination, error)
+        _revert(context, target, loader, live=live)
         raise told from (error.__cause__ if told is error else error)
     except BaseException:
-        _revert(context, target, loader, exchanges)
+        _revert(context, target, loader, live=live)
         raise
-    return _finish(context, target, loader)
+    context.reporter.emit(StepDone("restore", describe_swap(target.items)))
+    _resume_jobs(context, target, target.items)
+    return RestoreOutcome(
+        tuple(item.name for item in target.items),
+        tuple(item.old_name for item in target.items if item.live is not None),
+        tuple(loader.checks),
+        switched_off=tuple(loader.switched_off),
+    )
 
 
-def _recording(target: Target, noted: Swap) -> SwapContext:
-    """A copy that keeps no database has nowhere to put its mark, and is recorded among the additions."""
-    swap_context = target.swap_context
-    if noted.kept or not target.items[0].copy:
-        return swap_context
-    added = record(swap_context.destination.login, swap_context.superuser, target.additions.with_copy(noted))
-    return replace(swap_context, more=(*swap_context.more, added))
+def _resume_jobs(context: EngineContext, target: Target, items: Sequence[Item]) -> None:
+    """A swap ends their scheduler, also if it fails."""
+    if not target.swap_context.destination.disposable:
+        timescale.resume(context, target.swap_context, [item.name for item in items if timescale.uses(item)])
 
 
 def _explained(context: EngineContext, destination: Destination, error: HastewardError) -> HastewardError:
     """The failure of a load with what the server lacks, or with what it has waited for."""
+    if (killed := with_oom_kill(error)) is not error:
+        return killed
     hint = what_to_provide(error.message, destination.texts.setting)
     if hint and isinstance(error, RunFailed) and not error.hint:
         return RunFailed(error.message, hint=hint, code=error.code)
     return with_what_it_waited_for(context, destination.login, error, commits=True)
 
 
-def create_session_database(swap_context: SwapContext, script: Callable[[str, str], None]) -> None:
-    """Create a database for the session that swaps, if needed: it cannot rename its own."""
-    if swap_context.session_database.startswith(NEW_PREFIX):
-        script(
-            f'CREATE DATABASE "{swap_context.session_database}" TEMPLATE template0;\n',
-            "creating a database for the swap",
-        )
-
-
-def drop_session_database(
-    context: EngineContext, swap_context: SwapContext, script: Callable[[str, str], None]
-) -> None:
-    """Drop it again."""
-    if swap_context.session_database.startswith(NEW_PREFIX):
-        try:
-            script(drop_database(swap_context.session_database), f"dropping {swap_context.session_database}")
-        except HastewardError as error:
-            context.reporter.emit(Warned("restore.left", error.message))
-
-
 def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
-    known = oids(context, target.swap_context)
+    known = read_databases(context, target.swap_context.destination.login)
+    for item in target.items:
+        loaded, mark = known.get(item.loaded_as), new_mark(context.run.id, item.name)
+        if loaded is None or (item.loaded_as == item.name and loaded["comment"] != mark):
+            raise RunFailed(
+                f"database {item.loaded_as} was dropped or replaced meanwhile; nothing was swapped",
+                code="restore.changed",
+            )
     return tuple(
         Exchange(
             name=item.name,
             incoming=Incoming(
                 item.loaded_as,
-                known[item.loaded_as],
+                known[item.loaded_as]["oid"],
                 comment=item.entry["comment"],
                 limit=int(item.entry["connection_limit"]),
                 template=bool(item.entry["is_template"]),
@@ -256,31 +276,14 @@ def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
     )
 
 
-def _revert(context: EngineContext, target: Target, loader: Loader, exchanges: Sequence[Exchange]) -> None:
-    """After a failure: remove everything that was loaded, unless the swap was committed."""
-    if exchanges and swapped(context, target.swap_context, exchanges):
+def _revert(context: EngineContext, target: Target, loader: Loader, *, live: bool) -> None:
+    """After a failure: remove what was loaded, unless the swap was committed."""
+    if live:
         names = ", ".join(item.name for item in target.items)
         text = f"the restored databases {names} are live, but the steps after the swap were not finished"
         context.reporter.emit(Warned("restore.interrupted_after_swap", text))
         return
     loader.undo()
-    drop_session_database(context, target.swap_context, loader.script)
-
-
-def _finish(context: EngineContext, target: Target, loader: Loader) -> RestoreOutcome:
-    restored = tuple(item.name for item in target.items)
-    context.reporter.emit(StepDone("restore", describe_swap(target.items)))
-    drop_session_database(context, target.swap_context, loader.script)
-    if not target.swap_context.destination.disposable:
-        timescale.resume(
-            context, target.swap_context, [one.name for one in target.items if timescale.uses(one)]
-        )
-    kept = [item.old_name for item in target.items if item.live is not None]
-    if not target.keep_old:
-        kept = drop_kept(context, target.swap_context, kept)
-    caught_up = standbys_caught_up(context, target.swap_context)
-    checks = (*loader.checks, *filter(None, [caught_up]))
-    return RestoreOutcome(restored, tuple(kept), checks, switched_off=tuple(loader.switched_off))
 
 
 def describe_swap(items: Sequence[Item]) -> str:
@@ -297,10 +300,11 @@ def _grants(
     manifest: Manifest, found: Survey, new_roles: Sequence[str]
 ) -> tuple[list[Mapping[str, Any]], list[str]]:
     """Memberships to restore, and notes for the plan about the others."""
+    absent = {role["name"] for role in manifest.catalog.get("roles", [])} - {*found.roles, *new_roles}
     missing = [
-        row
+        {**row, "grantor": None} if row["grantor"] in absent else row
         for row in manifest.catalog.get("memberships", [])
-        if (row["role"], row["member"]) not in found.memberships
+        if (row["role"], row["member"]) not in found.memberships and not absent & {row["role"], row["member"]}
     ]
     grants, left = split_memberships(missing, new_roles)
     notes = [
@@ -379,15 +383,6 @@ def _replacement(item: Item) -> Replacement:
         )
     words = Live(live.size, live.sessions, live.applications, live.activity)
     return Replacement(item.name, item.old_name, words)
-
-
-def session_database(context: EngineContext, found: Survey, renamed: Collection[str]) -> str:
-    """The database for the session that swaps. A session cannot rename its own database."""
-    rest = [name for name, one in found.databases.items() if one.connectable and name not in renamed]
-    for name in (*BUILTIN_DATABASES, *rest):
-        if name in rest:
-            return name
-    return f"{NEW_PREFIX}{context.run.job}_0"
 
 
 def _notes(

@@ -1,79 +1,161 @@
-"""Drops what a restore has created but not made live: its own after a failure, and that of dead runs."""
+"""Drops what restores have under names of ours: the run's own after a failure, and that of dead runs.
+
+A database with a user's name always stays. Superusers can connect to it while it is loaded, so nothing proves
+that it holds only what we have put there.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
 
-from hasteward import Algorithm, EngineContext, HastewardError, StepDone, Warned
-from hasteward_sql.postgresql.collect.client import SETTINGS
-from hasteward_sql.postgresql.facts.marks import new_mark
-from hasteward_sql.postgresql.facts.quoting import identifier
+from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
+from hasteward_sql.postgresql.collect.client import SETTINGS, Login, query
+from hasteward_sql.postgresql.facts.errors import sqlstate
+from hasteward_sql.postgresql.facts.marks import AddedTable, load_mark, marked_loading, read_mark
+from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import NEW_PREFIX
+from hasteward_sql.postgresql.restore.exclusive import Exclusive
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role
-from hasteward_sql.postgresql.restore.sql import drop_database, drop_loading, record
-from hasteward_sql.postgresql.restore.swap import drop, run_as_superuser
-from hasteward_sql.postgresql.restore.target import Destination, Item, Leftovers, SwapContext
+from hasteward_sql.postgresql.restore.survey import leftovers, load_roles, survey
+from hasteward_sql.postgresql.restore.swap import drop_database, run_as_superuser
+from hasteward_sql.postgresql.restore.target import Item, LiveDatabase, Target, loading_schema
+
+#: what a person could change of each role, and whether it is logged in
+_ROLE_STATES = """
+SELECT json_object_agg(rolname, sha256(textsend(ROW(r, shobj_description(r.oid, 'pg_authid'),
+  array(SELECT m::text FROM pg_auth_members m WHERE r.oid IN (roleid, member) ORDER BY 1),
+  array(SELECT s::text FROM pg_db_role_setting s WHERE setrole = r.oid ORDER BY 1),
+  EXISTS (SELECT FROM pg_stat_activity WHERE usesysid = r.oid))::text))) FROM {} r
+"""
+#: a table that a person has moved out of our schema must not go with the role that has loaded it
+_HAND_OVER = """
+SELECT format('ALTER TABLE %s OWNER TO %s', c.oid::regclass, datdba::regrole) FROM pg_class c, pg_database
+WHERE datname = current_database() AND pg_get_userbyid(relowner) = {} AND relkind = 'r'
+ AND relpersistence <> 't' \\gexec
+"""
+#: other objects depend on it; it is another login's
+_NOT_OURS_ALONE = ("2BP01", "42501")
+#: a synchronous standby may be what the load has failed of
+_LOCALLY = (*SETTINGS, "synchronous_commit=local")
 
 
-def drop_all(
-    context: EngineContext,
-    destination: Destination,
-    algorithm: Algorithm,
-    left: Leftovers,
-    *,
-    phase: str = "restore",
-) -> None:
-    """Drop what interrupted runs left."""
-    for database, job in left.tables:
-        context.check_lease()
-        schema = f"{NEW_PREFIX}{job}"
-        sql = (
-            f"BEGIN;\nDROP SCHEMA IF EXISTS {identifier(schema)} CASCADE;\n{drop_role(LoadRole.of(job).name)}"
-        )
-        sql += f"{record(destination.login, left.superuser, left.additions)}\nCOMMIT;\n"
-        run_as_superuser(context, destination, algorithm, sql, f"dropping {schema}", database=database)
-        context.reporter.emit(StepDone(phase, f"dropped the half-loaded table in {database}.{schema}"))
-    for name in (*left.databases, *left.unwanted):
-        context.check_lease()
-        what = f"dropping {name}, left by an interrupted run,"
-        sql = drop_loading(name) if name in left.databases else drop_database(name)
-        drop(context, destination, algorithm, sql, what, database=name)
-        context.reporter.emit(StepDone(phase, f"dropped {name}, left by an interrupted run"))
-    for name in left.roles:
-        context.check_lease()
-        what = f"dropping role {name}, left by an interrupted run,"
-        run_as_superuser(context, destination, algorithm, drop_role(name), what)
-        context.reporter.emit(StepDone(phase, f"dropped role {name}, left by an interrupted run"))
+def drop_leftovers(held: Exclusive, planned: Collection[str], *, phase: str = "restore") -> list[str]:
+    """Drop those of the `planned` names that are still leftovers, and return them."""
+    left, dropped = leftovers(held.found)[0].among(planned), []
+    drops: dict[str, Callable[[], None]] = {
+        **{loading_schema(*table): partial(drop_loading_table, held, *table) for table in left.tables},
+        **{name: partial(drop_ours, held, name) for name in (*left.databases, *left.unwanted)},
+        **{name: partial(held.script, drop_role(name), f"dropping role {name}") for name in left.roles},
+    }
+    for name, drop in drops.items():
+        try:
+            drop()
+        except RunFailed as error:
+            if sqlstate(error.message) not in _NOT_OURS_ALONE:
+                raise
+            held.context.reporter.emit(Warned("restore.left", f"{name} stays: {error.message}"))
+        else:
+            dropped.append(name)
+            held.context.reporter.emit(StepDone(phase, f"dropped {name}, left by an interrupted run"))
+    return dropped
+
+
+def drop_ours(held: Exclusive, name: str) -> None:
+    """Drop a database with a name of ours, if the lock is still held."""
+    held.context.check_lease()
+    drop_database(held.context, held.destination, held.found.algorithm, name)
+
+
+def drop_loading_table(held: Exclusive, database: str, table: AddedTable) -> None:
+    """Drop a half-loaded table with its schema and role. Fails if a person has built anything on them."""
+    own, role = identifier(f"{NEW_PREFIX}{table.job}"), LoadRole.of(table.job).name
+    script = f"DROP TABLE IF EXISTS {own}.{own};\nDROP SCHEMA IF EXISTS {own};\n"
+    script += _HAND_OVER.format(literal(role)) + drop_role(role)
+    held.commit(held.record.without_table(table), script, f"dropping {own}", database=database)
+
+
+def drop_load_roles(held: Exclusive, databases: Iterable[LiveDatabase]) -> None:
+    """Drop the roles that were loading `databases`, as far as nothing is theirs any more."""
+    runs = {database.loaded_by for database in databases if marked_loading(database.comment)}
+    if runs and held.destination.login.superuser:
+        now = survey(held.context, held.destination.login)
+        in_use = {role for database in now.databases.values() for role in database.load_roles}
+        for name in sorted(load_roles(now) - in_use):
+            if read_mark(now.role_comments[name]).get("run") in runs:
+                held.script(drop_role(name), f"dropping role {name}")
+
+
+def drop_replaced(held: Exclusive, items: Iterable[Item]) -> tuple[str, ...]:
+    """Drop the databases that `items` have replaced; returns those that could not be dropped."""
+    replaced = {item.old_name: item.live for item in items if item.live}
+    stayed = list(replaced)
+    for name, database in replaced.items():
+        try:
+            drop_ours(held, name)
+            stayed.remove(name)
+            drop_load_roles(held, [database])
+        except HastewardError as error:
+            held.context.reporter.emit(Warned("restore.old_stayed", error.message))
+    return tuple(stayed)
+
+
+def role_states(context: EngineContext, login: Login) -> dict[str, str]:
+    """A digest of each role, which tells whether somebody has changed it or uses it."""
+    return dict(query(context, login, _ROLE_STATES.format("pg_authid" if login.superuser else "pg_roles")))
 
 
 def drop_made(
-    context: EngineContext,
-    swap_context: SwapContext,
-    items: Sequence[Item],
-    *,
-    load_roles: Sequence[str],
-    roles: Sequence[str],
+    context: EngineContext, target: Target, *, roles: Sequence[str], states: Mapping[str, str]
 ) -> None:
-    """Drop everything that this run has created, and report what could not be dropped."""
-    run = context.run.id
-    made = [
-        (f"database {item.loaded_as}", drop_loading(item.new_name, new_mark(run, item.name)), item.loaded_as)
-        for item in reversed(items)
-    ]
-    made += [(f"role {name}", drop_role(name), "") for name in load_roles]
-    made += [(f"role {name}", f"DROP ROLE IF EXISTS {identifier(name)};\n", "") for name in reversed(roles)]
-    stayed = []
-    asked = (context, swap_context.destination, swap_context.algorithm)
-    # a synchronous standby may be what the load has failed of
-    settings = (*SETTINGS, "synchronous_commit=local")
-    for what, sql, database in made:
+    """Drop what this run has created and is still only its own, and report what stays. `states` are those
+    of the new `roles` before the first database was loaded.
+    """
+    destination, run, reporter = target.swap_context.destination, context.run.id, context.reporter
+    asked = (context, destination, target.swap_context.algorithm)
+    stayed: list[str] = []
+
+    @contextmanager
+    def dropping(what: str) -> Iterator[None]:
         try:
-            drop(*asked, sql, f"dropping {what}", database=database, settings=settings)
+            yield
         except HastewardError as error:
             stayed.append(f"{what} ({error.message})")
-    reporter = context.reporter
+
+    incomplete = []
+    with dropping("what was loaded"):
+        now = survey(context, destination.login)
+        made = {item.new_name for item in target.items}
+        made.update(name for name, database in now.databases.items() if database.loaded_by == run)
+        made.update(name for name, comment in now.role_comments.items() if comment == load_mark(run))
+        incomplete = [
+            name for name, database in now.databases.items() if name in made and database.incomplete
+        ]
+        left, remarked = leftovers(now)
+        for name in (name for name in (*left.databases, *remarked) if name in made):
+            with dropping(f"database {name}"):
+                drop_database(*asked, name, _LOCALLY)
+        for name in left.among(made).roles:
+            with dropping(f"role {name}"):
+                run_as_superuser(*asked, drop_role(name), f"dropping role {name}", settings=_LOCALLY)
+        if roles and not incomplete:
+            # all or none: the next restore grants no memberships among roles that exist
+            with dropping(f"roles {', '.join(roles)}"):
+                context.check_lease()
+                current = role_states(context, destination.login) if states else {}
+                if used := [name for name in roles if current.get(name) != states.get(name)]:
+                    raise RunFailed(f"somebody has changed or uses {', '.join(used)}")
+                script = f"DROP ROLE IF EXISTS {', '.join(map(identifier, reversed(roles)))};\n"
+                run_as_superuser(*asked, script, "dropping the new roles", settings=_LOCALLY)
+    if incomplete:
+        text = (
+            f"partly loaded and marked as incomplete: {', '.join(incomplete)}; another restore replaces that,"
+            " and hasteward undo sets it aside"
+        )
+        reporter.emit(Warned("restore.incomplete", text))
     if stayed:
         text = f"the live databases are unchanged, but these could not be dropped: {'; '.join(stayed)}"
         reporter.emit(Warned("restore.left", f"{text}; the next restore drops the databases"))
-    else:
+    elif not incomplete:
         reporter.emit(StepDone("restore", "removed what was loaded: the live databases are unchanged"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -25,7 +26,7 @@ from hasteward_sql.postgresql.facts.errors import is_of_rights
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.statements import Edit, edited
 from hasteward_sql.postgresql.facts.without_rows import not_valid
-from hasteward_sql.postgresql.names import CRON
+from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
 from hasteward_sql.postgresql.restore import copies, timescale
 from hasteward_sql.postgresql.restore.content import Stream
 from hasteward_sql.postgresql.restore.load_triggers import (
@@ -47,6 +48,7 @@ from hasteward_sql.postgresql.restore.sql import (
     inside,
     prepare_database,
     properties,
+    require_loading,
     unconverted,
 )
 from hasteward_sql.postgresql.restore.swap import run_as_superuser
@@ -56,6 +58,7 @@ from hasteward_sql.postgresql.restore.target import Item, Target
 _LOCKABLE = 20_000
 #: a session is silent while it builds an index, so its stall timeout counts once more for so much work
 _PATIENCE = 256 * 1024 * 1024
+_OF_AIDS = re.compile(f"(?:CREATE|ALTER) EVENT TRIGGER {AIDS_TRIGGER}".encode())
 
 
 @dataclass(slots=True)
@@ -96,14 +99,26 @@ class DatabaseLoader:
 
     @property
     def edit(self) -> Edit | None:
-        """A foreign key into a table whose rows are not in the dump cannot be validated."""
+        """A foreign key into a table whose rows are not in the dump cannot be validated. The dump of an
+        incomplete database has the event triggers of its load, which pg_dump cannot leave out.
+        """
         keys = self.item.entry.get("not_valid")
-        return partial(not_valid, keys=keys, encoding=self.item.entry["encoding"]) if keys else None
+        edit = partial(not_valid, keys=keys, encoding=self.item.entry["encoding"]) if keys else None
+        if self.item.entry.get("incomplete"):
+            return lambda statement: b"" if _OF_AIDS.match(statement) else (edit or bytes)(statement)
+        return edit
+
+    @property
+    def _guard(self) -> str:
+        """Sessions find the database by its name, and a user may have given that to another one."""
+        exposed = self.item.loaded_as != self.item.new_name and not self._destination.disposable
+        return require_loading(self._context.run.id) if exposed else ""
 
     def _script(
         self, script: str, what: str, *, database: str = "", settings: Sequence[str] = SETTINGS
     ) -> None:
         """Run a script as superuser."""
+        script = f"{self._guard}\n{script}" if database else script
         asked = (self._context, self._destination, self._algorithm, script, what)
         run_as_superuser(*asked, database=database, settings=settings)
 
@@ -149,7 +164,7 @@ class DatabaseLoader:
         lockable = counts is not None and sum(counts.values()) * self._target.sessions.count < _LOCKABLE
         whole = stream.alone and destination.disposable and lockable
         asked = (context, destination, self._load_login, item.loaded_as, options)
-        argv = replay_command(*asked, skipped=stream.skipped, whole=whole)
+        argv = replay_command(*asked, skipped=stream.skipped, whole=whole, first=self._guard)
         stall = context.tuning.stall_seconds * (1 + stream.work // _PATIENCE)
         try:
             feed_section(
@@ -185,7 +200,13 @@ class DatabaseLoader:
     def _replay(self, script: bytes, what: str, options: Sequence[str], settings: Sequence[str]) -> None:
         context, login = self._context, self._load_login
         argv = replay_command(
-            context, self._destination, login, self.item.loaded_as, options, settings=settings
+            context,
+            self._destination,
+            login,
+            self.item.loaded_as,
+            options,
+            settings=settings,
+            first=self._guard,
         )
         feed_section(context, login, argv, [script], what=what, algorithm=self._algorithm, short=True)
 

@@ -126,12 +126,6 @@ def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozen
                 hint=texts.tablespace,
                 code="restore.tablespace",
             )
-        if item.old_name in found.databases:
-            raise Refused(
-                f"there already is a database {item.old_name}",
-                hint="run it again: the name contains the time",
-                code="restore.old_name",
-            )
 
 
 def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool) -> None:

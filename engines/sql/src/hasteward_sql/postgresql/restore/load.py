@@ -13,7 +13,6 @@ from hasteward import (
     StepDone,
     Unproven,
     Workers,
-    end_orphans,
     short,
 )
 from hasteward_sql.formatting import counted
@@ -22,7 +21,7 @@ from hasteward_sql.postgresql.facts.grants import grant_or_fallback, grants_in_o
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.spans import Span, recorded, work_of
 from hasteward_sql.postgresql.restore import timescale
-from hasteward_sql.postgresql.restore.cleanup import drop_all, drop_made
+from hasteward_sql.postgresql.restore.cleanup import drop_made, role_states
 from hasteward_sql.postgresql.restore.content import StagedLoad, load_whole
 from hasteward_sql.postgresql.restore.database import DatabaseLoader, Shared
 from hasteward_sql.postgresql.restore.replay import replay_command
@@ -54,6 +53,7 @@ class Loader:
         self._destination = target.swap_context.destination
         self._shared = Shared()
         self._roles: list[str] = []
+        self._role_states: dict[str, str] = {}
         self._databases: list[DatabaseLoader] = []
         self.checks: list[str] = []
         self.switched_off: list[str] = []
@@ -68,13 +68,6 @@ class Loader:
         role = None if itself else LoadRole.of(self._context.run.job, len(self._databases) + 1)
         self._databases.append(self.database_loader(self._context, self._target, item, role, self._shared))
         return self._databases[-1]
-
-    def drop_leftovers(self) -> None:
-        """End the streams of interrupted runs, and drop their databases and roles."""
-        end_orphans(self._context, self._destination.login.place)
-        drop_all(
-            self._context, self._destination, self._target.swap_context.algorithm, self._target.leftovers
-        )
 
     def load(self, source: RestoreSource) -> None:
         """Read every selected section in stored order: roles come before the databases that need them."""
@@ -99,7 +92,7 @@ class Loader:
                     self._one_role(section, stored)
                     continue
                 if not last:
-                    self._grant_memberships()
+                    self._complete_roles()
                 name = section.name
                 last[name] = self._start(workers, databases[name], section, stored, last.get(name))
         if count != len(sizes):
@@ -137,8 +130,6 @@ class Loader:
 
     def _one_role(self, section: Section, stored: SectionBytes) -> None:
         script = self._role_script(b"".join(map(bytes, stored)))
-        if section.kind == "role":
-            self._roles.append(section.name)
         context, login, what = (
             self._context,
             self._destination.login,
@@ -147,17 +138,24 @@ class Loader:
         argv = replay_command(context, self._destination, login, "", (), settings=SETTINGS)
         algorithm = self._target.swap_context.algorithm
         feed_section(context, login, argv, [script], what=what, algorithm=algorithm, short=True)
+        # only now: it fails if somebody else has created the role meanwhile
+        if section.kind == "role":
+            self._roles.append(section.name)
 
     def _role_script(self, stored: bytes) -> bytes:
         return stored
 
-    def _grant_memberships(self) -> None:
+    def _complete_roles(self) -> None:
         """Grant the memberships of new roles, before the databases that need them."""
         rows = grants_in_order(self._target.grants, self._target.swap_context.superuser)
         if rows:
             major = self._destination.server.major
             script = "\n".join(["BEGIN;", *(grant_or_fallback(row, major) for row in rows), "COMMIT;", ""])
             self.script(script, "granting memberships")
+        if self._target.role_settings:
+            self.script("\n".join([*self._target.role_settings, ""]), "the settings of the new roles")
+        if self._roles and not self._destination.disposable:
+            self._role_states = role_states(self._context, self._destination.login)
 
     def _load_roles(self) -> list[str]:
         return [one.role.name for one in self._databases if one.role and one.begun]
@@ -176,8 +174,5 @@ class Loader:
         )
 
     def undo(self) -> None:
-        """Drop everything that this run created, and report what could not be dropped."""
-        items = [one.item for one in self._databases if one.begun]
-        drop_made(
-            self._context, self._target.swap_context, items, load_roles=self._load_roles(), roles=self._roles
-        )
+        """Drop what this run has created, and report what stays."""
+        drop_made(self._context, self._target, roles=self._roles, states=self._role_states)

@@ -19,11 +19,15 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.names import AIDS_SCHEMA as SCHEMA
 from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.target import Item
 
-#: the schema that holds them; dropped before the database becomes live
-SCHEMA = "hasteward_aids"
+#: after a kill, a person may load the database by hand
+_ONLY_OURS = """BEGIN
+  IF NOT pg_catalog.starts_with(pg_catalog.current_setting('application_name'), 'hasteward-') THEN
+    RETURN;
+  END IF;"""
 
 _TABLES = f"""
 CREATE SCHEMA {SCHEMA};
@@ -273,7 +277,8 @@ def install(item: Item, role: str, *, privileged: bool = False, rows: bool = Tru
             f"SELECT {SCHEMA}.extend();",
         ]
     for name, body, superuser, times in triggers:
-        lines.append(_function(name, "", "event_trigger", body, superuser=superuser))
+        guarded = body.replace("BEGIN", _ONLY_OURS, 1)
+        lines.append(_function(name, "", "event_trigger", guarded, superuser=superuser))
         for event, tags in times:
             when = f" WHEN TAG IN ({', '.join(literal(tag) for tag in tags)})" if tags else ""
             trigger = f"hasteward_{name}_{event}"

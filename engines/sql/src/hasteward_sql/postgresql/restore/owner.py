@@ -126,7 +126,8 @@ def within_rights(
     notes += [f"not restored, because {may.user} may not: {'; '.join(lost)}"] if lost else []
     limited = replace(
         target,
-        swap_context=replace(target.swap_context, more=tuple(settings)),
+        swap_context=replace(target.swap_context, more=()),
+        role_settings=tuple(settings),
         items=items,
         role_keys=tuple(key for key in target.role_keys if key.startswith("role:")),
         grants=grants,

@@ -80,8 +80,8 @@ def restore_title(place: str, snapshot: str, member: str, finished: str) -> str:
 
 
 def leftover_steps(names: Sequence[str]) -> list[Step]:
-    """The first step, if an interrupted run has left something."""
-    step = Step(f"drop what an interrupted run left: {', '.join(names)}", Reversal.FORWARD_ONLY)
+    """The first step, if a run has left something. Until we have the Lease, that run may be alive."""
+    step = Step(f"drop what an unfinished run left: {', '.join(names)}", Reversal.FORWARD_ONLY)
     return [step] if names else []
 
 

@@ -71,11 +71,13 @@ def replay_command(
     settings: Sequence[str] = LOAD_SETTINGS,
     skipped: int = 0,
     whole: bool = False,
+    first: str = "",
 ) -> list[str]:
-    """The command that runs SQL of the dump, and says the SQLSTATE of an error."""
+    """The command that runs our statement `first` and SQL of the dump, and says the SQLSTATE of an error."""
     login = replace(login, major=destination.server.major)
     argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
     argv += ["--single-transaction"] if whole else []
+    argv += ["-c", first] if first else []
     argv += restriction(restricted=restricts(destination.client.number))
     return replaying(argv, skipped=skipped, fed=bool(login.feed))
 

@@ -1,4 +1,4 @@
-"""Which databases a restore without --database includes, and what they must contain."""
+"""Which databases and roles a restore includes, and what they must contain."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from hasteward_sql.postgresql.restore.target import Survey
 _POSTGRES = BUILTIN_DATABASES[0]
 #: counts that do not make a database worth restoring
 _IGNORED = ("schemas", "extensions")
+#: with this role, CloudNativePG puts the function user_search into "postgres"
+_POOLER = "cnpg_pooler_pgbouncer"
 
 
 def select_databases(
@@ -26,13 +28,38 @@ def select_databases(
     server's own is empty, so that nothing is replaced.
     """
     databases = manifest.catalog.get("databases", {}) if manifest.format == FORMAT else {}
-    if options.databases or not _has_content(databases.get(_POSTGRES, {}).get("counts", {})):
+    counts = databases.get(_POSTGRES, {}).get("counts", {})
+    if counts and any(role["name"] == _POOLER for role in manifest.catalog.get("roles", [])):
+        counts = {**counts, "functions": max(0, counts["functions"] - 1)}
+    if options.databases or not _has_content(counts):
         return options
     others = [name for name in databases if name not in BUILTIN_DATABASES]
     live = found.databases.get(_POSTGRES)
     if others and live and (not live.owned or _has_content(read_counts(context, login, _POSTGRES))):
         return options
     return replace(options, databases=(*others, _POSTGRES))
+
+
+def select_roles(catalog: Mapping[str, Any], options: RestoreOptions) -> list[str]:
+    """All roles of the snapshot. For named databases of another cluster only the roles that those refer to,
+    their members, and the groups of both; unless an older version made the snapshot, and did not list them.
+    """
+    roles = {str(role["name"]): role for role in catalog.get("roles", [])}
+    entries = [catalog["databases"][name] for name in options.databases]
+    if not (options.from_cluster and entries and all("roles" in entry for entry in entries)):
+        return list(roles)
+    needed = set()
+    for entry in entries:
+        needed |= {entry["owner"], *entry["roles"]}
+        needed |= {grant[side] for grant in entry["grants"] or () for side in ("grantor", "grantee")}
+        needed |= {setting["role"] for setting in entry["settings"]}
+    memberships = [row for row in catalog.get("memberships", []) if row["role"] in roles]
+    # a superuser owns something nearly everywhere, which makes none of its members a user of the database
+    members = [(row["role"], row["member"]) for row in memberships if not roles[row["role"]]["superuser"]]
+    for links in (members, [(row["member"], row["role"]) for row in memberships]):
+        while more := {linked for role, linked in links if role in needed} - needed:
+            needed |= more
+    return [name for name in roles if name in needed]
 
 
 def expected_counts(manifest: Manifest, name: str) -> Mapping[str, int] | None:

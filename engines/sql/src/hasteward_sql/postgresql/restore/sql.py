@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.marks import (
-    ADDED_IN,
     KEPT,
     KEPT_BY_OWNER,
-    Additions,
+    RECORD_IN,
     Kept,
+    Record,
     Swap,
     kept_mark,
     new_mark,
 )
 from hasteward_sql.postgresql.facts.ownership import privileges_in_order
 from hasteward_sql.postgresql.facts.quoting import connect, identifier, literal, set_clause
-from hasteward_sql.postgresql.names import NEW_PREFIX, TEST_DATABASE
+from hasteward_sql.postgresql.names import TEST_DATABASE
 from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.target import Exchange, Item, SwapContext
 
@@ -108,7 +108,7 @@ def unconverted(login: Login) -> str:
 def prepare_database(login: Login, item: Item) -> str:
     """Give the new database its name and settings before its content is loaded.
 
-    It gets its final name if that is free. Its mark identifies it to the next run, whatever its name is.
+    Its mark identifies it to the next run, whatever its name is.
     """
     script, name = "", identifier(item.new_name)
     for row in item.entry["extensions"]:
@@ -172,9 +172,9 @@ def _mark(login: Login, superuser: str, database: str, mark: str | None) -> str:
     return f"ALTER ROLE {identifier(role)} IN DATABASE {identifier(database)} {change};"
 
 
-def record(login: Login, superuser: str, additions: Additions) -> str:
-    """The statement that stores what restores have added."""
-    return _mark(login, superuser, ADDED_IN, additions.mark)
+def store_record(login: Login, superuser: str, record: Record) -> str:
+    """The statement that stores the record of restores."""
+    return _mark(login, superuser, RECORD_IN, record.mark)
 
 
 def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, noted: Swap) -> str:
@@ -183,9 +183,28 @@ def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, noted: Swap) 
     The last statement is the COMMIT, so a stream that is cut changes nothing.
     """
     lines, mark = ["BEGIN;"], partial(_mark, swap_context.destination.login, swap_context.superuser)
-    for one in exchanges:
-        lines += [*_rename_live(one, mark, noted), *_rename_incoming(one, mark)]
-    return "\n".join([*lines, *swap_context.more, "COMMIT;", ""])
+    # what can fail comes before the first session is ended, which no rollback takes back
+    lines += [check for exchange in exchanges for check in _checks(exchange)]
+    lines += [mark(RECORD_IN, swap_context.record.mark), *swap_context.more]
+    for exchange in exchanges:
+        lines += [*_rename_live(exchange, mark, noted), *_rename_incoming(exchange, mark)]
+    return "\n".join([*lines, "COMMIT;", ""])
+
+
+def _checks(exchange: Exchange) -> Iterator[str]:
+    live, incoming = exchange.outgoing, exchange.incoming
+    if incoming is not None:
+        yield _unchanged(incoming.name, incoming.oid)
+    if live is not None:
+        yield _unchanged(exchange.name, live.oid)
+        yield require(
+            f"NOT EXISTS (SELECT FROM pg_replication_slots WHERE datoid = {live.oid}"  # noqa: S608  quoted
+            f" UNION ALL SELECT FROM pg_subscription WHERE subdbid = {live.oid} AND subenabled"
+            f" UNION ALL SELECT FROM pg_prepared_xacts WHERE database = {literal(live.name)})",
+            f"database {live.name} has got a logical slot, subscription or prepared transaction meanwhile",
+        )
+    elif incoming is not None and incoming.name != exchange.name:
+        yield _unchanged(exchange.name, 0)
 
 
 def swap_record(exchanges: Sequence[Exchange], run: str, job: str, *, undo: bool, keep: bool) -> Swap:
@@ -196,16 +215,16 @@ def swap_record(exchanges: Sequence[Exchange], run: str, job: str, *, undo: bool
 
 
 def _rename_live(one: Exchange, mark: _Mark, noted: Swap) -> list[str]:
-    live, incoming = one.outgoing, one.incoming
+    live = one.outgoing
     if live is None:
-        there = incoming.oid if incoming is not None and incoming.name == one.name else 0
-        return [_unchanged(one.name, there)]
+        return []
     successor = None if one.incoming is None else one.incoming.oid
     old = identifier(one.old_name)
     lines = [
-        _unchanged(one.name, live.oid),
         _end_sessions(live.oid),
         f"ALTER DATABASE {identifier(one.name)} RENAME TO {old};",
+        # only the rename locks it
+        _unchanged(one.old_name, live.oid),
         mark(one.old_name, kept_mark(Kept(one.old_name, one.name, successor, live.template, noted))),
     ]
     return [*lines, f"ALTER DATABASE {old} IS_TEMPLATE false;"] if live.template else lines
@@ -235,11 +254,23 @@ def _rename_incoming(one: Exchange, mark: _Mark) -> list[str]:
 
 def _unchanged(name: str, oid: int) -> str:
     """Fail if the database is no longer the one that the plan showed."""
-    body = (
-        f"BEGIN IF {oid} <> coalesce((SELECT oid FROM pg_database WHERE datname = {literal(name)}), 0)"  # noqa: S608  quoted
-        f" THEN RAISE EXCEPTION 'a database was replaced meanwhile'; END IF; END"
-    )
+    named = f"coalesce((SELECT oid FROM pg_database WHERE datname = {literal(name)}), 0)"  # noqa: S608  quoted
+    return require(f"{oid} = {named}", f"database {name} was created, dropped or replaced meanwhile")
+
+
+def require(condition: str, otherwise: str) -> str:
+    """A statement that fails with the message `otherwise` unless `condition` is true."""
+    body = f"BEGIN IF ({condition}) IS NOT TRUE THEN RAISE USING MESSAGE = {literal(otherwise)}; END IF; END"
     return f"DO {literal(body)};"
+
+
+def require_loading(run: str) -> str:
+    """Fail in a database that lacks the mark of `run`. It works with any search path."""
+    return require(
+        f"SELECT pg_catalog.strpos(pg_catalog.shobj_description(oid, 'pg_database'), {literal(run)})::bool"  # noqa: S608  quoted
+        " FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()",
+        "the database was replaced meanwhile",
+    )
 
 
 def _end_sessions(oid: int) -> str:
@@ -257,24 +288,3 @@ def session_ender(application: str) -> str:
     connecting is already inside. This runs in a second session until the swap is done.
     """
     return f"DO {literal(_END_SESSIONS.replace('$swapper', literal(application)))}"
-
-
-def drop_database(name: str) -> str:
-    """Drop one of our databases, ending its sessions."""
-    return f"DROP DATABASE IF EXISTS {identifier(name)} WITH (FORCE);\n"
-
-
-def drop_loading(name: str, mark: str = "") -> str:
-    """Drop `name` if it is a database that a restore was loading; with `mark`, also any that carries it."""
-    if mark:
-        which = f"shobj_description(oid, 'pg_database') = {literal(mark)}"
-        return drop_database(name) + _drop_each(which)
-    if name.startswith(NEW_PREFIX):
-        return drop_database(name)
-    comment = """shobj_description(oid, 'pg_database') LIKE '{"run": %"role": "new"}'"""
-    return _drop_each(f"datname = {literal(name)} AND {comment}")
-
-
-def _drop_each(which: str) -> str:
-    dropped = "format('DROP DATABASE %I WITH (FORCE)', datname)"
-    return f"SELECT {dropped} FROM pg_database WHERE {which} \\gexec\n"  # noqa: S608  quoted

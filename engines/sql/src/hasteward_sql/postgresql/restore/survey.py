@@ -8,10 +8,18 @@ from typing import Any
 from hasteward import Captured, EngineContext, HastewardError
 from hasteward_sql.parallel import Machine, machine_of, machine_question, read_machine, sessions, sort_memory
 from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D
-from hasteward_sql.postgresql.collect.client import Login, Query, decode, run_each, text_query
+from hasteward_sql.postgresql.collect.client import Login, Query, json_query, run_each
+from hasteward_sql.postgresql.collect.lock import HOLDERS
 from hasteward_sql.postgresql.collect.waits import STANDBYS, missing_standby
-from hasteward_sql.postgresql.facts.marks import KEPT_OF_D, marked_loading, read_kept, read_mark
-from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.facts.marks import (
+    KEPT_OF_D,
+    RECORDS,
+    Record,
+    has_our_name,
+    read_kept,
+    read_mark,
+)
+from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.sql import ENDABLE
 from hasteward_sql.postgresql.restore.target import Leftovers, LiveDatabase, Sessions, Survey
 
@@ -22,6 +30,10 @@ SELECT json_build_object(
     'kept', $kept, 'owned', pg_has_role(datdba, 'USAGE'),
     'strangers', (SELECT json_agg(DISTINCT usename) FROM pg_stat_activity a WHERE a.datid = d.oid
        AND usename IS NOT NULL AND NOT $endable),
+    'invalid', d.datconnlimit = -2,
+    'load_roles', array(SELECT rolname FROM pg_roles r WHERE rolname ~ '^$load_role' AND (r.oid = datdba
+       OR EXISTS (SELECT FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass AND refobjid = r.oid
+         AND dbid = d.oid))),
     'template', d.datistemplate, 'connectable', d.datallowconn AND d.datconnlimit <> -2
        AND has_database_privilege(d.oid, 'CONNECT'),
     'sessions', (SELECT count(*) FROM pg_stat_activity a WHERE a.datid = d.oid
@@ -50,7 +62,10 @@ SELECT json_build_object(
     WHERE name IN ('max_wal_size', 'wal_keep_size')),
  'settings', (SELECT coalesce(json_object_agg(CASE setrole WHEN 10 THEN pg_get_userbyid(10) ELSE '' END,
     setconfig), '{}') FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole IN (0, 10)),
- 'standbys', $standbys,
+ 'standbys', $standbys, 'records', $records, 'holders', $holders,
+ 'absent', array(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active),
+ 'decoding', array(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical'
+    AND catalog_xmin IS NOT NULL),
  'room', json_build_object('socket', inet_server_addr() IS NULL,
     'loopback', inet_server_addr() <<= ANY ('{127.0.0.0/8, ::1}'),
     'sort', pg_size_bytes(current_setting('maintenance_work_mem')),
@@ -68,7 +83,8 @@ SELECT json_build_object(
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
     THEN (SELECT timestamp FROM pg_last_committed_xact()) END)
 """.replace("$kept", KEPT_OF_D).replace("$standbys", STANDBYS)
-_SQL = _SQL.replace("$bytes", BYTES_OF_D).replace("$endable", ENDABLE)
+_SQL = _SQL.replace("$bytes", BYTES_OF_D).replace("$endable", ENDABLE).replace("$records", RECORDS)
+_SQL = _SQL.replace("$holders", HOLDERS).replace("$load_role", LOAD_ROLE_PREFIX)
 
 
 #: parameters that every version has but pg_settings omits
@@ -77,11 +93,11 @@ _UNLISTED = frozenset({"role", "session_authorization", "seed"})
 
 def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Survey:
     """The state of the server, in one query. Before `loading` databases, its machine is looked at too."""
-    asked = text_query(context, login, _SQL, seconds=60)
+    asked = json_query(context, login, _SQL, database=login.home, seconds=60)
     machine = Query(machine_question(login.place), machine_of) if loading else None
     run_each(context, asked, machine)
-    answer = asked.result()
-    document = decode(answer, login)
+    document, answer = asked.result(), asked.answer
+    assert isinstance(answer, Captured)  # noqa: S101  it has a result; for the type checker
     committed = document["committed"]
     live = (_database(row, committed) for row in document["databases"])
     return Survey(
@@ -99,6 +115,21 @@ def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Su
         parameters=frozenset(document["parameters"]) | _UNLISTED,
         waiting=missing_standby(document.get("standbys")),
         sessions=_sessions(context, login, document["room"], machine.answer if machine else None),
+        connections=document["room"]["connections"],
+        records=tuple(map(Record.of, document["records"])),
+        holders=document["holders"],
+        replica_notes=_replica_notes(document),
+    )
+
+
+def _replica_notes(document: Mapping[str, Any]) -> tuple[str, ...]:
+    """The primary sees the logical slots of a standby only by the catalog rows that it keeps for them."""
+    notes = {
+        "absent": "is not connected, and keeps the old data until it is",
+        "decoding": "has logical slots; subscribers of a replaced database there will not follow",
+    }
+    return tuple(
+        f"the replica of slot {slot} {note}" for key, note in notes.items() for slot in document[key]
     )
 
 
@@ -113,7 +144,9 @@ def _sessions(
         measured = read_machine(context, login.place, answer, buffers=room["buffers"])
         machine = measured if room["socket"] or measured.contained else machine
     asked, busy, sort = context.tuning.parallel, room["busy"], room["sort"]
-    count = sessions(asked, machine, connections=room["connections"], busy=busy, sort_bytes=sort)
+    # without a Lease, the lock of the server takes a connection
+    connections = room["connections"] - (context.via is not None)
+    count = sessions(asked, machine, connections=connections, busy=busy, sort_bytes=sort)
     memory = min(sort_memory(machine, count), room["buffers"])
     settings = [f"maintenance_work_mem={memory // 1024}"] if memory > sort else []
     if busy and count > 1:
@@ -140,6 +173,8 @@ def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
         switched_off=tuple(name for name, active in row["subscriptions"].items() if not active),
         owned=bool(row["owned"]),
         strangers=tuple(row["strangers"] or ()),
+        invalid=bool(row["invalid"]),
+        load_roles=tuple(row["load_roles"]),
     )
 
 
@@ -151,12 +186,12 @@ def describe_activity(row: Mapping[str, Any], committed: str | None) -> str:
     return "; ".join(parts)
 
 
-def leftovers(found: Survey, run: str) -> tuple[Leftovers, list[str]]:
-    """What interrupted runs left, and databases that are named like ours but have another comment.
+def leftovers(found: Survey) -> tuple[Leftovers, list[str]]:
+    """What unfinished runs have under names of ours, and databases with such a name but another comment.
 
-    We hold the Lease of the cluster, so no other run is alive. A database without a comment was created by a
-    run that died before it could write one.
+    A database without a comment was created by a run that died before it could write one.
     """
+    names = {database.oid: name for name, database in found.databases.items()}
     loading: list[str] = []
     unwanted: list[str] = []
     foreign: list[str] = []
@@ -165,26 +200,27 @@ def leftovers(found: Survey, run: str) -> tuple[Leftovers, list[str]]:
             continue
         if name.startswith(OLD_PREFIX):
             kept = read_kept(name, database.kept)
-            if kept is not None and not kept.swap.keep:
+            # it was given up for its successor, and when nobody used it
+            if kept and not kept.swap.keep and kept.successor in names and not database.sessions:
                 unwanted.append(name)
-        elif name.startswith(NEW_PREFIX):
-            mark = read_mark(database.comment)
-            ours = mark.get("role") == "new" and mark.get("run") != run
-            (loading if database.comment is None or ours else foreign).append(name)
-        elif marked_loading(database.comment) and read_mark(database.comment).get("run") != run:
-            loading.append(name)
-    names = {database.oid: name for name, database in found.databases.items()}
-    unfinished = [one for one in found.additions.tables if not one.oid and one.database in names]
-    tables = tuple((names[one.database], one.job) for one in unfinished)
-    roles, additions = _dead_roles(found, run), found.additions.finished
-    return Leftovers(tuple(loading), tuple(unwanted), roles, tables, additions, found.superuser), foreign
+        elif has_our_name(name, database.comment):
+            ours = database.comment is None or read_mark(database.comment).get("role") == "new"
+            (loading if ours else foreign).append(name)
+    tables = tuple(
+        (names[table.database], table)
+        for table in found.record.tables
+        if not table.oid and table.database in names
+    )
+    staying = (database for name, database in found.databases.items() if name not in {*loading, *unwanted})
+    in_use = {role for database in staying for role in database.load_roles}
+    roles = tuple(sorted(load_roles(found) - in_use))
+    return Leftovers(tuple(loading), tuple(unwanted), roles, tables), foreign
 
 
-def _dead_roles(found: Survey, run: str) -> tuple[str, ...]:
-    """Loading roles of interrupted runs, identified by their comment."""
-    names = []
-    for name, comment in found.role_comments.items():
-        mark = read_mark(comment)
-        if name.startswith(LOAD_ROLE_PREFIX) and mark.get("role") == "load" and mark.get("run") != run:
-            names.append(name)
-    return tuple(sorted(names))
+def load_roles(found: Survey) -> set[str]:
+    """The loading roles, identified by their comment."""
+    return {
+        name
+        for name, comment in found.role_comments.items()
+        if name.startswith(LOAD_ROLE_PREFIX) and read_mark(comment).get("role") == "load"
+    }

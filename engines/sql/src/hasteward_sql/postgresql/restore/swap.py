@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 
 from hasteward import (
     Algorithm,
@@ -26,11 +26,12 @@ from hasteward_sql.postgresql.collect.client import (
     run_script,
 )
 from hasteward_sql.postgresql.facts.errors import sqlstate
-from hasteward_sql.postgresql.facts.marks import Swap, marked_loading
-from hasteward_sql.postgresql.facts.quoting import conninfo, literal
+from hasteward_sql.postgresql.facts.marks import OWN_RECORD, Swap
+from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX, TEST_DATABASE
 from hasteward_sql.postgresql.restore.copies import UNSUBSCRIBE
-from hasteward_sql.postgresql.restore.sql import drop_database, session_ender, swap
-from hasteward_sql.postgresql.restore.target import Destination, Exchange, SwapContext
+from hasteward_sql.postgresql.restore.sql import session_ender, swap
+from hasteward_sql.postgresql.restore.target import Destination, Exchange, Survey, SwapContext
 
 _TRIES = 5
 _CHECK_TRIES = 8
@@ -46,6 +47,7 @@ _ROLE, _ENDER = "swap", "ender"
 _SCRIPT = """trap : TERM
 c=$1 e=$2 n=$3; shift 3
 p() { psql -X -A -t -q -v ON_ERROR_STOP=1 -v VERBOSITY=verbose -d "$c" "$@"; }
+[ "$e" ] || { p "$@"; exit; }
 if [ "$1" = -W ]; then
   IFS= read -r w
   printf '%s\\n' "$w" | PGAPPNAME="$n" psql -X -A -t -q -d "$c" "$@" -c "$e" >/dev/null 2>&1 &
@@ -61,15 +63,16 @@ kill "$k" 2>/dev/null
 wait "$k" 2>/dev/null
 exit "$r"
 """
-_LOADING = "SELECT json_object_agg(datname, shobj_description(oid, 'pg_database')) FROM pg_database"
 #: clients that only receive WAL and replay nothing; without pg_monitor, the state of all is hidden
 _WAL_RECEIVERS = "'pg_receivewal', 'pg_basebackup'"
+#: a sender that is connected to a database serves a logical subscriber, which gets nothing of a restore
 _STANDBYS = """
 SELECT json_build_object('position', p.at, 'standbys', count(s.pid),
   'behind', coalesce(json_agg(s.application_name ORDER BY s.application_name)
     FILTER (WHERE s.pid IS NOT NULL AND (s.replay_lsn IS NULL OR s.replay_lsn < p.at)), '[]'))
 FROM (SELECT {0}::pg_lsn AS at) p
 LEFT JOIN pg_stat_replication s ON s.application_name NOT IN ({1}) AND s.state IS NOT NULL
+  AND s.pid NOT IN (SELECT pid FROM pg_stat_activity WHERE datid IS NOT NULL)
 GROUP BY p.at
 """
 
@@ -103,51 +106,82 @@ def run_as_superuser(
     )
 
 
-def drop(
+def drop_database(
     context: EngineContext,
     destination: Destination,
     algorithm: Algorithm,
-    script: str,
-    what: str,
-    *,
-    database: str,
+    name: str,
     settings: Sequence[str] = SETTINGS,
 ) -> None:
-    """Run a script that drops `database`. If its subscriptions prevent that, drop them first."""
-    asked = (context, destination, algorithm)
+    """Drop a database with a name of ours, ending its sessions. Its subscriptions go first."""
+    if not name.startswith((NEW_PREFIX, OLD_PREFIX)) and name not in TEST_DATABASE.values():
+        raise ValueError(f"{name} is a user's name")
+    asked, what = (context, destination, algorithm), f"dropping {name}"
+    script = f"DROP DATABASE IF EXISTS {identifier(name)} WITH (FORCE);\n"
     try:
         run_as_superuser(*asked, script, what, settings=settings)
     except RunFailed as error:
-        if not database or sqlstate(error.message) != _IN_USE:
+        if sqlstate(error.message) != _IN_USE:
             raise
-        run_as_superuser(*asked, UNSUBSCRIBE, what, database=database, settings=settings)
+        run_as_superuser(*asked, UNSUBSCRIBE, what, database=name, settings=settings)
         run_as_superuser(*asked, script, what, settings=settings)
 
 
-def oids(context: EngineContext, swap_context: SwapContext) -> dict[str, int]:
-    """The oid of every database, by name."""
-    sql = "SELECT json_object_agg(datname, oid::bigint) FROM pg_database"
-    found: dict[str, Any] = query(context, swap_context.destination.login, sql)
-    return {name: int(oid) for name, oid in found.items()}
+def session_database(context: EngineContext, found: Survey, renamed: Collection[str]) -> str:
+    """The database for the session that swaps. A session cannot rename its own database."""
+    rest = [name for name, one in found.databases.items() if one.connectable and name not in renamed]
+    rest = [name for name in rest if not name.startswith(NEW_PREFIX)]
+    for name in (*BUILTIN_DATABASES, *rest):
+        if name in rest:
+            return name
+    return f"{NEW_PREFIX}{context.run.job}_0"
+
+
+@contextmanager
+def swap_session(context: EngineContext, swap_context: SwapContext, names: Collection[str]) -> Iterator[None]:
+    """Provide the database from which `names` are swapped. A session of ours in one of them would be ended,
+    so the lock moves there too.
+    """
+    database, home = swap_context.session_database, swap_context.destination.login.home
+    asked = (context, swap_context.destination, swap_context.algorithm)
+
+    def afterwards(act: Callable[[], None]) -> None:
+        try:
+            act()
+        except HastewardError as error:
+            context.reporter.emit(Warned("restore.left", error.message))
+
+    with ExitStack() as stack:
+        if database.startswith(NEW_PREFIX):
+            stack.callback(afterwards, lambda: drop_database(*asked, database))
+            script = f"CREATE DATABASE {identifier(database)} TEMPLATE template0;\n"
+            run_as_superuser(*asked, script, "creating a database for the swap")
+        if home in names:
+            swap_context.move_lock(database)
+            stack.callback(afterwards, lambda: swap_context.move_lock(home))
+        yield
 
 
 def swapped(context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange]) -> bool:
-    """Whether the transaction was committed. Ends its session if it still exists, then compares the names."""
+    """Whether the transaction was committed. Ends its session if it still exists, then reads the record."""
     name = literal(application_name(context, _ROLE))
     login = swap_context.destination.login
     end = "SELECT to_json(count(pg_terminate_backend(pid))) FROM pg_stat_activity WHERE application_name = "
+    stored = f"SELECT to_json(coalesce({OWN_RECORD}, ''))"
     # the ender outlives its client for seconds if the swap was too quick for it to see
-    asked = (end + name, end + literal(application_name(context, _ENDER)), _LOADING)
+    asked = (end + name, end + literal(application_name(context, _ENDER)), stored)
     for attempt in range(_CHECK_TRIES):
         if attempt:
             context.clock.sleep(min(2.0**attempt / 8, 5.0))
         try:
-            remaining, _, names = query_all(short(context), login, asked, database=login.home)
+            remaining, _, record = query_all(
+                short(context), login, asked, database=swap_context.session_database
+            )
         except HastewardError:
             continue
         if remaining:
             continue
-        return all(_has_moved(one, dict(names)) for one in exchanges)
+        return bool(record == swap_context.record.mark)
     moved = ", ".join(one.name for one in exchanges)
     texts = swap_context.destination.texts
     raise SwapUnknown(
@@ -158,7 +192,7 @@ def swapped(context: EngineContext, swap_context: SwapContext, exchanges: Sequen
 
 
 def _how_to_tell(one: Exchange) -> str:
-    """The options of psql that show what `_has_moved` looks at, and how to read it."""
+    """The options of psql that show whether it was swapped, and how to read it."""
     if one.incoming is None:
         return f"-l   (if database {one.old_name} exists, it was)"
     if one.incoming.name == one.name:
@@ -166,19 +200,12 @@ def _how_to_tell(one: Exchange) -> str:
     return f"-l   (if database {one.incoming.name} exists, it was not)"
 
 
-def _has_moved(one: Exchange, names: Mapping[str, str | None]) -> bool:
-    if one.incoming is None:
-        return one.old_name in names
-    if one.incoming.name == one.name:
-        return not marked_loading(names.get(one.name))
-    return one.incoming.name not in names
-
-
 def swap_all(
     context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange], record: Swap
 ) -> None:
     """Swap, and retry if locks or sessions prevented it. Returns only when the commit is verified."""
     for attempt in range(1, _TRIES + 1):
+        context.check_lease()
         try:
             _try(context, swap_context, exchanges, record)
         except HastewardError as error:
@@ -200,33 +227,18 @@ def swap_all(
 def _try(
     context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange], record: Swap
 ) -> None:
-    context.check_lease()
     login = swap_context.destination.login
     name = application_name(context, _ROLE)
     argv = [
         *environment(context, *login.settings, "lock_timeout=30s", role=_ROLE, login=login),
         *("sh", "-c", _SCRIPT, "swap"),
         conninfo(swap_context.session_database),
-        session_ender(name),
+        session_ender(name) if swap_context.spare_connection else "",
         application_name(context, _ENDER),
         *login.options,
     ]
     sql = swap(exchanges, swap_context, record)
     feed_script(context, login, argv, sql, what="the swap", algorithm=swap_context.algorithm)
-
-
-def drop_kept(context: EngineContext, swap_context: SwapContext, names: Iterable[str]) -> list[str]:
-    """Drop replaced databases; returns those that could not be dropped."""
-    stayed = []
-    for name in names:
-        context.check_lease()
-        try:
-            asked = (context, swap_context.destination, swap_context.algorithm)
-            drop(*asked, drop_database(name), f"dropping {name}", database=name)
-        except HastewardError as error:
-            stayed.append(name)
-            context.reporter.emit(Warned("restore.old_stayed", error.message))
-    return stayed
 
 
 def standbys_caught_up(context: EngineContext, swap_context: SwapContext) -> str:

@@ -1,7 +1,7 @@
 """Restores one table into a live database, under a new name.
 
 The rows are loaded into a schema of our own. After their digest was compared, one transaction moves the table
-to its place. The `Additions` say how far it has come, so that the next run or an undo removes the schema.
+to its place. The `Record` says how far it has come, so that the next run or an undo removes the schema.
 """
 
 from __future__ import annotations
@@ -21,18 +21,20 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     Reversal,
+    RunFailed,
     Step,
     Warned,
-    end_orphans,
 )
 from hasteward_sql.formatting import counted, human
+from hasteward_sql.parallel import with_oom_kill
 from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
-from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
+from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.marks import AddedTable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table import Table, find_table
 from hasteward_sql.postgresql.names import NEW_PREFIX
-from hasteward_sql.postgresql.restore.cleanup import drop_all
+from hasteward_sql.postgresql.restore.cleanup import drop_leftovers, drop_loading_table
+from hasteward_sql.postgresql.restore.exclusive import Exclusive, exclusive
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_name,
@@ -41,12 +43,12 @@ from hasteward_sql.postgresql.restore.gates import (
     check_version,
     name_taken,
 )
+from hasteward_sql.postgresql.restore.history import restores_of
 from hasteward_sql.postgresql.restore.plan import leftover_steps, restore_title
 from hasteward_sql.postgresql.restore.replay import replay_command
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role, log_in
-from hasteward_sql.postgresql.restore.sql import record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
-from hasteward_sql.postgresql.restore.swap import run_as_superuser, standbys_caught_up
+from hasteward_sql.postgresql.restore.swap import standbys_caught_up
 from hasteward_sql.postgresql.restore.target import (
     CapacityCheck,
     Destination,
@@ -84,6 +86,7 @@ SELECT format('GRANT USAGE ON SCHEMA %I TO %I', nspname, {role}) FROM pg_namespa
 def restore_table(
     context: EngineContext,
     destination: Destination,
+    found: Survey,
     source: RestoreSource,
     options: RestoreOptions,
     *,
@@ -91,15 +94,15 @@ def restore_table(
     check_capacity: CapacityCheck,
 ) -> RestoreOutcome:
     """Check, show the plan, load, and give the table its name."""
-    found, manifest, texts = survey(context, destination.login), source.manifest, destination.texts
+    manifest, texts = source.manifest, destination.texts
     (database,) = check_source(manifest, options)
     check_version(manifest, destination.server, texts.whole)
     check_name(options.rename)
     check_commits(texts, found)
     if not options.as_superuser:
         check_restricts(destination)
-    left, _ = leftovers(found, context.run.id)
-    if database not in found.databases or database in left.databases:
+    left, _ = leftovers(found)
+    if database not in found.databases:
         raise InvalidInput(
             f"{texts.whole} has no database {database} to put the table into",
             hint="restore the whole database: leave out --table",
@@ -122,15 +125,17 @@ def restore_table(
     )
     notes.append("it gets the columns and rows, but no default, constraint, index, trigger or privilege")
     title = restore_title(texts.place, source.snapshot_id, manifest.member, manifest.started)
-    if not context.approve(Plan(title, steps, notes=tuple(notes))):
+    if not context.approve(Plan(title, steps, notes=tuple(notes), after=restores_of(found).last)):
         return RestoreOutcome(planned_only=True)
 
     context.reporter.emit(PhaseStarted("restore", f"loading {table} beside the live tables"))
-    end_orphans(context, destination.login.place)
-    drop_all(context, destination, found.algorithm, left)
     unprivileged = destination.login.superuser and not options.as_superuser
     role = LoadRole.of(context.run.job) if unprivileged else None
-    _Load(context, destination, found, database, table, role).run(source, options.rename, live["owner"])
+    with exclusive(context, destination) as held:
+        held.require_as(found, [database])
+        drop_leftovers(held, left.names)
+        held.begin()
+        _Load(held, database, table, role).run(source, options.rename, live["owner"])
     swap_context = SwapContext(destination, found.algorithm, database, found.superuser)
     verified = f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"
     checks = (verified, *filter(None, [standbys_caught_up(context, swap_context)]))
@@ -200,52 +205,45 @@ def _check_live(
 class _Load:
     """The part that changes the server. Without a `role`, the table is loaded by the login itself."""
 
-    context: EngineContext
-    destination: Destination
-    found: Survey
+    held: Exclusive
     database: str
     table: Table
     role: LoadRole | None
 
     def run(self, source: RestoreSource, name: str, owner: str) -> None:
         """Load the table and give it its name, or leave nothing."""
-        run = self.context.run
-        added = AddedTable(run.id, run.job, self.found.databases[self.database].oid)
+        run = self.held.context.run
+        added = AddedTable(run.id, run.job, self.held.found.databases[self.database].oid)
         try:
             self._begin(added)
             self._fill(source)
-            self.destination.check_unchanged(self.context)
+            self.held.destination.check_unchanged(self.held.context)
             self._finish(added, name, owner)
         except BaseException as error:
             # the commit may have succeeded although its answer was lost
-            if not self._revert() or not isinstance(error, HastewardError):
+            named = self._revert(added)
+            if not isinstance(error, HastewardError):
                 raise
+            if not named:
+                raise with_oom_kill(error) from error.__cause__
 
     @property
     def _own(self) -> str:
         """The name of our schema, and of the table in it."""
-        return f"{NEW_PREFIX}{self.context.run.job}"
-
-    def _script(self, added: AddedTable, script: str, what: str) -> None:
-        """Run `script` in one transaction with its record."""
-        self.context.check_lease()
-        noted = record(self.destination.login, self.found.superuser, self.found.additions.with_table(added))
-        script = f"{ANY_BYTES}BEGIN;\n{noted}\n{script}COMMIT;\n"
-        asked = (self.context, self.destination, self.found.algorithm, script, what)
-        run_as_superuser(*asked, database=self.database)
+        return f"{NEW_PREFIX}{self.held.context.run.job}"
 
     def _begin(self, added: AddedTable) -> None:
         script = f"CREATE SCHEMA {identifier(self._own)};\n"
         if role := self.role:
-            asked = (self.context, self.destination, self.found.algorithm)
-            run_as_superuser(*asked, role.create(added.run), f"creating role {role.name}")
+            self.held.script(role.create(added.run), f"creating role {role.name}")
             script += f"ALTER SCHEMA {identifier(self._own)} OWNER TO {identifier(role.name)};\n"
             script += f"ALTER ROLE {identifier(role.name)} SET {NO_TRIGGERS};\n"
             script += _LET_IN.format(role=literal(role.name))
-        self._script(added, script, f"creating schema {self._own}")
+        record = self.held.record.with_table(added)
+        self.held.commit(record, script, f"creating schema {self._own}", database=self.database)
 
     def _fill(self, source: RestoreSource) -> None:
-        context, destination, algorithm = self.context, self.destination, self.found.algorithm
+        context, destination, algorithm = self.held.context, self.held.destination, self.held.found.algorithm
         login, quiet = destination.login, [NO_TRIGGERS]
         if self.role:
             login, quiet = log_in(context, destination, algorithm, self.role, self.database), []
@@ -258,23 +256,27 @@ class _Load:
     def _finish(self, added: AddedTable, name: str, owner: str) -> None:
         own, schema = identifier(self._own), identifier(self.table.schema)
         asked = f"SELECT to_json({literal(f'{own}.{own}')}::regclass::oid::bigint)"
-        oid = int(query(self.context, self.destination.login, asked, database=self.database))
+        oid = int(query(self.held.context, self.held.destination.login, asked, database=self.database))
         script = (
             f"ALTER TABLE {own}.{own} SET SCHEMA {schema};\n"
             f"ALTER TABLE {schema}.{own} OWNER TO {identifier(owner)};\n"
             f"ALTER TABLE {schema}.{own} RENAME TO {identifier(name)};\n"
             f"DROP SCHEMA {own};\n{drop_role(self.role.name) if self.role else ''}"
         )
-        self._script(replace(added, oid=oid, name=name), script, f"naming the table {name}")
+        record = self.held.swapped().without_table(added).with_table(replace(added, oid=oid, name=name))
+        self.held.commit(record, script, f"naming the table {name}", database=self.database)
 
-    def _revert(self) -> bool:
+    def _revert(self, added: AddedTable) -> bool:
         """Remove what was loaded. Returns whether the table has its name instead."""
-        context = self.context
+        context = self.held.context
         try:
-            now = survey(context, self.destination.login)
-            drop_all(context, self.destination, now.algorithm, leftovers(now, "")[0])
+            now = survey(context, self.held.destination.login)
+            if any(table.run == added.run and table.oid for table in now.record.tables):
+                return True
+            if self.database not in now.databases or now.databases[self.database].oid != added.database:
+                raise RunFailed("the database was renamed or dropped")
+            drop_loading_table(self.held, self.database, added)
         except HastewardError as error:
             text = f"schema {self._own} may be left in {self.database} ({error.message}); an undo drops it"
             context.reporter.emit(Warned("restore.left", text))
-            return False
-        return any(one.run == context.run.id and one.oid for one in now.additions.tables)
+        return False

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section
 from hasteward_sql.postgresql.collect.client import Login
-from hasteward_sql.postgresql.facts.marks import ADDED_IN, Additions
+from hasteward_sql.postgresql.facts.marks import (
+    RECORD_IN,
+    AddedTable,
+    Record,
+    has_our_name,
+    marked_loading,
+    read_mark,
+)
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import CRON, NEW_PREFIX
 
@@ -70,7 +77,8 @@ class LiveDatabase:
 
     `kept` is the mark of a replaced database. `switched_off` are the `subscriptions` that are disabled and
     have no slot, as in a copy. If our login is no superuser, the database may not be `owned` by it, and it
-    cannot end the sessions of the roles in `strangers`.
+    cannot end the sessions of the roles in `strangers`. It is `invalid` if its drop was interrupted.
+    `load_roles` are the loading roles that own it, or have something in it.
     """
 
     oid: int
@@ -89,6 +97,18 @@ class LiveDatabase:
     switched_off: tuple[str, ...] = ()
     owned: bool = True
     strangers: tuple[str, ...] = ()
+    invalid: bool = False
+    load_roles: tuple[str, ...] = ()
+
+    @property
+    def incomplete(self) -> bool:
+        """Whether it has a user's name, and is still marked as loading."""
+        return marked_loading(self.comment) and not has_our_name(self.name, self.comment)
+
+    @property
+    def loaded_by(self) -> str:
+        """The run in its mark; "" if it has none."""
+        return str(read_mark(self.comment).get("run", ""))
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,12 +145,20 @@ class Survey:
     #: why every commit waits; "" if none does
     waiting: str = ""
     sessions: Sessions = field(default_factory=Sessions)
+    #: how many more sessions our login can have
+    connections: int = 0
+    #: of all logins
+    records: tuple[Record, ...] = ()
+    #: the sessions that hold the lock of the server
+    holders: Sequence[Mapping[str, Any]] = ()
+    #: for a plan: the replicas that may not follow a swap
+    replica_notes: tuple[str, ...] = ()
 
     @property
-    def additions(self) -> Additions:
-        """The copies and tables that restores have added."""
-        holder = self.databases.get(ADDED_IN)
-        return Additions.of(holder.kept if holder else None)
+    def record(self) -> Record:
+        """That of our login."""
+        holder = self.databases.get(RECORD_IN)
+        return Record.of(holder.kept if holder else None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,10 +185,11 @@ class Item:
 
     @property
     def loaded_as(self) -> str:
-        """Its name while it is loaded: the final one if that is free, unless pg_cron could find it by that
-        name and run the jobs of a copy.
+        """Its name while it is loaded: the one that it was dumped with if that is free, since extensions and
+        functions may depend on it. But not if pg_cron could find it by that name and run the jobs of a copy.
         """
-        return self.name if self.live is None and not (self.copy and self.uses(CRON)) else self.new_name
+        free = self.live is None and self.name == self.dumped_as
+        return self.name if free and not (self.copy and self.uses(CRON)) else self.new_name
 
     def uses(self, extension: str) -> bool:
         """Whether the database has this extension."""
@@ -169,31 +198,46 @@ class Item:
 
 @dataclass(frozen=True, slots=True)
 class Leftovers:
-    """Left by interrupted runs: half-loaded databases, replaced ones that should be gone, roles.
-
-    `tables` are half-loaded ones, as their database and the job that loaded them; the `additions` that
-    remain are stored for the bootstrap `superuser`.
+    """Left by interrupted runs under names of ours: half-loaded databases, replaced ones that should be gone,
+    roles, and half-loaded tables with their databases.
     """
 
     databases: tuple[str, ...] = ()
     unwanted: tuple[str, ...] = ()
     roles: tuple[str, ...] = ()
-    tables: tuple[tuple[str, str], ...] = ()
-    additions: Additions = field(default_factory=Additions)
-    superuser: str = ""
+    tables: tuple[tuple[str, AddedTable], ...] = ()
 
     @property
     def names(self) -> tuple[str, ...]:
         """All of them."""
-        schemas = (f"{database}.{NEW_PREFIX}{job}" for database, job in self.tables)
-        return (*self.databases, *self.unwanted, *schemas, *self.roles)
+        return (
+            *self.databases,
+            *self.unwanted,
+            *(loading_schema(*table) for table in self.tables),
+            *self.roles,
+        )
+
+    def among(self, names: Collection[str]) -> Leftovers:
+        """Only those that a plan has named."""
+        return Leftovers(
+            tuple(name for name in self.databases if name in names),
+            tuple(name for name in self.unwanted if name in names),
+            tuple(name for name in self.roles if name in names),
+            tuple(table for table in self.tables if loading_schema(*table) in names),
+        )
+
+
+def loading_schema(database: str, table: AddedTable) -> str:
+    """What plans call a half-loaded table."""
+    return f"{database}.{NEW_PREFIX}{table.job}"
 
 
 @dataclass(frozen=True, slots=True)
 class SwapContext:
     """How names are swapped: `session_database` is not renamed, so the session that swaps connects to it.
 
-    `more` are statements for the same transaction.
+    `more` are statements for the same transaction, which also stores the `record`. `move_lock` takes the lock
+    of the server into another database. Without a `spare_connection`, no second session ends late clients.
     """
 
     destination: Destination
@@ -201,12 +245,15 @@ class SwapContext:
     session_database: str
     superuser: str
     more: tuple[str, ...] = ()
+    record: Record = field(default_factory=Record)
+    move_lock: Callable[[str], None] = lambda _database: None
+    spare_connection: bool = True
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
     """Everything that the restore needs. `foreign` are owners whose objects stay with a login that is no
-    superuser.
+    superuser, and `role_settings` the statements that it runs in place of those sections.
     """
 
     swap_context: SwapContext
@@ -221,7 +268,7 @@ class Target:
     analyse: bool
     plan: Plan
     source_major: int = 0
-    additions: Additions = field(default_factory=Additions)
+    role_settings: tuple[str, ...] = ()
     foreign: frozenset[str] = frozenset()
     sessions: Sessions = field(default_factory=Sessions)
 

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 
 from hasteward import (
     EngineContext,
-    KeptBy,
     PhaseStarted,
     Plan,
     PutBack,
@@ -18,25 +17,22 @@ from hasteward import (
     Reversal,
     Step,
     StepDone,
-    end_orphans,
-    last_restore,
 )
 from hasteward_sql.formatting import counted, human
-from hasteward_sql.postgresql.facts.marks import Kept, Swap, read_kept, read_mark
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.collect.lock import require_free
+from hasteward_sql.postgresql.facts.marks import Kept, Swap, read_mark
 from hasteward_sql.postgresql.restore import (
-    create_session_database,
-    drop_session_database,
     kept_name,
-    session_database,
     timescale,
 )
-from hasteward_sql.postgresql.restore.cleanup import drop_all
+from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
+from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import check_bound, check_commits
-from hasteward_sql.postgresql.restore.plan import activity_notes
+from hasteward_sql.postgresql.restore.history import restores_of, swaps_of, with_free_job
+from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps
 from hasteward_sql.postgresql.restore.sql import swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
-from hasteward_sql.postgresql.restore.swap import run_as_superuser, standbys_caught_up, swap_all
+from hasteward_sql.postgresql.restore.swap import standbys_caught_up, swap_all, swap_session
 from hasteward_sql.postgresql.restore.table_undo import added_tables, undo_table
 from hasteward_sql.postgresql.restore.target import (
     Destination,
@@ -46,32 +42,32 @@ from hasteward_sql.postgresql.restore.target import (
     LiveDatabase,
     NotesFor,
     Survey,
-    SwapContext,
 )
 
 
 def undo_restore(
     context: EngineContext, destination: Destination, run: str, *, notes_for: NotesFor
 ) -> PutBack:
-    """Undo the restore of `run`. Without `run`: an interrupted one, else the last one."""
+    """Undo the restore of `run`. Without `run`: the last one, also if it was interrupted."""
     found = survey(context, destination.login)
+    require_free(context, destination.login, found.holders)
     check_commits(destination.texts, found)
-    left, _ = leftovers(found, context.run.id)
-    loading = replace(left, unwanted=())
-    if _is_loading(loading) and (not run or run in _runs(found, loading)):
-        return _remove(context, destination, found, loading)
-    swaps, tables = _swaps(found), added_tables(context, destination.login, found)
+    context, restores, swaps = with_free_job(context, found), restores_of(found), swaps_of(found)
+    loading = replace(leftovers(found)[0], unwanted=())
+    earlier = {entry.run for entry in restores.entries[:-1]}
+    interrupted = _runs(found, loading) & {run} if run else _runs(found, loading) - earlier
+    if interrupted and not interrupted & swaps.keys():
+        return _remove(context, destination, found, loading, max(interrupted))
+    tables = added_tables(context, destination.login, found)
     if run and run not in swaps and run not in tables:
         raise Refused(
             f"run {run} has kept nothing in {destination.texts.whole} that could be restored: it replaced"
             " nothing,"
-            " or the replaced databases were dropped (--no-keep-old, or by hand)",
+            " or the replaced databases were dropped (--no-keep-old, discard, or by hand)",
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
-    kept = [KeptBy(swap.job, name, swap.undo) for name, (swap, _) in swaps.items()]
-    kept += [KeptBy(one.added.job, name, bool(one.added.former)) for name, one in tables.items()]
-    chosen_run = run or last_restore(kept)
+    chosen_run = run or replace(restores, undoable=frozenset({*swaps, *tables})).to_undo()
     if chosen_run in tables:
         notes_for(())
         return undo_table(context, destination, found, loading, tables[chosen_run])
@@ -84,17 +80,21 @@ def undo_restore(
         for database in (move.exchange.outgoing, move.back):
             if database is not None:
                 check_bound(destination.texts, database, copy=True)
-    plan = _plan(destination, chosen_run, moves, notes)
-    if not context.approve(plan):
+    plan = _plan(destination, chosen_run, moves, [*notes, *found.replica_notes], loading)
+    if not context.approve(replace(plan, after=restores.last)):
         return PutBack(chosen_run, planned_only=True)
-    renamed = {move.exchange.name for move in moves} | {one.name for one in chosen} | {*loading.names}
-    swap_context = SwapContext(
-        destination, found.algorithm, session_database(context, found, renamed), found.superuser
-    )
+    exchanges = [move.exchange for move in moves]
+    renamed = [*(exchange.name for exchange in exchanges), *(kept.name for kept in chosen)]
     context.reporter.emit(PhaseStarted("undo", plan.title))
-    end_orphans(context, destination.login.place)
-    drop_all(context, destination, found.algorithm, loading, phase="undo")
-    _swap_back(context, swap_context, [move.exchange for move in moves])
+    with exclusive(context, destination) as held:
+        held.require_as(found, renamed)
+        drop_leftovers(held, loading.names, phase="undo")
+        noted = swap_record(exchanges, context.run.id, context.run.job, undo=True, keep=True)
+        swap_context = held.swap_context(renamed, undo=True)
+        swap_context = replace(swap_context, record=swap_context.record.with_swap(noted))
+        with swap_session(context, swap_context, renamed):
+            destination.check_unchanged(context)
+            swap_all(held.context, swap_context, exchanges, noted)
     if timescale.NAME in found.extensions:
         timescale.resume(context, swap_context, [move.exchange.name for move in moves if move.back])
     undone = tuple(_undone(move) for move in moves)
@@ -104,47 +104,28 @@ def undo_restore(
     return PutBack(chosen_run, undone, stayed)
 
 
-def _is_loading(left: Leftovers) -> bool:
-    """Whether a run died while loading. After its swap a run leaves at most the session database."""
-    session_databases = [
-        name for name in left.databases if name.startswith(NEW_PREFIX) and name.endswith("_0")
-    ]
-    return bool(left.roles or left.tables) or len(session_databases) < len(left.databases)
-
-
 def _runs(found: Survey, left: Leftovers) -> set[str]:
-    comments = [found.databases[name].comment for name in left.databases]
-    comments += [found.role_comments[name] for name in left.roles]
-    tables = {one.run for one in found.additions.tables if not one.oid}
-    return {str(read_mark(comment).get("run", "")) for comment in comments} | tables
+    """The runs that died while loading. After its swap a run leaves at most the session database."""
+    runs = {found.databases[name].loaded_by for name in left.databases if not name.endswith("_0")}
+    runs |= {str(read_mark(found.role_comments[name]).get("run", "")) for name in left.roles}
+    return runs | {table.run for _, table in left.tables}
 
 
-def _swaps(found: Survey) -> dict[str, tuple[Swap, list[Kept]]]:
-    """By run, each swap that can be undone and the databases that it has kept."""
-    live = {name: database.oid for name, database in found.databases.items()}
-    swaps: dict[str, tuple[Swap, list[Kept]]] = {
-        swap.run: (swap, []) for swap in found.additions.copies if swap.free.items() & live.items()
-    }
-    for name, database in found.databases.items():
-        kept = read_kept(name, database.kept) if name.startswith(OLD_PREFIX) else None
-        if kept is not None:
-            swaps.setdefault(kept.swap.run, (kept.swap, []))[1].append(kept)
-    return swaps
-
-
-def _remove(context: EngineContext, destination: Destination, found: Survey, left: Leftovers) -> PutBack:
+def _remove(
+    context: EngineContext, destination: Destination, found: Survey, left: Leftovers, run: str
+) -> PutBack:
     """Undo a restore that died before its swap: nothing of it is live."""
-    runs = sorted(_runs(found, left) - {""})
-    run = runs[-1] if runs else ""
     steps = tuple(
-        Step(f"drop {name}, left by an interrupted run", Reversal.FORWARD_ONLY) for name in left.names
+        Step(f"drop {name}, left by an unfinished run", Reversal.FORWARD_ONLY) for name in left.names
     )
-    title = f"remove what an interrupted restore of {destination.texts.place} was loading"
-    if not context.approve(Plan(title, steps, notes=("the live databases stay as they are",))):
+    title = f"remove what an unfinished restore of {destination.texts.place} was loading"
+    notes = ("the live databases stay as they are",)
+    if not context.approve(Plan(title, steps, notes=notes, after=restores_of(found).last)):
         return PutBack(run, planned_only=True)
-    end_orphans(context, destination.login.place)
-    drop_all(context, destination, found.algorithm, left, phase="undo")
-    return PutBack(run or "(not known)", tuple(f"dropped {name}" for name in left.names))
+    with exclusive(context, destination) as held:
+        held.require_as(found, ())
+        dropped = drop_leftovers(held, left.names, phase="undo")
+    return PutBack(run or "(not known)", tuple(f"dropped {name}" for name in dropped))
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,19 +134,6 @@ class _Move:
 
     exchange: Exchange
     back: LiveDatabase | None
-
-
-def _swap_back(context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange]) -> None:
-    def script(sql: str, what: str) -> None:
-        run_as_superuser(context, swap_context.destination, swap_context.algorithm, sql, what)
-
-    create_session_database(swap_context, script)
-    try:
-        swap_context.destination.check_unchanged(context)
-        record = swap_record(exchanges, context.run.id, context.run.job, undo=True, keep=True)
-        swap_all(context, swap_context, exchanges, record)
-    finally:
-        drop_session_database(context, swap_context, script)
 
 
 def _undone(move: _Move) -> str:
@@ -179,7 +147,9 @@ def _moves(
     context: EngineContext, destination: Destination, found: Survey, swap: Swap, chosen: Sequence[Kept]
 ) -> list[_Move]:
     """Every name of the swap. Refused if one of its databases was dropped or replaced since."""
-    gone = sorted(set(swap.kept) - found.databases.keys())
+    gone = sorted(
+        set(swap.kept) - {name for name, database in found.databases.items() if not database.invalid}
+    )
     if gone:
         raise Refused(
             f"run {swap.run} cannot be undone completely: {', '.join(gone)}, which it had kept, was dropped",
@@ -213,11 +183,14 @@ def _replaced(destination: Destination, kept: Kept) -> Refused:
     )
 
 
-def _plan(destination: Destination, run: str, moves: Sequence[_Move], notes: Sequence[str]) -> Plan:
+def _plan(
+    destination: Destination, run: str, moves: Sequence[_Move], notes: Sequence[str], left: Leftovers
+) -> Plan:
     leaving = [(move.exchange, live) for move in moves if (live := move.exchange.outgoing) is not None]
     return Plan(
         title=f"undo the restore of run {run} in {destination.texts.place}",
         steps=(
+            *leftover_steps(left.names),
             *(Step(_step(move), Reversal.REVERSIBLE) for move in moves),
             Step("wait until the replicas have replayed the change"),
         ),

@@ -1,0 +1,86 @@
+"""Lists and discards what restores and undos have left in a server."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from hasteward import EngineContext, KeptData, KeptKind, require_listed
+from hasteward_sql.postgresql.facts.marks import read_kept, read_mark
+from hasteward_sql.postgresql.names import OLD_PREFIX
+from hasteward_sql.postgresql.restore.cleanup import drop_load_roles, drop_loading_table, drop_ours
+from hasteward_sql.postgresql.restore.exclusive import Exclusive, exclusive
+from hasteward_sql.postgresql.restore.history import restores_of
+from hasteward_sql.postgresql.restore.survey import leftovers, survey
+from hasteward_sql.postgresql.restore.table_undo import LiveTable, added_tables
+from hasteward_sql.postgresql.restore.target import Destination, Survey, loading_schema
+from hasteward_sql.postgresql.restore.unmark import unmark
+
+_JOB = re.compile(r"\d{8}T\d{6}Z")
+_Discard = Callable[[Exclusive], None]
+
+
+def list_kept(context: EngineContext, destination: Destination) -> tuple[KeptData, ...]:
+    """What our login may remove. Changes nothing."""
+    return tuple(data for data, _ in _kept(context, destination, survey(context, destination.login)))
+
+
+def discard(context: EngineContext, destination: Destination, chosen: Sequence[KeptData]) -> None:
+    """Remove `chosen`; of an incomplete database only the mark."""
+    with exclusive(context, destination) as held:
+        listed = dict(_kept(context, destination, held.found))
+        require_listed(chosen, listed)
+        destination.check_unchanged(context)
+        # a table may lie in a database that goes too
+        for data in sorted(chosen, key=lambda data: data.name in held.found.databases):
+            listed[data](held)
+        drop_load_roles(held, filter(None, (held.found.databases.get(data.name) for data in chosen)))
+
+
+def _kept(
+    context: EngineContext, destination: Destination, found: Survey
+) -> Iterator[tuple[KeptData, _Discard]]:
+    left, _ = leftovers(found)
+    jobs = {entry.run: entry.when for entry in restores_of(found).entries}
+    for name, database in found.databases.items():
+        run, size, drop = database.loaded_by, database.size or None, partial(drop_ours, name=name)
+        if name in left.databases:
+            of = f"database {read_mark(database.comment).get('database', '(not known)')}"
+            yield KeptData(name, of, run, _job_in(name), KeptKind.LEFTOVER, size), drop
+        elif database.owned and database.incomplete:
+            data = KeptData(
+                name, f"database {name}", run, _job_in(jobs.get(run, "")), KeptKind.INCOMPLETE, size
+            )
+            yield data, partial(unmark, database=database)
+        elif database.owned and name.startswith(OLD_PREFIX):
+            if kept := read_kept(name, database.kept):
+                yield (
+                    KeptData(name, f"database {kept.database}", kept.swap.run, kept.swap.job, size=size),
+                    drop,
+                )
+            elif job := _job_in(name):  # another login has marked it
+                yield KeptData(name, f"database {name.partition(f'{job}_')[2]}", "", job, size=size), drop
+    for name, added in left.tables:
+        data = KeptData(
+            loading_schema(name, added), f"a table of {name}", added.run, added.job, KeptKind.LEFTOVER
+        )
+        yield data, partial(drop_loading_table, database=name, table=added)
+    # older versions gave a table the same name each time they set it aside
+    tables = {str(table): table for table in added_tables(context, destination.login, found).values()}
+    for name, table in tables.items():
+        if table.added.name.startswith(OLD_PREFIX):
+            data = KeptData(
+                name, f"table {table.added.former}", table.added.run, table.added.job, size=table.size
+            )
+            yield data, partial(_drop_table, table=table)
+
+
+def _job_in(text: str) -> str:
+    return job[0] if (job := _JOB.search(text)) else ""
+
+
+def _drop_table(held: Exclusive, table: LiveTable) -> None:
+    """Without CASCADE, so it fails if a view depends on it."""
+    record = held.record.without_table(table.added)
+    held.commit(record, table.statement("DROP"), f"dropping {table}", database=table.database)
