@@ -126,6 +126,7 @@ def test_every_run_has_a_new_destination_and_each_can_be_restored(server: Server
     assert content(backups(tool) / first) == before
     assert any(one.stat().st_nlink > 1 for one in before), "the second shares what has not changed"
     assert server.snapshots() == []
+    shutil.copytree(backups(tool) / first, backups(tool) / f"2999{first[4:]}")  # by a wrong clock
     for chosen, expected in ((("--vm-backup", first), [1]), ((), [1, 2])):
         into = tool.folder / f"restored {len(expected)}"
         tool.said(*RESTORE, "--vm-into", str(into), *chosen)
@@ -200,6 +201,9 @@ def test_no_server_starts_on_a_killed_restore_and_the_same_command_finishes_it(t
     (into / ".hasteward-restore/data").mkdir(parents=True)
     (into / "indexdb").rename(into / ".hasteward-restore/data/indexdb")
     (into / "restore-in-progress").touch()
+    (into / "data/by-hand").write_text("copied here after the kill")
+    assert "is not an empty directory (data)" in tool.said(*restore, status=21)
+    (into / "data/by-hand").unlink()
     tool.said(*restore)
 
     assert not (into / ".hasteward-restore").exists()
