@@ -5,13 +5,16 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import itertools
+import json
 import os
 import shlex
+import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -19,9 +22,11 @@ from typing import Any
 import bson
 import pytest
 import sweeps
+from bson import json_util
 from local_servers import make_certificate
 from mongo_kit import PREFIX, PROGRAMS, Mongo, connected, mongod, needs_mongo, replica_set
-from standalone_kit import CLUSTER, PASSWORD, Death, DyingHost, Steward, Watched, local
+from standalone_kit import CLUSTER, PASSWORD, Death, DyingHost, Steward, Watched, engine, local
+from standalone_kit import running as processes
 
 from hasteward import (
     DependencyError,
@@ -35,8 +40,11 @@ from hasteward import (
     Unproven,
 )
 from hasteward.domain.inventory import differences
+from hasteward.domain.kept import Unwanted
 from hasteward.domain.snapshot import PROOF, SnapshotTags, SnapshotType
 from hasteward.pipelines.backup import save
+from hasteward.pipelines.kept import discard, list_kept
+from hasteward.testing.reporter import Approval
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_standalone.collect.checks import checks
 from hasteward_standalone.collect.mongo.archive import Reader, Writer
@@ -99,6 +107,48 @@ def damage(server: Mongo) -> dict[str, Any]:
     shop.later.insert_one({"_id": 1})
     shop.command("collMod", "first", viewOn="orders", pipeline=[])
     return server.content()
+
+
+def staged(server: Mongo) -> list[str]:
+    return [name for name in server.names() if ".hasteward_new" in name and not name.endswith("_")]
+
+
+def kept_data(keeper: Steward) -> list[tuple[str, str]]:
+    """The end of each name, and its kind."""
+    listed = list_kept(engine(), keeper.context(), CLUSTER)
+    return sorted((data.name.rpartition("Z_")[2], data.kind) for data in listed)
+
+
+def once(keeper: Steward, due: Callable[[], object], act: Callable[[], object]) -> None:
+    """Act before the first command at which it is `due`."""
+    pending = [act]
+
+    def tell(_argv: Any) -> None:
+        if pending and due():
+            pending.pop()()
+
+    keeper.host = Watched(keeper.host, tell)
+
+
+def before_swap(server: Mongo, keeper: Steward, act: Callable[[], object]) -> None:
+    journal = server.client.hasteward_journal.restores
+    once(keeper, lambda: journal.find_one({"record": {"$regex": f'"run": "{keeper.last}".*"swapping"'}}), act)
+
+
+def at_the_question(keeper: Steward, act: Callable[[], object]) -> None:
+    asked = len(keeper.approval.plans)
+    once(keeper, lambda: len(keeper.approval.plans) > asked, act)
+
+
+def obstruct(server: Mongo, name: str) -> None:
+    """The server refuses to rename a collection to the name of a view."""
+    server.client.shop.create_collection(name, viewOn="nothing", pipeline=[])
+
+
+def elsewhere(keeper: Steward, folder: Path) -> Steward:
+    """Another person, who reaches the server in another way, and whose clock is ahead."""
+    options = keeper.options | {"db_host": "127.0.0.2"}
+    return replace(keeper, host=local(folder / "elsewhere"), options=options, approval=Approval(), runs=1000)
 
 
 def test_everything_comes_back_is_verified_and_can_be_undone(
@@ -266,7 +316,8 @@ def test_after_a_death_at_any_command_undo_leads_to_the_old_data(
 ) -> None:
     keeper.backup()
     saved, damaged, host = server.content(), damage(server), keeper.host
-    for at in itertools.count(6):  # the commands before only read
+    step = sweeps.size(3, 1)
+    for at in itertools.count(6 + sweeps.dice().randrange(step), step):  # the commands before only read
         if act == "undo":
             keeper.restore()
         keeper.host = doomed = DyingHost(host, at, done=False)
@@ -323,7 +374,7 @@ def test_after_kill_9_at_a_random_moment_the_restore_or_the_command_that_it_name
 
 def test_what_a_dead_or_failed_load_has_left_is_dropped(server: Mongo, keeper: Steward) -> None:
     def die_after_the_load(_argv: Any) -> None:
-        if any("hasteward_new" in name for name in server.names()):
+        if staged(server):
             raise Death
 
     snapshot = keeper.backup().snapshot
@@ -342,7 +393,7 @@ def test_what_a_dead_or_failed_load_has_left_is_dropped(server: Mongo, keeper: S
 
     keeper.restore()
 
-    assert keeper.approval.plans[-1].steps[0].text.startswith("drop what the interrupted run")
+    assert keeper.approval.plans[-1].steps[0].text == "drop what an unfinished restore was loading"
     assert server.content() == saved
     assert not [name for name in server.names() if ".hasteward_new" in name]
 
@@ -350,24 +401,214 @@ def test_what_a_dead_or_failed_load_has_left_is_dropped(server: Mongo, keeper: S
 def test_half_a_swap_stops_backups_and_restores_until_it_is_undone(server: Mongo, keeper: Steward) -> None:
     keeper.backup()
     saved, damaged = server.content(), damage(server)
-    fail = {"configureFailPoint": "failCommand", "data": {"failCommands": ["applyOps"], "errorCode": 8}}
-    # this lets the journal be written, the view be dropped, and the first renames pass
-    server.client.admin.command({**fail, "mode": {"skip": 7}})
-    with pytest.raises(RunFailed, match="the swap is half done") as caught:
+
+    def die() -> None:
+        raise Death
+
+    before_swap(server, keeper, lambda: obstruct(server, "totals"))
+    once(keeper, lambda: "shop.later" not in server.names(), die)
+    with pytest.raises(Death):
         keeper.restore()
     assert server.content() not in (saved, damaged)
-    assert caught.value.hint == "hasteward undo"
     for run in (keeper.backup, keeper.restore):
         with pytest.raises(Refused, match="shop may be half restored"):
             run()
-    server.client.admin.command({**fail, "mode": {"skip": 3}})
-    with pytest.raises(RunFailed, match="the swap is half done"):
+    with pytest.raises(Refused, match="shop may be half restored"):
+        discard(engine(), keeper.context(), CLUSTER, Unwanted())
+    before_swap(server, keeper, lambda: obstruct(server, "later"))
+    with pytest.raises(RunFailed, match="the swap is half done") as caught:
         keeper.undo()
-    server.client.admin.command({**fail, "mode": "off"})
+    assert caught.value.hint == "hasteward undo"
 
     keeper.undo()
 
     assert server.content() == damaged
+
+
+def test_a_swap_that_fails_is_rolled_back(server: Mongo, keeper: Steward) -> None:
+    keeper.backup()
+    damaged = damage(server)
+
+    def interfere() -> None:
+        obstruct(server, "totals")
+        server.client.shop.mine.insert_one({"_id": 1})
+        damaged.update(server.content())
+
+    before_swap(server, keeper, interfere)
+    with pytest.raises(RunFailed, match="was rolled back"):
+        keeper.restore()
+    assert server.content() == damaged
+    assert kept_data(keeper) == [("orders_2", "replaced")], "it was live for a moment"
+
+
+def test_what_no_plan_has_named_is_neither_replaced_nor_dropped(server: Mongo, keeper: Steward) -> None:
+    keeper.backup()
+    shop = server.client.shop
+    moments: list[Any] = [at_the_question, lambda _, act: once(keeper, lambda: staged(server), act)]
+    for moment in moments:
+        server.client.drop_database("shop")
+        moment(keeper, lambda: shop.orders.insert_one({"_id": "by hand"}))
+        with pytest.raises(Refused, match="somebody has created collections in shop"):
+            keeper.restore()
+        assert (server.names(), shop.orders.distinct("_id")) == (["shop.orders"], ["by hand"])
+
+    at_the_question(keeper, lambda: shop.hasteward_new_ideas.insert_one({}))
+    keeper.restore(keep_old=False)
+
+    assert kept_data(keeper) == [("hasteward_new_ideas", "replaced")]
+
+
+@pytest.mark.long
+def test_a_database_that_is_dropped_during_the_load_is_not_called_restored(
+    server: Mongo, keeper: Steward
+) -> None:
+    def drop() -> None:
+        names = staged(server)
+        server.client.drop_database("shop")
+        for name in names:
+            server.client.shop[name.removeprefix("shop.")].insert_one({"_id": "the last batch"})
+
+    keeper.backup()
+    once(keeper, lambda: staged(server), drop)
+
+    with pytest.raises(RunFailed, match="has changed what was being loaded"):
+        keeper.restore()
+    assert server.names() == []
+
+
+def test_a_running_restore_is_left_alone(server: Mongo, keeper: Steward, tmp_path: Path) -> None:
+    keeper.backup()
+    saved, other = server.content(), elsewhere(keeper, tmp_path)
+    damage(server)
+
+    def interfere() -> None:
+        for run in (
+            other.restore,
+            other.backup,
+            lambda: discard(engine(), other.context(), CLUSTER, Unwanted()),
+        ):
+            with pytest.raises(Refused, match=f"run {keeper.last} is working") as caught:
+                run()
+            assert caught.value.code == "lock.held"
+
+    once(keeper, lambda: staged(server), interfere)
+    keeper.restore()
+
+    assert server.content() == saved
+    assert [plan.title.split()[0] for plan in other.approval.plans] == ["discard"]
+
+
+@pytest.mark.long
+def test_a_lock_whose_holder_is_killed_is_taken_over(server: Mongo, keeper: Steward, tmp_path: Path) -> None:
+    keeper.backup()
+    saved, other = server.content(), elsewhere(keeper, tmp_path)
+    damage(server)
+
+    def take_over() -> None:
+        children = Path("/proc/thread-self/children").read_text().split()
+        (holder,) = (pid for pid in processes("hasteward-coprocess") if str(pid) in children)
+        os.killpg(holder, signal.SIGKILL)
+        other.restore()
+
+    once(keeper, lambda: staged(server), take_over)
+    with pytest.raises(RunFailed, match="nothing was swapped"):
+        keeper.restore()
+
+    assert (server.content(), staged(server)) == (saved, [])
+
+
+def test_restores_are_in_the_order_of_the_journal(server: Mongo, keeper: Steward, tmp_path: Path) -> None:
+    keeper.backup()
+    other = elsewhere(keeper, tmp_path)
+    at_the_question(keeper, other.restore)
+    with pytest.raises(Refused, match="another run has worked"):
+        keeper.restore()
+    damaged = damage(server)
+    keeper.restore()
+    assert other.approval.plans[0].token == keeper.approval.plans[1].token != keeper.approval.plans[2].token
+
+    keeper.undo()
+
+    assert server.content() == damaged
+    with pytest.raises(Refused, match="undone only if you name it"):
+        keeper.undo()
+
+
+@pytest.mark.long
+def test_a_backup_and_an_undo_notice_the_runs_beside_them(
+    server: Mongo, keeper: Steward, tmp_path: Path
+) -> None:
+    keeper.backup()
+    saved, other = server.content(), elsewhere(keeper, tmp_path)
+
+    at_the_question(keeper, other.restore)
+    with pytest.raises(Refused, match="during the dump"):
+        keeper.backup()
+    at_the_question(keeper, lambda: discard(engine(), other.context(), CLUSTER, Unwanted()))
+    with pytest.raises(Refused, match="were dropped"):
+        keeper.undo()
+
+    assert server.content() == saved
+
+
+def leave_as_4866807c(server: Mongo, keeper: Steward, case: str) -> None:
+    """Its restore has ended, or was interrupted. The backup had the document "saved", but not "later"."""
+    left = json_util.loads((Path(__file__).parents[2] / "compatibility/4866807c/mongo.json").read_text())[
+        case
+    ]
+    server.wipe()
+    shop, journal = server.client.shop, json.dumps(left["journal"])
+    for collection in left["collections"]:
+        shop.create_collection(collection["name"], **collection["options"]).insert_many(
+            collection["documents"]
+        )
+        if collection["uuid"]:
+            (created,) = shop.list_collections(filter={"name": collection["name"]})
+            journal = journal.replace(collection["uuid"], created["info"]["uuid"].hex())
+    server.client.hasteward_journal.restores.insert_many(json.loads(journal))
+    keeper.runs += 10
+
+
+@pytest.mark.parametrize("case", ["kept", pytest.param("swapping", marks=pytest.mark.long)])
+def test_a_restore_of_4866807c_is_undone_and_discarded(server: Mongo, keeper: Steward, case: str) -> None:
+    leave_as_4866807c(server, keeper, case)
+
+    keeper.undo()
+    run = keeper.last
+    discarded = discard(engine(), keeper.context(), CLUSTER, Unwanted())
+
+    assert {(data.run, data.size) for data in discarded} == {(run, len(bson.encode({"_id": "saved"})))}
+    assert server.names() == ["shop.orders", "shop.totals"]
+    assert [server.client.shop[name].distinct("_id") for name in ("orders", "totals")] == [
+        ["later", "saved"]
+    ] * 2
+
+
+@pytest.mark.long
+def test_a_database_that_is_loaded_by_hand_after_half_a_swap_stays(server: Mongo, keeper: Steward) -> None:
+    leave_as_4866807c(server, keeper, "swapping")
+    server.client.drop_database("shop")
+    server.client.shop.orders.insert_one({"_id": "by hand"})
+
+    assert "the earlier orders was dropped, and does not come back" in keeper.undo().undone
+    assert server.client.shop.orders.distinct("_id") == ["by hand"]
+
+
+@pytest.mark.long
+def test_a_time_series_that_a_killed_restore_was_loading_is_the_users(server: Mongo, keeper: Steward) -> None:
+    server.client.other.notes.insert_one({"_id": 1})
+    keeper.backup()
+    leave_as_4866807c(server, keeper, "loading")
+    server.client.shop.visits.insert_one({"at": datetime(2026, 2, 1, tzinfo=UTC)})
+    live = server.content()
+
+    keeper.restore("other")
+    keeper.undo()
+
+    assert kept_data(keeper) == [("notes", "replaced"), ("shop", "incomplete")]
+    assert keeper.backup().incomplete == ("shop",)
+    discard(engine(), keeper.context(), CLUSTER, Unwanted(mark="shop"))
+    assert (server.content(), kept_data(keeper)) == (live, [("notes", "replaced")])
 
 
 def save_as_0_1_0(keeper: Steward, archive: bytes) -> str:

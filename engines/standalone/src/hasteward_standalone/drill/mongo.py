@@ -100,7 +100,7 @@ def start(
         )
     if answer.exit_status != 0:
         raise RunFailed(f"the scratch server did not start: {said}", code="scratch.start")
-    client = Client(place, answer.algorithm, Address(f"{folder}/data/mongo.sock"))
+    client = Client(place, answer.algorithm, Address(f"{folder}/data/mongo.sock"), scratch=True)
     return MongoScratch(replace(context, approve=lambda _: True, check_lease=lambda: None), cluster, client)
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from hasteward import (
     Algorithm,
     ClusterRef,
+    DumpOptions,
     DumpProof,
     DumpSink,
     EngineContext,
@@ -26,21 +27,31 @@ from hasteward import (
 from hasteward_sql import SIZED
 from hasteward_standalone.collect.mongo.archive import OPLOG, Documents, Name, Piece, Prelude, Writer
 from hasteward_standalone.collect.mongo.client import Client
-from hasteward_standalone.collect.mongo.journal import Phase, is_live, is_ours, read_state, refuse_unfinished
+from hasteward_standalone.collect.mongo.journal import State, is_live, is_ours, read_state, refuse_unfinished
+from hasteward_standalone.collect.mongo.lock import require_free
 from hasteward_standalone.collect.mongo.oplog import Renamer, entries_of, operations
 
 #: why mongodump refuses --oplog
 _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
 _NO_RIGHT = re.compile(r"oplog.*not authorized")
 _NO_MOMENT = "writes during the dump are in it only in part"
+_DEFAULTS = DumpOptions()
 
 
-def dump(context: EngineContext, cluster: ClusterRef, client: Client, sink: DumpSink) -> DumpProof:
+def dump(
+    context: EngineContext,
+    cluster: ClusterRef,
+    client: Client,
+    sink: DumpSink,
+    options: DumpOptions = _DEFAULTS,
+) -> DumpProof:
     """Save the whole server; a replica set as it is at the end of the dump."""
     listing, note = _listing(context, client)
-    record = read_state(context, client, listing).unfinished
-    if record and (record.phase is Phase.SWAPPING or record.in_place):
-        raise refuse_unfinished(record, client)
+    state = read_state(context, client, listing)
+    if state.unfinished:
+        require_free(context, client, listing)
+    if state.half_swapped:
+        raise refuse_unfinished(state.half_swapped, client)
     databases = sorted({one.name.database for one in listing.collections if is_live(one.name)})
     if not databases:
         raise Refused(
@@ -53,7 +64,22 @@ def dump(context: EngineContext, cluster: ClusterRef, client: Client, sink: Dump
     if not context.approve(Plan(title, steps, notes=(note,))):
         return DumpProof(str(client), listing.version, (), planned_only=True)
     end_orphans(context, client.place)
-    return write(context, client, sink, listing)
+    if incomplete := sorted({name.database for name in state.incomplete}):
+        options.flag_incomplete(incomplete)
+    proof = write(context, client, sink, listing)
+    if _traces(read_state(context, client)) != _traces(state):
+        raise Refused(
+            f"another run has worked on {client} during the dump, which may mix old and restored collections",
+            hint="wait until it has ended, and run the same command again",
+            code="lock.held",
+        )
+    return proof
+
+
+def _traces(state: State) -> tuple[int, set[Name]]:
+    """What every restore and undo changes. A user who cannot read the journal still sees the names."""
+    names = (collection.name for collection in state.listing.collections)
+    return len(state.journal), set(filter(is_ours, names))
 
 
 def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:

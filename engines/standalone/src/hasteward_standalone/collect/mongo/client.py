@@ -14,19 +14,32 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+import bson
+
 from hasteward import (
     Algorithm,
+    Coprocess,
     DependencyError,
     EngineContext,
     Place,
     RunFailed,
     capture,
+    coprocess,
     download,
     upload,
 )
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
-from hasteward_standalone.collect.mongo.archive import OPLOG, Collection, Name, Piece, Prelude, Reader, Writer
+from hasteward_standalone.collect.mongo.archive import (
+    OPLOG,
+    Collection,
+    Documents,
+    Name,
+    Piece,
+    Prelude,
+    Reader,
+    Writer,
+)
 from hasteward_standalone.collect.mongo.oplog import as_pieces
 
 PORT = 27017
@@ -64,6 +77,7 @@ exit "$status"
 _HEARTBEATS = 4
 _FAILED = re.compile(r"(?<=exited with 1: ).*\tFailed: ([^\n]*).*", re.DOTALL)
 _HINTS = {
+    "exited with 137": "it was killed, most likely for lack of memory: raise the limit where it runs",
     "not authorized": "a backup needs the role backup; a restore needs the role restore too",
     "NotWritablePrimary|NotPrimary|not primary": "restore into the primary: --db-host HOST",
     "no such (command|cmd)": "a restore needs the command applyOps, which a sharded cluster does not have",
@@ -80,7 +94,9 @@ class _Listed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """The tools in `place`, and how they log in. Without a `user` they do not."""
+    """The tools in `place`, and how they log in. Without a `user` they do not. No other run can reach
+    a `scratch` server.
+    """
 
     place: Place
     algorithm: Algorithm
@@ -88,6 +104,7 @@ class Client:
     user: str = ""
     password: str = field(default="", repr=False)
     auth_database: str = ""
+    scratch: bool = False
 
     def __str__(self) -> str:
         return self.address.seen_from(self.place)
@@ -114,18 +131,38 @@ class Client:
                 take(piece)
 
         argv = [*self._script(_DUMP), *self._options(), *options]
-        with self._explained():
+        with self.explained():
             feed = self._configuration(context)
             download(context, self.place, argv, write, what="mongodump", algorithm=self.algorithm, feed=feed)
         reader.finish()
 
-    def load(self, context: EngineContext, pieces: Iterable[Piece], *, what: str, oplog: bool) -> None:
+    def dump_collection(self, context: EngineContext, take: Callable[[Piece], None], name: Name) -> None:
+        """`dump` of one collection."""
+        self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}")
+
+    def documents(self, context: EngineContext, name: Name) -> list[dict[str, Any]]:
+        """Those of a small collection, by ``_id``."""
+        pieces: list[Piece] = []
+        self.dump_collection(context, pieces.append, name)
+        rows = (bson.decode(row) for piece in pieces if isinstance(piece, Documents) for row in piece.each)
+        return sorted(rows, key=lambda row: row["_id"])
+
+    def beside(
+        self, context: EngineContext, script: str, arguments: Sequence[str], *, what: str
+    ) -> contextlib.AbstractContextManager[Coprocess]:
+        """Start a script with `arguments` and the tools' options, and feed it their configuration."""
+        argv = [*self._script(script), *arguments, *self._options()]
+        return coprocess(context, self.place, argv, what=what, feed=self._configuration(context))
+
+    def load(
+        self, context: EngineContext, pieces: Iterable[Piece], *options: str, what: str, oplog: bool
+    ) -> None:
         """Restore an archive. Documents that are older than their collection's validator are loaded too."""
         pause = max(1, int(context.tuning.stall_seconds / _HEARTBEATS))
-        own = "--bypassDocumentValidation" + (" --oplogReplay" if oplog else "")
+        own = " ".join(["--bypassDocumentValidation", *options, *(["--oplogReplay"] if oplog else [])])
         argv = [*self._script(_LOAD), str(pause), own, *self._options()]
         chunks, feed = map(Writer().encode, pieces), self._configuration(context)
-        with self._explained():
+        with self.explained():
             upload(context, self.place, argv, chunks, what=what, algorithm=self.algorithm, feed=feed)
 
     def apply(
@@ -133,8 +170,7 @@ class Client:
     ) -> None:
         """Apply oplog entries one by one. To rename or drop what does not exist is no error."""
         context.check_lease()
-        prelude = Prelude(server.header, (Collection(OPLOG, {"metadata": "", "size": 0}),))
-        self.load(context, [prelude, *as_pieces(entries)], what=what, oplog=True)
+        self.load(context, oplog_archive(server, entries), what=what, oplog=True)
 
     def _script(self, script: str) -> list[str]:
         """The tools turn the path of a socket into lower case, so they start in its folder."""
@@ -157,7 +193,8 @@ class Client:
         return "".join(f'{name}: "{_escaped(value)}"\n' for name, value in values.items() if value)
 
     @contextlib.contextmanager
-    def _explained(self) -> Iterator[None]:
+    def explained(self) -> Iterator[None]:
+        """Shorten a failure of the tools to its cause, and add the remedy."""
         try:
             yield
         except RunFailed as error:
@@ -176,6 +213,16 @@ def _in_uri(text: str) -> str:
 def _escaped(text: str) -> str:
     """For double quotes in YAML."""
     return re.sub(r"[^\w]", lambda found: f"\\U{ord(found[0]):08x}", text, flags=re.ASCII)
+
+
+def oplog_archive(server: Prelude, entries: Sequence[Mapping[str, Any]]) -> list[Piece]:
+    """An archive of nothing but these oplog entries."""
+    return [Prelude(server.header, (Collection(OPLOG, {"metadata": "", "size": 0}),)), *as_pieces(entries)]
+
+
+def insert(name: Name, document: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The oplog entry that inserts a document, or replaces the one with its ``_id``."""
+    return {"op": "i", "ns": str(name), "o": document}
 
 
 def command(database: str, **body: Any) -> Mapping[str, Any]:

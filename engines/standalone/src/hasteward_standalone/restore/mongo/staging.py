@@ -29,10 +29,18 @@ class Staging:
         chosen = [one for one in stored.collections if one.name.database in databases and is_live(one.name)]
         self._stored_views = {one.name for one in chosen if one.kind is Kind.VIEW}
         self._taken: set[Name] = set()
+        self._lasting = {collection.name for collection in chosen if collection.kind is not Kind.VIEW}
+        #: If a database is dropped during the load, mongorestore just goes on. Only these would be missing.
+        self.canaries = [Name(database, f"{self._prefix}_") for database in databases]
         self.time_series = {one.name for one in chosen if one.kind is Kind.TIME_SERIES}
         self.views = views_of(chosen)
         self.names: dict[Name, Name] = {}
         self.left_out: set[Name] = set()
+
+    @property
+    def expected(self) -> set[Name]:
+        """What must exist once the whole archive is loaded."""
+        return {*self.canaries, *(self.names.get(name, name) for name in self._lasting)}
 
     def stored(self, name: Name) -> Name | None:
         """Where a collection of the archive goes. mongorestore adds the accounts that are missing."""
@@ -43,6 +51,8 @@ class Staging:
     def written(self, operation: Operation) -> Name | None:
         """Where a write of the oplog goes."""
         name = operation.name
+        if operation.verb == "drop":
+            self._lasting.discard(Name(name.database, name.collection.removeprefix(BUCKETS)))
         if name.collection != _VIEWS:
             return self._staged(name)
         if name.database in self._databases:

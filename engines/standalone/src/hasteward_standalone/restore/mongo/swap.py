@@ -12,16 +12,19 @@ from typing import Any
 
 from bson import json_util
 
-from hasteward import EngineContext, RunFailed, end_orphans
-from hasteward_standalone.collect.mongo.archive import BUCKETS, Collection, Kind, Name
-from hasteward_standalone.collect.mongo.client import Client, command, drop
-from hasteward_standalone.collect.mongo.journal import NEW, OLD, Phase, Record, State, entries_for, read_state
+from hasteward import HastewardError, Refused, RunFailed
+from hasteward_standalone.collect.mongo.archive import Collection, Kind, Name
+from hasteward_standalone.collect.mongo.client import command, drop
+from hasteward_standalone.collect.mongo.journal import OLD, Phase, Record, State
+from hasteward_standalone.restore.mongo.session import Session
 
 Entry = Mapping[str, Any]
 #: bytes of a namespace, less room for a number
 _LONGEST = 250
 #: what the server calls a collection that was in the way of a rename
 _DISPLACED = re.compile(r"tmp\w{5}\.renameCollection")
+#: how mongorestore quotes the answer of the server
+_SERVER_ERROR = re.compile(r"applyOps: \(\w+\)")
 SWAP_NOTE = (
     "collections are renamed one after the other, and each is missing for a moment; their cursors and change"
     " streams end: stop the applications first"
@@ -46,10 +49,9 @@ def views_of(collections: Sequence[Collection]) -> dict[str, Any]:
 
 
 def _outgoing(state: State, record: Record) -> list[Collection]:
-    """What is live or still being loaded in the databases of `record`, and is not to be live."""
-    loaded = [one for one in state.listing.collections if one.name.collection.startswith(NEW)]
-    found = (*state.live(record.databases), *loaded)
-    return [one for one in found if one.kind is Kind.COLLECTION and one.uuid not in record.incoming]
+    """What is live in the databases of `record`, and is not to be."""
+    plain = (collection for collection in state.live(record.databases) if collection.kind is Kind.COLLECTION)
+    return [collection for collection in plain if collection.uuid not in record.incoming]
 
 
 def _misnamed(state: State, record: Record) -> dict[Name, Name]:
@@ -81,65 +83,87 @@ def _entries(state: State, record: Record) -> Iterator[Entry]:
             yield command(name.database, create=name.collection, **json_util.loads(json.dumps(definition)))
 
 
-def swap(context: EngineContext, client: Client, state: State, record: Record) -> Record:
-    """Note what `record` replaces, and reach its goal. Returns it as it is in the journal."""
-    outgoing = {one.uuid: one.name.collection for one in _outgoing(state, record)}
-    old_views = views_of(state.live(record.databases))
-    record = replace(record, phase=Phase.SWAPPING, outgoing=outgoing, old_views=old_views)
-    client.apply(context, state.listing, entries_for(record, len(state.journal)), what="writing the journal")
-    finish(context, client, replace(state, journal=(*state.journal, record)), record)
-    return record
+def bystanders(state: State, swapped: Record) -> dict[str, str]:
+    """The names, by UUID, of what others have created and is not in the way of taking `swapped` back."""
+    needed = _misnamed(state, replace(swapped, incoming=swapped.outgoing))
+    others = (
+        collection for collection in _outgoing(state, swapped) if collection.uuid not in swapped.outgoing
+    )
+    return {other.uuid: other.name.collection for other in others if other.name not in needed}
 
 
-def finish(context: EngineContext, client: Client, state: State, record: Record) -> None:
-    """Reach the goal of `record`, which is the last in the journal."""
+def require_renamable(state: State, record: Record) -> None:
+    """Raises Refused if a time series has a name that `record` needs."""
+    if taken := state.time_series & {*_misnamed(state, record), *map(Name.of, record.views)}:
+        raise Refused(
+            f"{', '.join(sorted(map(str, taken)))}: a time series has taken the name of a collection or view",
+            hint="drop it in the server: MongoDB cannot rename it",
+            code="restore.time_series",
+        )
+
+
+def swap(session: Session, record: Record) -> Record:
+    """Note what `record` replaces, and reach its goal; if that fails, go back. Returns it as it is in the
+    journal. It may be that of an interrupted run, which has noted its collections already.
+    """
+    state = session.state
+    outgoing = {collection.uuid: collection.name.collection for collection in _outgoing(state, record)}
+    old_views = {**views_of(state.live(record.databases)), **record.old_views}
+    record = replace(record, phase=Phase.SWAPPING, outgoing=record.outgoing or outgoing, old_views=old_views)
+    session.write(record)
     try:
-        client.apply(context, state.listing, list(_entries(state, record)), what="the swap")
-        after = replace(state, listing=client.listing(context))
-        there = {one.uuid for one in after.listing.collections}
-        if _misnamed(after, record) or not there.issuperset(record.incoming):
-            raise RunFailed("collections were renamed or dropped by others meanwhile")
-        # an application that wrote while a name was free has created a collection of that name
-        taken = {one.name for one in after.listing.collections}
-        displaced = [
-            one.name for one in _outgoing(after, record) if _DISPLACED.fullmatch(one.name.collection)
-        ]
-        entries = [_rename(name, free_name(OLD + record.job, name, taken)) for name in displaced]
-        entries += entries_for(replace(record, phase=Phase.DONE), len(state.journal))
-        client.apply(context, state.listing, entries, what="writing the journal")
+        _reach(session, record)
+        session.write(replace(record, phase=Phase.DONE))
     except RunFailed as error:
+        if not state.half_swapped and _has_ended(error) and _roll_back(session, record):
+            raise RunFailed(
+                f"the swap has failed and was rolled back, so the same collections are live: {error.message}",
+                hint=error.hint or "run the same command again",
+                code="restore.swap",
+            ) from error
         raise RunFailed(
             f"the swap is half done, and nothing is lost: {error.message}",
             hint="hasteward undo",
             code="restore.swap",
         ) from error
+    return record
 
 
-def drop_time_series(names: Sequence[str]) -> list[Entry]:
-    """An oplog entry drops only the view of a time series, so its documents need another."""
-    found = map(Name.of, names)
-    return [drop(Name(name.database, before + name.collection)) for name in found for before in ("", BUCKETS)]
+def _reach(session: Session, goal: Record) -> None:
+    session.apply(list(_entries(session.state, goal)), what="the swap")
+    state = session.look()
+    if _misnamed(state, goal) or goal.incoming.keys() - {
+        collection.uuid for collection in state.listing.collections
+    }:
+        raise RunFailed("collections were renamed or dropped by others meanwhile", code="restore.changed")
+    # an application that wrote while a name was free has created a collection of that name
+    taken = {collection.name for collection in state.listing.collections}
+    others = (collection.name for collection in _outgoing(state, goal))
+    displaced = (name for name in others if _DISPLACED.fullmatch(name.collection))
+    session.apply(
+        [_rename(name, free_name(OLD + goal.job, name, taken)) for name in displaced], what="the swap"
+    )
 
 
-def abandon(context: EngineContext, client: Client, state: State, record: Record) -> None:
-    """Drop what `record` was loading."""
-    entries = [drop(one.name) for one in state.listing.collections if one.name.collection.startswith(NEW)]
-    entries += drop_time_series(record.in_place)
-    entries += entries_for(replace(record, phase=Phase.ABANDONED), len(state.journal))
-    client.apply(context, state.listing, entries, what=f"dropping what run {record.run} was loading")
+def _has_ended(error: RunFailed) -> bool:
+    """After a broken connection a rename may still wait in the server, and come after the rollback."""
+    return error.code == "restore.changed" or bool(_SERVER_ERROR.search(error.message))
 
 
-def state_under_lock(context: EngineContext, client: Client, planned: State) -> State:
-    """The state once no other run can change it. Raises RunFailed if one has since the plan was made."""
-    end_orphans(context, client.place)
-    state = read_state(context, client)
-    if state.journal != planned.journal:
-        raise RunFailed(
-            f"another run has worked on {client} since the plan was made; nothing was changed",
-            hint="run the same command again",
-            code="restore.changed",
-        )
-    return state
+def _roll_back(session: Session, record: Record) -> bool:
+    """Whether it has worked. What was live for a moment may have been written to, so it is kept."""
+    try:
+        state = session.look()
+        if not state.half_swapped:
+            return False
+        live = views_of(state.live(record.databases))
+        views = {name: view for name, view in live.items() if name not in record.views}
+        incoming = {**bystanders(state, record), **record.outgoing}
+        _reach(session, replace(record, incoming=incoming, views={**views, **record.old_views}))
+        session.clean_up()
+    except HastewardError:
+        return False
+    return True
 
 
 def kept_names(record: Record) -> tuple[str, ...]:
