@@ -72,8 +72,11 @@ def test_an_endless_password_file_is_refused() -> None:
 
 
 @pytest.mark.wide
-def test_a_key_that_restic_has_written_is_well_formed(location: Path) -> None:
-    (key,) = (location / "keys").iterdir()
+def test_a_key_that_restic_has_written_is_well_formed(
+    open_at: Callable[..., ResticRepository], tmp_path: Path
+) -> None:
+    open_at(tmp_path / "new").init()
+    (key,) = (tmp_path / "new" / "keys").iterdir()
     costly = json.dumps(json.loads(key.read_bytes()) | {"p": 10**6}).encode()
 
     assert not strays.is_malformed(f"keys/{key.name}", [key.read_bytes()])

@@ -368,7 +368,7 @@ def test_newer_files_that_restic_cannot_read_are_hidden_and_a_newer_backup_stays
     other = {name: data for name, data in repository.store.templates[1].items() if name.count("/") == 1}
     key = json.loads(next(data for name, data in other.items() if name.startswith("keys/")))
     malformed = {f"{folder}/{'0' * 64}": os.urandom(99) for folder in ("keys", "index", "snapshots", "locks")}
-    malformed |= named("index", b"short") | named("keys", json.dumps(key | {"p": 10**6}).encode())
+    malformed |= named("index", b"short") | named("keys", json.dumps(key | {"p": 10**8}).encode())
     foreign = other | named("locks", os.urandom(99))
     harmless = named("data/ab", b"x") | {"index/notes.txt": b"x"}
     repository.put(malformed | foreign | harmless)
@@ -394,6 +394,7 @@ def test_a_stray_file_is_not_deleted_from_a_bucket_without_versions(store: Store
     assert f"restic cannot read {next(iter(stray))}" in done.stderr
 
 
+@pytest.mark.long
 def test_after_a_wipe_every_hint_leads_to_recover_and_runs_as_printed(repository: Repository) -> None:
     before = repository.names()
     repository.put({name: b"encrypted" for name in before if name.startswith("data/")})
