@@ -20,7 +20,7 @@ def root() -> Path:
     return ROOT
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def sources() -> Sources:
     found = []
     for pattern in TREES:

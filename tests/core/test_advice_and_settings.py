@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import fields
 from pathlib import Path
 
+import pytest
 from command_lines import SETTINGS
 
 from hasteward import plugins
@@ -82,6 +83,7 @@ def problem(line: str) -> str:
     return ""
 
 
+@pytest.mark.no_cover
 def test_every_command_that_a_message_advises_exists() -> None:
     found = {
         f"{path.name}: {line}": problem(line)

@@ -19,7 +19,8 @@ from hasteward.pipelines.repair.decision import Rule
 
 ROOT = Path(__file__).parents[2]
 LIST = """
-import dataclasses, json, sys
+import dataclasses, gc, json, sys
+gc.disable()  # the syntax trees stay to the end
 sys.path.insert(0, sys.argv[1])
 import refusals
 print(json.dumps([dataclasses.asdict(row) for row in refusals.rows()]))
