@@ -46,7 +46,7 @@ def is_command(text: str) -> bool:
         words = list(reader)
     except ValueError:
         return False
-    if any(set(word) <= set(";()") for word in words):
+    if any(word and set(word) <= set(";()") for word in words):
         return False  # two commands, or a remark
     unfit = _OPEN.search(text) or _PROSE.search(_QUOTED.sub("", text))
     if len(words) < 2 or unfit:  # noqa: PLR2004 (a program and an argument)
