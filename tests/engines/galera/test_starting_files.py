@@ -92,6 +92,21 @@ def test_everything_is_restored_also_after_a_repetition(
         assert files(data, config) == before
 
 
+def test_the_position_of_a_server_that_has_run_since_is_not_overwritten(volumes: tuple[Path, Path]) -> None:
+    data, config = volumes
+    (config / "1-bootstrap.cnf").write_text("left")
+    prepare(data, config, Position(U, 7), first=True)
+    (data / "grastate.dat").write_text(grastate(U, 9, 0))
+
+    run(restore_argv(str(data), str(config), RUN))
+
+    assert files(data, config) == {
+        "0-galera.cnf": "[mariadb]",
+        "grastate.dat": grastate(U, 9, 0),
+        "ibdata1": "tables",
+    }
+
+
 def test_nothing_of_it_is_left_once_the_cluster_runs(volumes: tuple[Path, Path]) -> None:
     data, config = volumes
     prepare(data, config, Position(U, 7), first=True)

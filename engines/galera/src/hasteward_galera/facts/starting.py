@@ -14,6 +14,9 @@ from hasteward_galera.resources import ZERO
 
 #: what makes a server bootstrap a cluster
 _BOOTSTRAP: Final = '[galera]\nwsrep_new_cluster="ON"'
+_FORGET: Final = (
+    f'rm -f "$2/{BOOTSTRAP_FILE}" "$2/{BOOTSTRAP_FILE}$3"* "$1/gvwstate.dat$3"* "$1/grastate.dat$3"*'
+)
 
 # A missing file is kept as an empty one that ends with "-none".
 #: $1 data directory, "" if there is none; $2 configuration directory, "" if there is none; $3 suffix of the
@@ -27,7 +30,7 @@ keep() {{
 put() {{ printf '%s\n' "$2" >"$1.new"; mv "$1.new" "$1"; }}
 if [ -n "$1" ] && [ -e "$1/ibdata1" ]; then
   keep "$1/grastate.dat" "$3"; keep "$1/gvwstate.dat" "$3"
-  put "$1/grastate.dat" "$4"; rm -f "$1/gvwstate.dat"
+  put "$1/grastate.dat" "$4"; put "$1/grastate.dat$3-ours" "$4"; rm -f "$1/gvwstate.dat"
 fi
 if [ -n "$2" ]; then
   keep "$2/{BOOTSTRAP_FILE}" "$3"
@@ -35,9 +38,14 @@ if [ -n "$2" ]; then
 fi
 sync
 """
-#: $1, $2 and $3 as above
+#: $1, $2 and $3 as above. If a server has run since, the old files no longer describe its data.
 RESTORE: Final = rf"""
 set -eu
+ours=$1/grastate.dat$3-ours
+if [ -e "$ours" ] && [ "$(cat "$ours")" != "$(cat "$1/grastate.dat")" ]; then
+  {_FORGET}
+fi
+rm -f "$ours"
 back() {{
   if [ -e "$1$2" ]; then mv "$1$2" "$1"; elif [ -e "$1$2-none" ]; then rm -f "$1" "$1$2-none"; fi
 }}
@@ -48,7 +56,7 @@ sync
 #: $1, $2 and $3 as above. Removes 1-bootstrap.cnf and the old files, so nothing can be restored afterwards.
 SETTLE: Final = rf"""
 set -eu
-rm -f "$2/{BOOTSTRAP_FILE}" "$2/{BOOTSTRAP_FILE}$3"* "$1/grastate.dat$3"* "$1/gvwstate.dat$3"*
+{_FORGET}
 """
 
 

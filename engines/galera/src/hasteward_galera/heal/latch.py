@@ -15,8 +15,10 @@ class Latch(Step):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record whether donors stay in service."""
         del act, record
-        galera = mapping(mapping(self.client.mariadb(context)["spec"]).get("galera"))
-        return {"was": json.dumps(galera.get("availableWhenDonor"))}
+        return {"was": json.dumps(self._donors_serve(context))}
+
+    def _donors_serve(self, context: EngineContext) -> object:
+        return mapping(mapping(self.client.mariadb(context)["spec"]).get("galera")).get("availableWhenDonor")
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Also keeps a sole donor in service, or no member would serve during the transfer."""
@@ -30,5 +32,6 @@ class Latch(Step):
         if self.client.is_latched(context):
             self.check_others(context, record)
             self.client.unlatch(context)
-        if act.args["serves"]:
+        # a value that somebody has set since stays
+        if act.args["serves"] and self._donors_serve(context) is True:
             self.client.serve_as_donor(context, value=json.loads(memo.get("was", "null")))

@@ -92,9 +92,10 @@ class Unforce(Step):
         self.client.force_pod(context, "")
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the former value."""
+        """Restore the former value, unless somebody has named a member since."""
         del act, record
-        self.client.force_pod(context, memo["was"])
+        if not self.client.forced_pod(context):
+            self.client.force_pod(context, memo["was"])
 
 
 class StopAll(Step):
@@ -158,7 +159,9 @@ class StopAll(Step):
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Let the StatefulSet create the pods again. A cluster that was started since keeps all of them."""
         del act
-        if not any(entry.act.kind == Kind.START and entry.begun for entry in record.entries):
+        found = self.client.stateful_set(context)
+        stopped = found is not None and mapping(found["spec"]).get("replicas") == 0
+        if stopped and not any(entry.act.kind == Kind.START and entry.begun for entry in record.entries):
             self.client.scale(context, int(memo["replicas"]))
 
 
