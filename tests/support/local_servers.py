@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 #: the system schemas of MariaDB and MySQL
-_OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys"}
+_OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys", "hasteward_restores"}
 
 
 def free_port() -> int:
@@ -25,7 +25,7 @@ def free_port() -> int:
 
 
 def of_users(schemas: str) -> list[str]:
-    """The output of SHOW DATABASES without the system schemas."""
+    """The output of SHOW DATABASES without the system schemas and the record of restores."""
     return [name for name in schemas.splitlines() if name not in _OWN_SCHEMAS]
 
 

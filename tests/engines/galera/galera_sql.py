@@ -39,14 +39,22 @@ class SqlError(Exception):
 
 @dataclass
 class Schema:
-    """One schema; a short string stands for the content of each table or other object."""
+    """One schema; a short string stands for the content of each table or other object. That of a trigger ends
+    with its table.
+    """
 
     tables: dict[str, str] = field(default_factory=dict)
     triggers: dict[str, str] = field(default_factory=dict)
     views: dict[str, str] = field(default_factory=dict)
     routines: dict[str, str] = field(default_factory=dict)
     events: dict[str, str] = field(default_factory=dict)
-    marks: dict[str, bytes] | None = None
+    #: the rows of hasteward's own tables
+    own: dict[str, dict[str, bytes]] = field(default_factory=dict)
+
+    @property
+    def marks(self) -> dict[str, bytes] | None:
+        """The rows of the marker table."""
+        return self.own.get(catalog.MARK)
 
     @property
     def picture(self) -> Any:
@@ -73,6 +81,19 @@ def tables_alone() -> dict[str, Schema]:
     return {"shop": Schema({"item": "three rows", "log": "no row"})}
 
 
+def _is_kept(schema: Schema) -> bool:
+    stage = (schema.marks or {}).get("stage")
+    return stage == b"kept" or (stage is None and bool(set(schema.tables) - {catalog.WAITING}))
+
+
+def _program(kind: str, name: str, body: str) -> str:
+    on = ""
+    if kind == "TRIGGER":
+        body, _, table = body.rpartition(" ")
+        on = f"ON `{table}` FOR EACH ROW "
+    return f"CREATE DEFINER=`root`@`%` {kind} `{name}` {on}X'{body.encode().hex()}';;\n"
+
+
 def _hex(*values: str | None) -> str:
     return "\t".join("NULL" if value is None else value.encode().hex().upper() for value in values)
 
@@ -88,6 +109,8 @@ class Database:
     argvs: list[Sequence[str]] = field(default_factory=list)
     datadir: str = "/var/lib/mysql/"
     galera: bool = True
+    #: the replication filters of each member, as SHOW VARIABLES prints them
+    filters: dict[str, list[str]] = field(default_factory=dict)
 
     @property
     def live(self) -> Any:
@@ -102,7 +125,7 @@ class Database:
             name
             for name, one in self.schemas.items()
             if name.startswith(catalog.NEW_PREFIX)
-            or (name.startswith(catalog.OLD_PREFIX) and (one.marks or {}).get("stage") != b"kept")
+            or (name.startswith(catalog.OLD_PREFIX) and not _is_kept(one))
         )
 
     def damage(self) -> None:
@@ -148,8 +171,8 @@ class Database:
         if "--triggers" in argv:
             kinds = {"TRIGGER": schema.triggers, "PROCEDURE": schema.routines, "EVENT": schema.events}
             rows = [(kind, name, body) for kind, found in kinds.items() for name, body in found.items()]
-        else:
-            rows = [("TABLE", name, body) for name, body in schema.tables.items()]
+            return "".join(_program(*row) for row in rows).encode() + END_MARKER + b"\n"
+        rows = [("TABLE", name, body) for name, body in schema.tables.items()]
         text = "".join(
             f"-- Table structure for table `{name}`\nCREATE {kind} `{name}` X'{body.encode().hex()}';\n"
             for kind, name, body in rows
@@ -180,10 +203,12 @@ class Database:
             (r"information_schema\.COLUMNS|FROM mysql\.(procs_priv|servers)", lambda _: []),
             (rf"^SHOW CREATE VIEW {_TWO}", self._show_view),
             (r"^SHOW GLOBAL VARIABLES LIKE 'wsrep_on'", lambda _: galera),
+            (r"^SHOW GLOBAL VARIABLES WHERE.*'replicate_do_db'", lambda _: self.filters.get(pod.name, [])),
             (r"^SHOW GLOBAL VARIABLES WHERE", lambda _: ["read_only\tOFF", *galera]),
             # in use, so that a restore takes one session, and its calls come in the same order each time
-            (r"@@max_connections", lambda _: [_hex("151", "0", "0", "1", "127.0.0.1:5", "/tmp")]),
+            (r"@@max_connections", lambda _: [_hex("151", "0", "0", "1", "10.0.0.1:5", "/tmp", "16384")]),
             (r"^SHOW GLOBAL STATUS LIKE 'Threads_connected'", lambda _: ["Threads_connected\t1"]),
+            (r"^SHOW GLOBAL STATUS LIKE '(Innodb_buffer_pool_pages_free)'", lambda found: [f"{found[1]}\t0"]),
             (r"information_schema\.PROCESSLIST", lambda _: []),
             (r"@@datadir", lambda _: [_hex(self.datadir)]),
             (
@@ -209,12 +234,16 @@ class Database:
         lines = [_hex("schema", name, *ALIKE, "", None, None) for name in self.schemas]
         for name, schema in self.schemas.items():
             size, tables = str(self.table_bytes), dict(schema.tables)
-            tables |= {} if schema.marks is None else {catalog.MARK: ""}
+            tables |= dict.fromkeys(schema.own, "")
             lines += [_hex("table", name, table, "BASE TABLE", "InnoDB", size, None, "") for table in tables]
             lines += [_hex("table", name, view, "VIEW", None, "0", None, "") for view in schema.views]
-            rows = [("triggers", one) for one in schema.triggers] + [("events", one) for one in schema.events]
+            rows = [("events", one) for one in schema.events]
             rows += [("PROCEDURE", one) for one in schema.routines]
-            lines += [_hex("program", name, kind, one) for kind, one in rows]
+            lines += [_hex("program", name, kind, one, None) for kind, one in rows]
+            lines += [
+                _hex("program", name, "triggers", trigger, body.split()[-1])
+                for trigger, body in schema.triggers.items()
+            ]
         return lines
 
     def _has_row(self, found: re.Match[str]) -> list[str]:
@@ -222,14 +251,14 @@ class Database:
 
     def _show_view(self, found: re.Match[str]) -> list[str]:
         body = self._schema(found[1]).views[found[2]].encode().hex()
-        return ["\t".join([found[2], f"CREATE VIEW `{found[2]}` AS X'{body}'", *ALIKE])]
+        return ["\t".join([found[2], f"CREATE SQL SECURITY DEFINER VIEW `{found[2]}` AS X'{body}'", *ALIKE])]
 
     def _has_mark(self, found: re.Match[str]) -> list[str]:
         schema = self.schemas.get(bytes.fromhex(found[1]).decode())
         return [] if schema is None or schema.marks is None else [_hex(catalog.MARK)]
 
     def _read_marks(self, found: re.Match[str]) -> list[str]:
-        marks = self._schema(found[1]).marks or {}
+        marks = self._schema(found[1]).own[found[2]]
         return [f"{part.encode().hex()}\t{body.hex()}" for part, body in marks.items()]
 
     def _checksums(self, pod: PodRef, tables: str) -> list[str]:
@@ -245,7 +274,9 @@ class Database:
         """Run statements until the first error; like the real client, also an unterminated last one."""
         text = "".join(line for line in text.splitlines(keepends=True) if not line.startswith("--"))
         for statement in re.split(r";\n", text):
-            if statement.strip():
+            if selected := re.fullmatch(rf"USE {_NAME}", statement.strip()):
+                schema = selected[1]
+            elif statement.strip():
                 self._execute(statement.strip().removesuffix(";"), schema)
 
     def _execute(self, statement: str, schema: str) -> None:
@@ -258,10 +289,14 @@ class Database:
     def _acts(self, schema: str) -> list[tuple[str, Callable[[re.Match[str]], Any]]]:
         kinds = "|".join(_KINDS)
         return [
-            (r"SET .*|BEGIN|COMMIT", lambda _: None),
-            (rf"DROP TABLE IF EXISTS {_NAME}\.`{catalog.MARK}`", self._drop_marks),
+            (r"SET .*|BEGIN|COMMIT|DO 0|.*VIEW \S+`hasteward_definer`.*", lambda _: None),
+            (r"DROP TABLE (IF EXISTS )?(.*)", self._drop_tables),
             (
-                rf"CREATE OR REPLACE VIEW {_NAME} AS {_HEX}",
+                rf"CREATE (OR REPLACE )?DEFINER=\S+ TRIGGER {_NAME} ON {_NAME} FOR EACH ROW {_HEX}",
+                lambda found: self._make_trigger(schema, found),
+            ),
+            (
+                rf"CREATE OR REPLACE SQL SECURITY DEFINER VIEW {_NAME} AS {_HEX}",
                 lambda found: self._replace_view(schema, found[1], found[2]),
             ),
             (
@@ -276,10 +311,13 @@ class Database:
             (rf"DROP ({kinds}) IF EXISTS {_TWO}", self._drop),
             (rf"CREATE TABLE {_NAME} {_HEX}", lambda found: self._make(schema, "tables", found[1], found[2])),
             (
-                rf"CREATE ({kinds}) {_NAME} {_HEX}",
+                rf"CREATE DEFINER=\S+ ({kinds}) {_NAME} {_HEX}",
                 lambda found: self._make(schema, _KINDS[found[1]], found[2], found[3]),
             ),
-            (rf"CREATE USER IF NOT EXISTS {_NAME}", lambda found: self.accounts.setdefault(found[1], "")),
+            (
+                rf"CREATE USER IF NOT EXISTS {_NAME}",
+                lambda found: self.accounts.setdefault(found[1], "USAGE ON *.*"),
+            ),
             (rf"DROP USER IF EXISTS {_NAME}@{_NAME}", lambda found: self.accounts.pop(found[1], None)),
             (rf"GRANT (.*) TO {_NAME}", self._grant),
         ]
@@ -303,14 +341,22 @@ class Database:
         schema = self._schema(found[1])
         if schema.marks is not None:
             raise SqlError(f"ERROR 1050 (42S01): Table '{found[2]}' already exists")
-        schema.marks = {}
+        schema.own[catalog.MARK] = {}
 
     def _make_witness(self, found: re.Match[str]) -> None:
         self._schema(found[1])
         self._make(found[1], "tables", found[2], "")
 
-    def _drop_marks(self, found: re.Match[str]) -> None:
-        self._schema(found[1]).marks = None
+    def _drop_tables(self, found: re.Match[str]) -> None:
+        for name, table in re.findall(_TWO, found[2]):
+            self._schema(name).own.pop(table, None)
+            if self._schema(name).tables.pop(table, None) is None and not found[1]:
+                raise SqlError(f"ERROR 1051 (42S02): Unknown table '{name}.{table}'")
+
+    def _make_trigger(self, schema: str, found: re.Match[str]) -> None:
+        if found[1]:
+            self._schema(schema).triggers.pop(found[2], None)
+        self._make(schema, "triggers", found[2], found[4] + f" {found[3]}".encode().hex())
 
     def _replace_view(self, schema: str, name: str, body: str) -> None:
         self._schema(schema).views[name] = bytes.fromhex(body).decode()
@@ -325,10 +371,16 @@ class Database:
         """An atomic RENAME; a table with triggers cannot move to another schema."""
         after = copy.deepcopy(self.schemas)
         for source, table, target, new in re.findall(rf"{_TWO} TO {_TWO}", found[1]):
+            if source in after and target in after and table in after[source].own:
+                after[target].own[new] = after[source].own.pop(table)
+                continue
             if source not in after or target not in after or table not in after[source].tables:
                 raise SqlError(f"ERROR 1146 (42S02): Table '{source}.{table}' doesn't exist")
-            if after[source].triggers:
-                raise SqlError("ERROR 1435 (HY000): Trigger in wrong schema")
+            for name, body in after[source].triggers.items():
+                if body.split()[-1] == table:
+                    if source != target:
+                        raise SqlError("ERROR 1435 (HY000): Trigger in wrong schema")
+                    after[source].triggers[name] = body.removesuffix(table) + new
             if new in after[target].tables:
                 raise SqlError(f"ERROR 1050 (42S01): Table '{new}' already exists")
             after[target].tables[new] = after[source].tables.pop(table)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 import sweeps
 from galera_kit import CLUSTER, World, gvwstate, node
-from galera_sql import Database, tables_alone
+from galera_sql import Database, Schema, tables_alone
 
 from hasteward import testing
 from hasteward.domain.errors import Refused
@@ -14,6 +14,7 @@ from hasteward.testing import HEALTHY
 from hasteward.testing.conformance import (
     DumpConformance,
     RestoreConformance,
+    SequenceConformance,
     TriageConformance,
 )
 from hasteward.testing.conformance.base import kills
@@ -147,6 +148,28 @@ class TestManyActs(RestoreConformance):
     def test_a_restore_that_fails_or_is_killed_leaves_the_old_or_the_new(self) -> None:
         """Killed at every call; only a kill may stop between two acts, and no table mixes old and new."""
         assert deaths(self, self.stride, of_many_acts=True) >= {"old", "new"}
+
+
+@pytest.mark.wide
+@pytest.mark.timeout(3600)
+class TestSequences(SequenceConformance):
+    engine = plugin
+    stride = sweeps.stride(7)
+
+    def world(self, state: str = HEALTHY) -> testing.World:
+        self.database = Database(tables_alone())
+        return world(state, self.database)
+
+    def write(self, world: testing.World) -> None:
+        tables = self.database.schemas.setdefault("shop", Schema()).tables
+        tables[f"written_{len(self.database.argvs)}"] = "a row"
+
+    def before_kill(self, world: testing.World) -> None:
+        del self.database.schemas["shop"]
+
+    @pytest.mark.long
+    def test_what_is_written_after_a_kill_is_live_or_kept(self) -> None:
+        super().test_what_is_written_after_a_kill_is_live_or_kept()
 
 
 def deaths(tests: RestoreConformance, step: int, *, of_many_acts: bool) -> set[str]:

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import pytest
 from galera_kit import CLUSTER, ENGINE, PASSWORD, World
 from galera_sql import Database
 
-from hasteward import testing
+from hasteward import Refused, RestoreOptions, testing
 from hasteward.domain.errors import HastewardError, Unproven
+from hasteward.pipelines.restore import RestoreRequest, restore
 from hasteward.testing.faults import away
 
 
@@ -182,3 +183,28 @@ def test_an_api_that_is_away_for_several_calls_of_a_swap_leaves_what_undo_can_ta
         site.restore(ENGINE)
         assert (site.content(), site.residue()) == (new, []), nth
     assert struck > 10
+
+
+def test_a_filter_on_another_member_refuses_a_restore(site: Site) -> None:
+    site.database.filters["db-2"] = ["replicate_do_db\tshop"]
+
+    with pytest.raises(Refused, match=r"replicate_do_db=shop in \S*db-2"):
+        site.restore(ENGINE)
+
+
+@pytest.mark.wide
+def test_a_table_that_the_plan_has_not_seen_is_kept_despite_no_keep_old(site: Site) -> None:
+    def migrate() -> None:
+        if "stray" in (tables := site.database.schemas["shop"].tables):
+            tables["later"] = "a row"
+
+    context, request = (
+        replace(site.context(), check_lease=migrate),
+        RestoreRequest(options=RestoreOptions(keep_old=False)),
+    )
+
+    (kept,) = restore(ENGINE, context, CLUSTER, site.repository, request).outcome.kept
+
+    assert site.database.schemas[kept].tables["later"] == "a row"
+    with pytest.raises(Refused, match="nothing kept of other, so only a part"):
+        site.undo(ENGINE)

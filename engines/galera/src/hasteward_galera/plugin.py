@@ -29,6 +29,7 @@ if TYPE_CHECKING:
         FoundCluster,
         HealRequest,
         Identity,
+        KeptData,
         Manifest,
         PutBack,
         Reading,
@@ -191,6 +192,20 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.restore.undo import undo_restore
 
         return undo_restore(context, cluster, run)
+
+    @hookimpl
+    def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+        """The schemas that restores and undos have left."""
+        from hasteward_galera.restore.kept import list_kept
+
+        return list_kept(context, cluster)
+
+    @hookimpl
+    def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+        """Drop them on all members."""
+        from hasteward_galera.restore.kept import discard
+
+        discard(context, cluster, chosen)
 
 
 plugin = GaleraEngine()

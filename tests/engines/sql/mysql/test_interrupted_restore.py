@@ -45,7 +45,7 @@ def test_dying_at_any_command_of_a_restore_leaves_old_or_new(tiny: Any, steward:
 def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_nothing(
     tiny: Any, steward: Any, step: int
 ) -> None:
-    """The schema is loaded under its final name, but a half-loaded one is never taken for complete."""
+    """A half-loaded schema is never taken for complete; an undo sets it aside."""
     tiny.sql("CREATE USER clerk@localhost; GRANT SELECT ON tiny.* TO clerk@localhost")
     good, granted = tiny.content("tiny"), tiny.sql("SHOW GRANTS FOR clerk@localhost")
     steward.backup()
@@ -63,9 +63,8 @@ def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_no
         steward.host = alive
         if at % 2:
             steward.undo()
-            assert tiny.schemas() in ([], ["tiny"]), at
-            if tiny.schemas():
-                assert tiny.content("tiny") == good, at
+            assert all(name.startswith("hasteward_old_") for name in tiny.schemas()), at
+            tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()))
         steward.restore("tiny", keep_old=False)
         assert (tiny.schemas(), tiny.content("tiny")) == (["tiny"], good), at
         assert tiny.sql("SHOW GRANTS FOR clerk@localhost") == granted, at
@@ -91,8 +90,8 @@ def test_no_dump_is_taken_of_a_schema_whose_programs_a_dead_restore_has_set_asid
 @pytest.mark.parametrize(
     "everywhere", [False, pytest.param(True, marks=[pytest.mark.long, pytest.mark.timeout(1800)])]
 )
-def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: Any, everywhere: bool) -> None:
-    """A dump with only one schema restored would record a state that never existed, even with
+def test_no_dump_is_taken_while_two_schemas_are_swapped(tiny: Any, steward: Any, everywhere: bool) -> None:
+    """A dump with restored tables and older programs would record a state that never existed, even with
     --no-keep-old.
     """
 
@@ -114,9 +113,10 @@ def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: A
     unswapped: list[int] = []
     steward.host = standalone_kit.Watched(alive, lambda _argv: unswapped.append(int(tiny.sql(old))))
     steward.restore("tiny", "twin", keep_old=False)
-    first, second, between = unswapped.index(1), unswapped.index(0), 0
+    assert set(unswapped) == {2, 0}, "one RENAME swaps both"
+    first, between = unswapped.index(0), 0
     others = sweeps.some(range(first - 1, len(unswapped)), 4) if everywhere else []
-    for at in sorted({second - 1, *others}):
+    for at in sorted({first, *others}):
         steward.host = alive
         spoil()
         spoilt = live()
@@ -126,7 +126,7 @@ def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: A
         steward.host = alive
         if live() in (good, spoilt):
             continue
-        between += live() == (good[0], spoilt[1])
+        between += 1
         with pytest.raises(Refused, match="a restore was interrupted") as caught:
             steward.backup()
         assert caught.value.code == "dump.half_restored"
@@ -139,9 +139,7 @@ def test_no_dump_is_taken_between_the_swaps_of_two_schemas(tiny: Any, steward: A
 
 @pytest.mark.servers
 @pytest.mark.long
-def test_accounts_get_their_grants_from_the_run_after_one_that_restored_only_a_part(
-    tiny: Any, steward: Any
-) -> None:
+def test_accounts_get_their_grants_from_the_run_after_a_failed_swap(tiny: Any, steward: Any) -> None:
     tiny.sql(GOOD.replace("tiny", "twin"))
     tiny.sql("CREATE USER clerk@localhost; GRANT SELECT ON twin.a TO clerk@localhost")
     granted = tiny.sql("SHOW GRANTS FOR clerk@localhost")
@@ -158,7 +156,7 @@ def test_accounts_get_their_grants_from_the_run_after_one_that_restored_only_a_p
 
     try:
         steward.host = standalone_kit.Watched(alive, spoil_the_second)
-        with pytest.raises(RunFailed, match=r"restored and live: tiny .* not restored: twin"):
+        with pytest.raises(RunFailed, match="not restored: tiny, twin"):
             steward.restore("tiny", "twin")
         steward.host = alive
         steward.restore("twin")

@@ -131,7 +131,7 @@ def test_an_undo_names_what_it_cannot_take_back(shop: Any, steward: Any) -> None
     steward.restore()
     second = steward.last
     assert steward.undo().run == second
-    assert "shop" in shop.schemas()
+    assert "shop" not in shop.schemas()
     shop.sql("SET GLOBAL read_only = ON")
     with pytest.raises(Refused, match="read-only"):
         steward.undo(first)
@@ -148,7 +148,6 @@ def test_a_dry_run_and_a_refused_plan_touch_nothing(shop: Any, steward: Any) -> 
     assert (done.dry_run, shop.content("shop"), shop.schemas()) == (True, before, schemas)
     plan = steward.approval.plans[-1]
     assert [step.text.split(" (")[0] for step in plan.steps] == [
-        "finish or revert an interrupted restore",
         "load shop",
         "swap the tables of shop in one RENAME",
     ]
@@ -170,24 +169,20 @@ def test_a_new_session_keeps_the_swap_waiting_and_everything_is_as_it_was(shop: 
     assert (shop.content("shop"), shop.schemas()) == (before, list(BOTH))
 
 
-def test_of_two_schemas_one_that_is_live_is_taken_back_when_the_other_cannot_be(
-    shop: Any, steward: Any
-) -> None:
-    """Nothing is dropped until all schemas are live, so `--no-keep-old` does not prevent the rollback."""
+def test_of_two_schemas_none_is_swapped_if_one_cannot_be(shop: Any, steward: Any) -> None:
     steward.backup()
     shop.sql("DELETE FROM customer", "shop")
     before = shop.content(*BOTH)
     holder = shop.session("BEGIN; SELECT * FROM t; SELECT SLEEP(100)", BOTH[1])
     try:
-        told = r"ERROR 1205.*live: shop \(hasteward undo 0{15}2 reverts that\); not restored: we-ird `x"
+        told = r"ERROR 1205.*not restored: shop, we-ird `x"
         with pytest.raises(RunFailed, match=told) as caught:
             steward.restore(keep_old=False)
     finally:
         holder.kill()
         holder.wait()
     shop.settle()
-    assert (caught.value.code, shop.content(*BOTH) == before) == ("restore.partly", False)
-    assert steward.undo("0000000000000002").undone == ("schema shop is as before the restore",)
+    assert (caught.value.code, shop.schemas()) == ("restore.failed", list(BOTH))
     assert shop.content(*BOTH) == before
 
 

@@ -63,7 +63,7 @@ def oracle() -> Iterator[MySQL]:
 def server(request: pytest.FixtureRequest, steward: Any) -> Iterator[Any]:
     found = request.getfixturevalue(request.param)
     steward.via = standalone_kit.HostRef(found.prefix)
-    found.sql(NAMING)
+    found.sql(f"DROP DATABASE IF EXISTS hasteward_restores; {NAMING}")
     yield found
     drops = "".join(f"DROP DATABASE `{name.replace('`', '``')}`;" for name in found.schemas())
     found.sql(
@@ -212,7 +212,7 @@ def test_killed_at_any_command_there_is_the_whole_copy_or_none(server: Any, stew
         steward.host = standalone_kit.DyingHost(alive, at, done=True)
         with pytest.raises(standalone_kit.Death):
             restored(steward, "s", table=table, rename="copy")
-        steward.host = alive
+        steward.host, killed = alive, steward.last
         try:
             restored(steward, "s", table=table, rename="copy")
             seen.add("none")
@@ -220,6 +220,8 @@ def test_killed_at_any_command_there_is_the_whole_copy_or_none(server: Any, stew
             seen.add("whole")
         assert server.sql(f"SELECT * FROM {'s.copy' if table else 'copy.t'}") == rows
         steward.undo()
+        if "copy" in live(server):  # the incomplete one, which the second restore had replaced
+            steward.undo(killed)
         assert (live(server), server.content("s")) == (["far", "s"], before)
     assert seen == {"none", "whole"}
 
@@ -245,14 +247,16 @@ def test_a_killed_undo_of_a_copy_is_finished_by_the_next(server: Any, steward: A
 def test_another_cluster_keeps_its_passwords_and_runs_no_event(server: Any, steward: Any) -> None:
     server.sql(
         "CREATE USER cron, app@'%' IDENTIFIED BY 'production'; GRANT SELECT ON s.* TO app@'%';"
-        "CREATE DEFINER=app@'%' VIEW s.his AS SELECT n FROM s.parent"
+        "CREATE DEFINER=app@'%' VIEW s.his AS SELECT n FROM s.parent;"
+        "CREATE DEFINER=cron PROCEDURE s.hers() DO 1;"
+        "CREATE USER repl; GRANT REPLICATION SLAVE ON *.* TO repl"
     )
     steward.backup()
-    server.sql("DROP VIEW s.his; DROP USER cron, app@'%'")
+    server.sql("DROP VIEW s.his; DROP PROCEDURE s.hers; DROP USER repl, cron, app@'%'")
     server.sql("CREATE USER app@localhost; GRANT SELECT ON s.* TO app@localhost")
     before = server.content("s")
     done = restored(steward, "s", from_cluster=CLUSTER)
-    users = "SELECT User, Host FROM mysql.user WHERE User IN ('app', 'cron') ORDER BY 1"
+    users = "SELECT User, Host FROM mysql.user WHERE User IN ('app', 'cron', 'repl') ORDER BY 1"
     assert server.sql(f"{users}; SELECT * FROM s.his; {EVENTS.format('s')}") == "app\tlocalhost\ncron\t%\n1\n"
     assert done.switched_off == (
         "event s.nightly: ALTER DEFINER=`root`@`localhost` EVENT `s`.`nightly` ENABLE",

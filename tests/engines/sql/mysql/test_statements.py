@@ -12,6 +12,7 @@ from hasteward_sql.mysql.compatibility import (
     without_default_role,
 )
 from hasteward_sql.mysql.keys import redirect_keys
+from hasteward_sql.mysql.needs import needed_accounts
 from hasteward_sql.mysql.rights import lacking, missing_rights
 from hasteward_sql.mysql.settings import For, statement
 from hasteward_sql.mysql.views import View, in_order, invalid_in, names_in, views_sql
@@ -70,11 +71,10 @@ def test_a_default_role_of_mysql_is_set_after_it_was_granted() -> None:
     )
 
 
-def test_privileges_of_public_are_revoked_and_not_dropped() -> None:
-    assert drop_sql(["a@b@%", "reader", "PUBLIC"]) == [
+def test_users_and_roles_are_dropped_by_their_own_statements() -> None:
+    assert drop_sql(["a@b@%", "reader"]) == [
         "DROP USER IF EXISTS `a@b`@`%`",
         "DROP ROLE IF EXISTS `reader`",
-        "REVOKE ALL PRIVILEGES, GRANT OPTION FROM PUBLIC",
     ]
 
 
@@ -163,3 +163,19 @@ def test_a_current_row_stays_current_where_the_end_of_time_is_later_and_no_other
     for size in (1, 9, 100, len(dump)):
         parts = [dump[at : at + size] for at in range(0, len(dump), size)]
         assert b"".join(with_new_row_end(parts)) == marked.replace(b",END", b"," + new)
+
+
+def test_a_schema_needs_its_grantees_its_definers_and_their_roles() -> None:
+    rights = {
+        "app@%": ["GRANT SELECT ON `sh%`.* TO `app`@`%`"],
+        "caller@%": ["GRANT EXECUTE ON PROCEDURE `shop`.`p` TO `caller`@`%`"],
+        "reader": ["GRANT SELECT (`n`) ON `shop`.`t` TO `reader`"],
+        "clerk@%": ["GRANT `reader` TO `clerk`@`%`"],
+        "cron@%": ["GRANT `all`@`%` TO `cron`@`%`"],
+        "all@%": ["GRANT SELECT ON *.* TO `all`@`%`"],
+        "repl@%": ["GRANT REPLICATION SLAVE ON *.* TO `repl`@`%`"],
+        "blog@%": ["GRANT SELECT ON `blog`.`shop` TO `blog`@`%`"],
+        "admin@%": ["GRANT `reader` TO `admin`@`%` WITH ADMIN OPTION"],
+    }
+
+    assert set(rights) - needed_accounts(rights, ["shop"], ["cron@%"]) == {"repl@%", "blog@%", "admin@%"}

@@ -49,5 +49,11 @@ def on_member(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, 
     return mysql.connect(context, pod_of(cluster, name), user="root", password=password)
 
 
+def other_members(cluster: ClusterRef, facts: ClusterFacts, server: mysql.Server) -> list[mysql.Server]:
+    """The servers that follow `server`, with its login. They have not been asked yet."""
+    pods = (pod_of(cluster, name) for name in _members(cluster, facts))
+    return [replace(server, place=pod) for pod in pods if pod != server.place]
+
+
 def _members(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
     return [f"{cluster.name}-{number}" for number in range(facts.replicas)]

@@ -46,7 +46,14 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         context.reporter.emit(Warned("dump.uncompared", chosen.doubt))
     try:
         server = mysql.connect(context, pod_of(cluster, chosen.member), user="root", password=root_password)
-        proof = mysql.dump(noted(context, chosen.notes), cluster, server, sink, options.selection)
+        proof = mysql.dump(
+            noted(context, chosen.notes),
+            cluster,
+            server,
+            sink,
+            options.selection,
+            flag_incomplete=options.flag_incomplete,
+        )
     except (RunFailed, Unproven) as error:
         # a member that leaves ends the dump with any error, which is then not the cause
         now = read_server(context, cluster, chosen.member, root_password)
@@ -74,7 +81,9 @@ def _without_galera(
         context, server = on_primary(context, cluster, facts)
     else:
         server = on_member(context, cluster, facts, options.instance)
-    proof = mysql.dump(context, cluster, server, sink, options.selection)
+    proof = mysql.dump(
+        context, cluster, server, sink, options.selection, flag_incomplete=options.flag_incomplete
+    )
     if not proof.planned_only:
         context.check_lease()
     return replace(proof, member=proof.member.rpartition("/")[2])

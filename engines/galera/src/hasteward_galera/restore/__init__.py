@@ -24,7 +24,7 @@ from hasteward import (
 from hasteward_galera.analyse import analyse
 from hasteward_galera.collect import collect, read_cluster, read_servers
 from hasteward_galera.collect.login import require_password
-from hasteward_galera.collect.replication import on_primary
+from hasteward_galera.collect.replication import on_primary, other_members
 from hasteward_galera.facts.formatting import counted, listed
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.gates import Target, check_space, find_target
@@ -42,14 +42,18 @@ def restore(
     """Check, show the plan, load, compare on all members, swap, and verify that they are still Synced."""
     if not (facts := read_cluster(context, cluster)).galera:
         context, primary = on_primary(context, cluster, facts)
-        return replace(mysql.restore(context, cluster, primary, source, options), untriaged=True)
+        replicas = other_members(cluster, facts, primary)
+        outcome = mysql.restore(context, cluster, primary, source, options, replicas=replicas)
+        return replace(outcome, untriaged=True)
     evidence = collect(context, cluster)
     target = find_target(cluster, evidence, analyse(evidence), options)
     check_space(cluster, evidence, target, source.manifest, options)
     root_password = require_password(context, cluster, evidence.cluster)
     server = mysql.connect(context, pod_of(cluster, target.member), user="root", password=root_password)
-    members = _Members(cluster, target, server)
-    outcome = mysql.restore(noted(context, target.notes), cluster, server, source, options, group=members)
+    members, replicas = _Members(cluster, target, server), other_members(cluster, facts, server)
+    outcome = mysql.restore(
+        noted(context, target.notes), cluster, server, source, options, group=members, replicas=replicas
+    )
     if outcome.planned_only:
         return outcome
     return replace(outcome, checks=(*outcome.checks, *_afterwards(context, cluster, target, root_password)))

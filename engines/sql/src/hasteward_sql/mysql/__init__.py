@@ -6,6 +6,7 @@ from hasteward_sql.mysql.client import Flavour, Server, connect, plain_each
 from hasteward_sql.mysql.dump import FORMAT, dump
 from hasteward_sql.mysql.export import export
 from hasteward_sql.mysql.group import Group
+from hasteward_sql.mysql.kept import discard, list_kept
 from hasteward_sql.mysql.quoting import batches
 from hasteward_sql.mysql.restore import restore
 from hasteward_sql.mysql.undo import undo_restore
@@ -17,8 +18,10 @@ __all__ = [
     "Server",
     "batches",
     "connect",
+    "discard",
     "dump",
     "export",
+    "list_kept",
     "plain_each",
     "restore",
     "undo_restore",

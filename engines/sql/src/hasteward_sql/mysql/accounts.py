@@ -2,11 +2,13 @@
 live.
 
 A schema of ours lists the new accounts until they have their grants. If the run dies before that, the next
-run drops these accounts and creates them again, so none is left with fewer rights than in the snapshot.
+run drops these accounts and creates them again, so none is left with fewer rights than in the snapshot. One
+that somebody has given a right or another password meanwhile is theirs, and stays.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence
@@ -15,6 +17,7 @@ from hasteward import EngineContext, RestoreSource, RunFailed, Warned
 from hasteward_sql.mysql.catalog import (
     NEW_PREFIX,
     PUBLIC,
+    Account,
     account_name,
     read_accounts,
     read_names,
@@ -23,12 +26,13 @@ from hasteward_sql.mysql.catalog import (
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.compatibility import without_default_role
 from hasteward_sql.mysql.quoting import account as account_sql
-from hasteward_sql.mysql.quoting import identifier
+from hasteward_sql.mysql.quoting import encoded, identifier, use
 from hasteward_sql.mysql.rights import lacking, shown_rights
-from hasteward_sql.mysql.state import mark, mark_table
+from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 
 #: row of the marker table that lists the accounts
 PART = "accounts"
+_PRINTS = "fingerprints"
 _TO_ROLE = re.compile(r" TO (`(?:[^`]|``)+`)(?: WITH \w+ OPTION)?$")
 
 
@@ -53,8 +57,9 @@ def open_journal(context: EngineContext, server: Server, names: Collection[str])
     server.run(
         context,
         f"CREATE DATABASE {identifier(journal)}",
+        use(journal),
         mark_table(journal),
-        mark(journal, "run", context.run.id.encode()),
+        *origin_sql(context, journal, ""),
         mark(journal, PART, json.dumps(list(names)).encode()),
         what="writing down which accounts are made",
     )
@@ -75,7 +80,33 @@ def make_accounts(context: EngineContext, server: Server, creates: Mapping[str, 
             except RunFailed as error:
                 _warn(context, f"account {name} was not made", error)
                 del made[name]
+    if made and not server.scratch:
+        journal = journal_name(context)
+        prints = {account.name: _fingerprint(account) for account in _existing(context, server, made)}
+        row = mark(journal, _PRINTS, json.dumps(prints).encode())
+        server.run(context, use(journal), row, what="writing down which accounts were made")
     return made
+
+
+def _existing(context: EngineContext, server: Server, names: Collection[str]) -> list[Account]:
+    there = [pair for pair in read_names(context, server) if account_name(*pair) in names] if names else []
+    return read_accounts(context, server, there) if there else []
+
+
+def _fingerprint(account: Account) -> str:
+    """Too short to find a password by."""
+    return hashlib.sha256(encoded(account.create)).hexdigest()[:4]
+
+
+def untouched(context: EngineContext, server: Server, marks: Mapping[str, bytes]) -> list[str]:
+    """The `pending` accounts that are still as they were created, without any right."""
+    prints = json.loads(marks.get(_PRINTS, b"{}"))
+    return [
+        account.name
+        for account in _existing(context, server, pending(marks))
+        if all(line.startswith("GRANT USAGE ON *.* ") for line in account.grants)
+        and prints.get(account.name) in {None, _fingerprint(account)}
+    ]
 
 
 def grant(context: EngineContext, server: Server, source: RestoreSource, made: Mapping[str, str]) -> None:
@@ -131,12 +162,10 @@ def split(name: str) -> tuple[str, str | None]:
 
 def drop_sql(names: Sequence[str]) -> list[str]:
     """The statements that drop these accounts."""
-    pairs = [split(name) for name in names if name != PUBLIC]
-    drops = [
+    return [
         f"DROP {'ROLE' if host is None else 'USER'} IF EXISTS {account_sql(user, host)}"
-        for user, host in pairs
+        for user, host in map(split, names)
     ]
-    return [*drops, *([f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {PUBLIC}"] if PUBLIC in names else [])]
 
 
 def compare(
@@ -152,7 +181,7 @@ def compare(
     names = {account_name(*pair): pair for pair in pairs if account_name(*pair) not in stale}
     there = [pair for name, pair in names.items() if name in rights and pair[0] != server.user]
     have = {one.name: one.grants for one in read_accounts(context, server, there)} if there else {}
-    if PUBLIC in rights and PUBLIC not in stale and (public := read_public(context, server)):
+    if PUBLIC in rights and (public := read_public(context, server)):
         have[PUBLIC] = tuple(public)
     messages = []
     for name, grants in have.items():

@@ -5,7 +5,7 @@ it.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from itertools import groupby
 from operator import itemgetter
 
@@ -14,9 +14,10 @@ from hasteward_sql.mysql.catalog import Schema, read_schemas
 from hasteward_sql.mysql.charsets import in_own_charsets
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped
-from hasteward_sql.mysql.dump import NO_PROGRAMS, NO_VIEWS, schema_options_sql
+from hasteward_sql.mysql.definitions import Title, made_by_others, replacing_triggers, trigger_tables, without
+from hasteward_sql.mysql.dump import NO_PROGRAMS, NO_VIEWS, read_definitions, schema_options_sql
 from hasteward_sql.mysql.invalid_views import revive
-from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.quoting import identifier, qualified, script
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.views import invalid_in, names_in, replacing, statements_in
 
@@ -63,23 +64,68 @@ def _own(server: Server, text: bytes) -> bytes:
     return Rewrite(definers=dict.fromkeys(definers_in(text), own)).apply(text).text if own else text
 
 
-def clear_sql(schema: Schema) -> list[str]:
-    """The statements that drop all stored programs and views of a schema."""
-    name = schema.name
-    packages = [one for kind, one in schema.routines if kind == "PACKAGE"]
-    oracle = [f"DROP PACKAGE IF EXISTS {qualified(name, one)}" for one in packages]
-    return [
-        *(f"DROP TRIGGER IF EXISTS {qualified(name, one)}" for one in schema.triggers),
-        *(f"DROP VIEW IF EXISTS {qualified(name, one)}" for one in schema.views),
-        *(
-            f"DROP {kind} IF EXISTS {qualified(name, one)}"
-            for kind, one in schema.routines
-            if not kind.startswith("PACKAGE")
-        ),
-        # DROP PACKAGE needs sql_mode=ORACLE; it drops the package body too
-        *(["SET sql_mode = ORACLE", *oracle, "SET sql_mode = ''"] if oracle else []),
-        *(f"DROP EVENT IF EXISTS {qualified(name, one)}" for one in schema.events),
+def loadable(server: Server, programs: bytes) -> bytes:
+    """Dumped programs as this user can create them."""
+    stored = _allowed(server, unwrapped(strip_sandbox(programs)))
+    return in_own_charsets(stored, names_parsed=server.flavour is Flavour.MYSQL)
+
+
+def _clear_sql(schema: Schema, spared: Collection[Title]) -> list[str]:
+    """The statements that drop the views, routines and events of a schema."""
+    drops = [
+        (kind, f"DROP {kind} IF EXISTS {qualified(schema.name, name)}")
+        for kind, name in sorted(schema.unmovable)
+        if (kind.lower(), name) not in spared
     ]
+    # DROP PACKAGE needs sql_mode=ORACLE; it drops the package body too
+    oracle = [drop for kind, drop in drops if kind == "PACKAGE"]
+    return [
+        *(drop for kind, drop in drops if not kind.startswith("PACKAGE")),
+        *(["SET sql_mode = ORACLE", *oracle, "SET sql_mode = ''"] if oracle else []),
+    ]
+
+
+def alter_like_sql(live: Schema, like: Schema) -> list[str]:
+    """The statement that gives `live` the character set and comment of `like`, if they differ."""
+    options = schema_options_sql(like, was=live)
+    same = options == schema_options_sql(live, was=like)
+    return [] if same else [f"ALTER DATABASE {identifier(live.name)} {options}"]
+
+
+def sparing(
+    context: EngineContext,
+    server: Server,
+    live: Schema,
+    marks: Mapping[str, bytes],
+    other: Mapping[str, bytes],
+    *,
+    altered: bool,
+) -> tuple[dict[str, bytes], set[Title]]:
+    """For `activate`: `marks` without what somebody has made in `live` since a swap began, and those objects.
+
+    `other` are the marks of the swap's other side. `altered` is as in `made_by_others`.
+    """
+    parts = ("programs", "views")
+    recorded = [rows.get(part, b"") for rows in (marks, other) for part in parts]
+    spared = made_by_others(read_definitions(context, server, live), recorded, altered=altered)
+    if spared:
+        names = ", ".join(f"{kind} {name}" for kind, name in sorted(spared))
+        text = f"made or changed in {live.name} since its swap began, and left as they are: {names}"
+        context.reporter.emit(Warned("restore.spared", text))
+    tables = {name.lower() for name in live.tables}
+    triggers = trigger_tables(loadable(server, marks.get("programs", b"")))
+    homeless = {("trigger", name) for name, table in triggers.items() if table.lower() not in tables}
+    skipped = spared | homeless | {("view", name) for name in live.tables}
+    return {part: without(marks.get(part, b""), skipped) for part in parts}, spared
+
+
+def _over_triggers(server: Server, programs: bytes, live: Schema) -> bytes:
+    """Triggers that came with their tables are never dropped, because a write could pass meanwhile. MariaDB
+    has reworded them when it renamed the tables, so there they are replaced.
+    """
+    if server.flavour is Flavour.MYSQL:
+        return loadable(server, without(programs, {("trigger", name) for name in live.triggers}))
+    return replacing_triggers(loadable(server, programs)) if live.triggers else loadable(server, programs)
 
 
 def activate(
@@ -89,40 +135,41 @@ def activate(
     marks: Mapping[str, bytes],
     *,
     like: str = "",
+    spared: Collection[Title] = (),
     new: bool = False,
 ) -> bool:
-    """Replace the stored programs and views of `schema` by those in `marks`. Safe to repeat.
+    """Replace the stored programs and views of `schema`, except the `spared`, by those in `marks`. Safe to
+    repeat.
 
-    The schema gets the character set and comment of `like`. In a `new` schema there is nothing to drop first.
+    The schema gets the character set and comment of `like`. All that a `new` schema has is spared.
     Returns False if a view refers to something that does not exist yet, perhaps in a schema that is restored
     later: then the schema is left without views, and `complete` creates them.
     """
-    found = {} if new else read_schemas(context, server, schema, like)
+    stored = unwrapped(strip_sandbox(marks.get("programs", NO_PROGRAMS)))
+    views = _allowed(server, strip_sandbox(marks.get("views", NO_VIEWS)))
+    nothing = (stored, views) == (NO_PROGRAMS, NO_VIEWS)
+    found = {} if new and nothing else read_schemas(context, server, schema, like)
     live = found.get(schema, Schema(schema, "", ""))
-    begin = clear_sql(live)
-    if like in found and (kind := schema_options_sql(found[like], was=live)) != schema_options_sql(
-        live, was=found[like]
-    ):
-        begin.append(f"ALTER DATABASE {identifier(schema)} {kind}")
-    clear = "".join(f"{each};\n" for each in begin).encode()
-    stored = _allowed(server, unwrapped(strip_sandbox(marks.get("programs", b""))))
-    programs = [clear, in_own_charsets(stored, names_parsed=server.flavour is Flavour.MYSQL), b"\n"]
-    views = _allowed(server, strip_sandbox(marks.get("views", b"")))
-    if not begin and (stored, views) == (NO_PROGRAMS, NO_VIEWS):
+    if new:
+        spared = {(kind.lower(), name) for kind, name in live.unmovable}
+        spared |= {("trigger", name) for name in live.triggers}
+        stored, views = without(stored, spared), without(views, spared)
+    clear = script([*_clear_sql(live, spared), *(alter_like_sql(live, found[like]) if like in found else ())])
+    if nothing and not clear:
         return True
-    what = f"programs and views of {schema}"
+    statements = [clear, _over_triggers(server, stored, live), b"\n", views]
     try:
-        server.load(context, [*programs, views], what=what, schema=schema)
+        server.load(context, statements, what=f"programs and views of {schema}", schema=schema)
     except RunFailed as error:
         if rest := _without_stale_trigger(context, schema, stored, error, after=clear.count(b"\n")):
-            return activate(context, server, schema, {**marks, "programs": rest}, like=like)
+            again = {"programs": rest, "views": views}
+            return activate(context, server, schema, again, like=like, spared=spared)
         if not names_in(views) or not any(each in error.message for each in _MISSING_OBJECT):
             raise
     else:
         revive(context, server, schema, invalid_in(views))
         return True
-    clear = "".join(f"{each};\n" for each in clear_sql(read_schemas(context, server)[schema])).encode()
-    server.load(context, [clear, *programs[1:]], what=f"programs of {schema}", schema=schema)
+    activate(context, server, schema, {"programs": stored}, spared=spared)
     return False
 
 

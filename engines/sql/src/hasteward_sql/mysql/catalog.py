@@ -12,13 +12,18 @@ from typing import Any
 from hasteward import EngineContext
 from hasteward_sql.mysql.client import Flavour, Row, Server, shown
 from hasteward_sql.mysql.compatibility import without_default_role
-from hasteward_sql.mysql.quoting import account, batches, literal, text_literal
+from hasteward_sql.mysql.quoting import account, batches, literal, qualified, text_literal
 
 #: schemas that a restore is loading, and schemas that it has replaced and kept
 NEW_PREFIX = "hasteward_new_"
 OLD_PREFIX = "hasteward_old_"
 #: the marker table in both kinds
 MARK = "hasteward_kept"
+#: the marker table of an incomplete schema of a user, while that is kept
+INCOMPLETE = "hasteward_incomplete"
+#: the schema with the record of restores
+RECORD = "hasteward_restores"
+NAME_CHARACTERS = 64
 #: an empty table in the schema that receives the replaced tables; the RENAME that swaps them renames it too
 WAITING = "hasteward_waiting"
 SWAPPED = "hasteward_swapped"
@@ -61,6 +66,8 @@ class Schema:
     unread: Mapping[str, str] = field(default_factory=dict)
     #: tables whose files may lie outside of the data directory; for partitions the catalog does not tell
     placed: tuple[str, ...] = ()
+    #: the table of each trigger
+    trigger_tables: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def size(self) -> int:
@@ -73,25 +80,33 @@ class Schema:
         return MARK in self.tables and not is_ours(self.name)
 
     @property
-    def replaceable(self) -> bool:
-        """Whether it can be replaced without loss: it is empty, or an interrupted restore was loading it."""
-        return self.bare or self.loading
+    def empty(self) -> bool:
+        """Whether it holds nothing but our marks."""
+        return not (self.content or self.unmovable or self.unread)
 
     @property
     def bare(self) -> bool:
-        """Whether the schema is empty."""
-        return not (self.tables or self.views or self.routines or self.events or self.unread)
+        """Whether it holds nothing at all."""
+        return self.empty and not self.tables
+
+    @property
+    def unmovable(self) -> set[tuple[str, str]]:
+        """Kind and name of each view, routine and event."""
+        views, events = (("VIEW", name) for name in self.views), (("EVENT", name) for name in self.events)
+        return {*views, *self.routines, *events}
 
     @property
     def content(self) -> list[str]:
         """Its tables without our marker tables."""
-        return [name for name in self.tables if name not in {MARK, WAITING, SWAPPED}]
+        return [name for name in self.tables if name not in {MARK, INCOMPLETE, WAITING, SWAPPED}]
 
     @property
     def counts(self) -> dict[str, int]:
         """The number of objects per kind that a dump should hold."""
-        kinds = ("tables", "triggers", "routines", "events")
-        return {"views": len(self.views)} | {kind: len(getattr(self, kind)) for kind in kinds}
+        kinds = ("triggers", "routines", "events")
+        return {"views": len(self.views), "tables": len(self.content)} | {
+            kind: len(getattr(self, kind)) for kind in kinds
+        }
 
     @property
     def unsafe(self) -> tuple[str, ...]:
@@ -133,8 +148,8 @@ class Crossing:
 
 
 def is_ours(name: str) -> bool:
-    """Whether a restore created this schema, to load into or to keep what it replaced."""
-    return name.startswith((NEW_PREFIX, OLD_PREFIX))
+    """Whether a restore created this schema, to load into, to keep what it replaced, or for its record."""
+    return name == RECORD or name.startswith((NEW_PREFIX, OLD_PREFIX))
 
 
 _SCHEMA, _TABLE, _PROGRAM = "'schema'", "'table'", "'program'"
@@ -181,11 +196,12 @@ def of_users(column: str) -> str:
 
 
 _PROGRAMS = (
-    f"SELECT {shown(_PROGRAM)}, {shown('s')}, {shown('k')}, {shown('n')} FROM ("
-    "SELECT 'triggers' AS k, TRIGGER_SCHEMA AS s, TRIGGER_NAME AS n FROM information_schema.TRIGGERS"
+    f"SELECT {shown(_PROGRAM)}, {shown('s')}, {shown('k')}, {shown('n')}, {shown('t')} FROM ("
+    "SELECT 'triggers' AS k, TRIGGER_SCHEMA AS s, TRIGGER_NAME AS n, EVENT_OBJECT_TABLE AS t"
+    " FROM information_schema.TRIGGERS"
     f" WHERE {of_users('EVENT_OBJECT_SCHEMA')}"
-    " UNION ALL SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME FROM information_schema.ROUTINES"
-    " UNION ALL SELECT 'events', EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS"
+    " UNION ALL SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME, NULL FROM information_schema.ROUTINES"
+    " UNION ALL SELECT 'events', EVENT_SCHEMA, EVENT_NAME, NULL FROM information_schema.EVENTS"
     ") AS programs ORDER BY k, s, n"
 )
 _CROSSING = "'crossing'"
@@ -250,6 +266,7 @@ def _schema(name: str, facts: Mapping[str, Any]) -> Schema:
         standins=tuple(facts.get("standins", ())),
         unread=facts.get("unread", {}),
         placed=tuple(facts.get("placed", ())),
+        trigger_tables=facts.get("trigger_tables", {}),
     )
 
 
@@ -276,7 +293,9 @@ def _add_table(facts: dict[str, Any], row: list[str | None]) -> None:
 
 
 def _add_program(facts: dict[str, Any], row: list[str | None]) -> None:
-    kind, name = row
+    kind, name, table = row
+    if kind == "triggers":
+        facts.setdefault("trigger_tables", {})[name] = table
     if kind in {"triggers", "events"}:
         facts.setdefault(str(kind), []).append(name)
     else:
@@ -354,9 +373,12 @@ def read_marks(context: EngineContext, server: Server, schema: str) -> dict[str,
         f"SELECT {shown('TABLE_NAME')} FROM information_schema.TABLES"
         f" WHERE TABLE_SCHEMA = {text_literal(schema)} AND TABLE_NAME = '{MARK}'"
     )
-    if not server.rows(context, sql):
-        return {}
-    answer = server.plain(context, f"SELECT HEX(part), HEX(body) FROM `{schema.replace('`', '``')}`.`{MARK}`")
+    return read_rows(context, server, schema, MARK) if schema and server.rows(context, sql) else {}
+
+
+def read_rows(context: EngineContext, server: Server, schema: str, table: str) -> dict[str, bytes]:
+    """The rows of a table that is built like a marker table."""
+    answer = server.plain(context, f"SELECT HEX(part), HEX(body) FROM {qualified(schema, table)}")
     parts = (line.split("\t") for line in answer.splitlines())
     return {bytes.fromhex(part).decode(): bytes.fromhex(body) for part, body in parts}
 
@@ -365,5 +387,7 @@ def read_all_marks(
     context: EngineContext, server: Server, found: Mapping[str, Schema]
 ) -> dict[str, dict[str, bytes]]:
     """The marker rows of every schema that a restore has created or is loading."""
-    names = [name for name, schema in found.items() if is_ours(name) or schema.loading]
-    return {name: read_marks(context, server, name) for name in names}
+    names = [name for name, schema in found.items() if name != RECORD and (is_ours(name) or schema.loading)]
+    return {
+        name: read_rows(context, server, name, MARK) if MARK in found[name].tables else {} for name in names
+    }

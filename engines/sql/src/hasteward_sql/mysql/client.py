@@ -28,7 +28,7 @@ from hasteward import (
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
 from hasteward_sql.mysql.privileges import Privileges
-from hasteward_sql.mysql.quoting import encoded, option_file
+from hasteward_sql.mysql.quoting import option_file, script
 from hasteward_sql.mysql.settings import ADMINS, FIRST, FOUND, LIMIT, NAMES, RESTRICTED, For, statement
 
 #: Finds the client programs, runs the query ("$@") and prints the help of the dump program, all in one exec
@@ -155,6 +155,8 @@ class Server:
     #: the user's grants, as SHOW GRANTS prints them
     grants: tuple[str, ...] = ()
     address: Address = field(default_factory=Address)
+    #: the server of a drill, which nobody else uses
+    scratch: bool = False
 
     @property
     def where(self) -> str:
@@ -340,7 +342,7 @@ class Server:
 
     def run(self, context: EngineContext, *statements: str, what: str) -> None:
         """Run these statements in one session."""
-        self.load(context, [encoded("".join(f"{each};\n" for each in statements))], what=what, short=True)
+        self.load(context, [script(statements)], what=what, short=True)
 
 
 def _pause(context: EngineContext) -> str:

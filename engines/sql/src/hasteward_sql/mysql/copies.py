@@ -6,14 +6,13 @@ from collections.abc import Collection, Mapping, Sequence
 
 from hasteward import EngineContext, InvalidInput, Manifest, RestoreOptions, some_of
 from hasteward_sql.mysql.accounts import split
-from hasteward_sql.mysql.catalog import SYSTEM, Schema, account_name, read_names
+from hasteward_sql.mysql.catalog import NAME_CHARACTERS, SYSTEM, Schema, account_name, read_names
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.gates import local_names
 from hasteward_sql.mysql.keys import crossings_of
 from hasteward_sql.mysql.load import Item
 from hasteward_sql.mysql.rewrite import Rewrite, User
 
-NAME_CHARACTERS = 64
 #: how the names of our schemas and marker tables begin, and those that the server takes for file names
 _RESERVED = ("hasteward_", "#mysql50#")
 #: their rows are those of other tables, and are not dumped
@@ -31,10 +30,9 @@ def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name
     if name.lower().startswith(_RESERVED):
         raise InvalidInput(f"the name {name} is reserved", hint="give --as another one", code="restore.name")
     live = found.get(item.names.live)
-    # one that an interrupted run was loading is removed first
-    live = None if live is None or live.loading else live
     if not item.table:
-        if live is not None or name.lower() in SYSTEM:
+        # one that a restore has left incomplete is replaced, with consent
+        if (live is not None and not live.loading) or name.lower() in SYSTEM:
             raise _exists(f"schema {name}")
     elif live is None:
         raise InvalidInput(

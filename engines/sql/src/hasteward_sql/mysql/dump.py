@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from heapq import nlargest
 from operator import itemgetter
 from typing import Any
@@ -34,8 +34,9 @@ from hasteward import (
 )
 from hasteward_sql import SIZED
 from hasteward_sql.formatting import counted, human
-from hasteward_sql.mysql.accounts import pending
+from hasteward_sql.mysql.accounts import untouched
 from hasteward_sql.mysql.catalog import (
+    MARK,
     PUBLIC,
     Account,
     Crossing,
@@ -64,9 +65,10 @@ from hasteward_sql.mysql.quoting import account as account_sql
 from hasteward_sql.mysql.quoting import identifier, quoted
 from hasteward_sql.mysql.rights import check_rights, check_routines, shown_rights
 from hasteward_sql.mysql.selection import select
+from hasteward_sql.mysql.server_lock import locked
 from hasteward_sql.mysql.setup import read_setup
 from hasteward_sql.mysql.spans import SpanRecorder
-from hasteward_sql.mysql.state import interrupted_run, kept_and_loading
+from hasteward_sql.mysql.state import incomplete, interrupted_run, kept_and_loading
 from hasteward_sql.mysql.tablespaces import read_tablespaces
 from hasteward_sql.mysql.views import read_views, views_sql
 
@@ -93,21 +95,33 @@ def dump(
     server: Server,
     sink: DumpSink,
     selection: Selection | None = None,
+    *,
+    flag_incomplete: Callable[[Sequence[str]], None] | None = None,
 ) -> DumpProof:
-    """Show the plan, then write every section to `sink`."""
-    with naming_locks(context, server):
-        return _dump(context, cluster, server, sink, selection or Selection())
+    """Show the plan, then write every section to `sink`. `flag_incomplete` is as in `DumpOptions`."""
+    with naming_locks(context, server), locked(context, server, reading=True) as held:
+        proof = _dump(held, cluster, server, sink, selection or Selection(), flag=flag_incomplete)
+        if held is not context and not proof.planned_only:
+            held.check_lease()
+        return proof
 
 
 def _dump(
-    context: EngineContext, cluster: ClusterRef, server: Server, sink: DumpSink, selection: Selection
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    sink: DumpSink,
+    selection: Selection,
+    *,
+    flag: Callable[[Sequence[str]], None] | None,
 ) -> DumpProof:
     check_rights(context, server, selection)
     check_program(context, server)
     found = read_schemas(context, server)
-    _refuse_half_swapped(context, server, found)
+    marks = read_all_marks(context, server, found)
+    _refuse_half_swapped(marks)
     schemas = [schema for name, schema in found.items() if not is_ours(name)]
-    excluded = [name for name in found if is_ours(name)]
+    excluded = [name for name in marks if is_ours(name)]
     if not schemas:
         raise Refused(
             f"the server in {server.where} has no schema of a user: a backup of it would hide a data loss",
@@ -119,6 +133,8 @@ def _dump(
     check_routines(context, server, schemas)
     if not context.approve(_plan(cluster, server, schemas, excluded, empty)):
         return DumpProof(server.where, server.version, (), planned_only=True)
+    if flag and (partly := [kept.live for kept in incomplete(marks) if selection.holds(kept.live)]):
+        flag(partly)
     context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(schemas), 'schema')}"))
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in schemas)))
     # started early: the repository opens while the server is still being queried
@@ -126,10 +142,10 @@ def _dump(
     writer.text("header", "", _HEADER)
     end_orphans(context, server.place)
     whole = with_history(context, server, schemas)
-    _warn(context, server, schemas, excluded, whole=whole)
+    _warn(context, server, schemas, marks, whole=whole)
     accounts = _accounts(context, server)
-    if public := read_public(context, server):
-        accounts.append(Account(PUBLIC, None, "-- everybody", tuple(public)))
+    public = read_public(context, server)
+    accounts += [Account(PUBLIC, None, "-- everybody", tuple(public))] if public else []
     for account in accounts:
         writer.text("account", account.name, f"{account.create};\n".encode())
     servers = read_servers(context, server)
@@ -172,18 +188,14 @@ def _name_rounded(
         context.reporter.emit(Warned("dump.rounded", text))
 
 
-def _refuse_half_swapped(context: EngineContext, server: Server, found: Mapping[str, Schema]) -> None:
+def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
     """Refuse while a restore is half done: the backup would hold a state that never existed."""
-    marks = read_all_marks(context, server, found)
     kept, loading = kept_and_loading(marks)
     run, half = interrupted_run(kept, loading), next((one.name for one in kept if one.half), "")
-    part = next((name for name in loading if not is_ours(name)), "")
     if half:
-        about = f"schema {half} holds the replaced tables, and the live schema may lack its triggers"
-    elif part:
-        about, run = f"schema {part} may be incomplete", run or loading[part]
-    elif poor := next((name for name, rows in marks.items() if pending(rows)), ""):
-        about, run = f"accounts have no grants yet: {', '.join(pending(marks[poor]))}", loading.get(poor, "")
+        about = (
+            f"schema {half} holds the replaced tables, and the live schema may lack its views and programs"
+        )
     elif run:
         about = f"some schemas are those that run {run} restored, the others are older"
     else:
@@ -242,12 +254,13 @@ def _warn(
     context: EngineContext,
     server: Server,
     schemas: Iterable[Schema],
-    excluded: Iterable[str],
+    marks: Mapping[str, Mapping[str, bytes]],
     *,
     whole: Collection[str],
 ) -> None:
-    for name in excluded:
-        context.reporter.emit(Warned("dump.excluded", f"schema {name} is not part of the dump"))
+    if poor := [name for rows in marks.values() for name in untouched(context, server, rows)]:
+        text = f"an unfinished restore has left these accounts without their grants: {', '.join(poor)}"
+        context.reporter.emit(Warned("dump.accounts", text))
     for schema in schemas:
         if schema.unsafe:
             tables = ", ".join(schema.unsafe)
@@ -295,12 +308,13 @@ def _shared(server: Server) -> list[str]:
 
 
 def _without_views(schema: Schema) -> list[str]:
-    """Options that skip views and unreadable tables; either would abort the dump.
+    """Options that skip our own tables, and views and unreadable tables, which would abort the dump.
 
     The option ignores case, so for a view ``Orders`` it would also skip the table ``orders``.
     """
     tables = {name.lower() for name in schema.tables}
     skipped = [name for name in (*schema.views, *schema.unread) if name.lower() not in tables]
+    skipped += [*schema.standins, *([MARK] if schema.loading else [])]
     return [f"--ignore-table={schema.name}.{name}" for name in skipped]
 
 
@@ -415,7 +429,8 @@ def _catalog(
                 "sizes": dict(nlargest(SIZED, schema.sizes.items(), key=itemgetter(1))),
                 "comment": schema.comment,
                 "encrypted": schema.encrypted,
-                "tables": dict(schema.tables),
+                "tables": {name: engine for name, engine in schema.tables.items() if name != MARK},
+                "movable": not schema.placed,
                 "sequences": list(schema.sequences),
                 "versioned": list(schema.versioned),
                 "without_rows": ignored(server, schema, only_rows=True),

@@ -1,86 +1,98 @@
-"""Restores a missing or empty schema under its own name.
+"""Restores a missing or empty schema, which needs no swap.
 
-Defaults with sequences, foreign keys and views of other schemas name a schema, so loading it under its final
-name keeps them right. Until every such schema is complete it holds our marker table, and the next run removes
-what an interrupted one left.
+It is loaded under a name of ours where that gives the same result, and otherwise under its own. From its
+first table until it is complete, it holds our marker table. Others may use it then, so it is never dropped.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
-from hasteward import EngineContext, Refused
-from hasteward_sql.mysql.activate import clear_sql
-from hasteward_sql.mysql.catalog import MARK, Schema, is_ours, read_marks, read_schemas
+from hasteward import EngineContext, Manifest, Refused, Warned
+from hasteward_sql.mysql.catalog import Schema, read_marks, read_schemas
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.quoting import identifier, qualified
-from hasteward_sql.mysql.room import end_statements
-from hasteward_sql.mysql.state import Stage, mark, mark_table, record_sql
+from hasteward_sql.mysql.dump import schema_options_sql
+from hasteward_sql.mysql.exchange import session_sql
+from hasteward_sql.mysql.quoting import identifier, qualified, use
+from hasteward_sql.mysql.state import Stage, mark, mark_table, origin_sql, text_of, unmark_sql
 
-_UNCHECKED = "SET SESSION foreign_key_checks = 0"
+#: a table of another storage engine, such as MERGE or FEDERATED, may need one of another schema
+_SELF_CONTAINED = {"innodb", "myisam", "aria", "memory", "csv", "archive"}
 
 
-def create_marked(context: EngineContext, server: Server, name: str, kind: str, *, there: bool) -> None:
-    """Create or alter the schema and mark it; `kind` are its options. Refused if it has been filled
-    meanwhile.
+def is_linked(manifest: Manifest, schema: str) -> bool:
+    """Whether foreign keys lead into or out of this schema."""
+    return any(schema in {key["schema"], key["target"]} for key in manifest.catalog.get("crossings", ()))
 
-    If the schema was not `there`, it is created, which fails if someone else created it since.
-    """
-    found = read_schemas(context, server, name).get(name) if there else None
-    if found is not None and not found.bare:
+
+def self_contained(entry: Mapping[str, Any]) -> bool:
+    """Whether the tables of this schema of a manifest hold their own rows."""
+    return {str(engine).lower() for engine in entry["tables"].values()} <= _SELF_CONTAINED
+
+
+def stands_alone(manifest: Manifest, schema: str, entry: Mapping[str, Any]) -> bool:
+    """Whether no definition of a table names a schema, as a key or a default from a sequence does."""
+    return self_contained(entry) and not is_linked(manifest, schema) and not entry.get("sequences")
+
+
+def check_empty(schemas: Mapping[str, Schema], names: Iterable[str]) -> None:
+    """Refuse if somebody has filled one of these since the plan."""
+    if filled := [name for name in names if name in schemas and not schemas[name].empty]:
         raise Refused(
-            f"schema {name} was empty or missing and now has content",
+            f"schema {', '.join(filled)} was empty or missing and now has content",
             hint="run the same command again: it will keep the new content",
             code="restore.filled_meanwhile",
         )
-    verb = "CREATE" if found is None else "ALTER"
-    server.run(
-        context,
-        f"{verb} DATABASE {identifier(name)} {kind}",
-        mark_table(name),
-        mark(name, "run", context.run.id.encode()),
-        mark(name, "made", b"1" if found is None else b"0"),
-        what=f"creating {name}",
-    )
 
 
-def remove_sql(schema: Schema, marks: Mapping[str, bytes]) -> list[str]:
-    """The statements that remove a partly loaded schema. The schema itself is dropped if the restore created
-    it; the marker table goes last.
-    """
-    if is_ours(schema.name) or marks.get("made") == b"1":
-        return [_UNCHECKED, f"DROP DATABASE IF EXISTS {identifier(schema.name)}"]
-    tables = [f"DROP TABLE IF EXISTS {qualified(schema.name, one)}" for one in schema.content]
-    return [_UNCHECKED, *clear_sql(schema), *tables, f"DROP TABLE IF EXISTS {qualified(schema.name, MARK)}"]
+def marked_sql(context: EngineContext, schemas: Mapping[str, Schema], name: str, options: str) -> list[str]:
+    """The statements that create the schema, or alter it if it is among `schemas`, and mark it."""
+    check_empty(schemas, [name])
+    there = schemas.get(name)
+    made = mark(name, "made", b"0" if there else b"1")
+    return [
+        f"{'ALTER' if there else 'CREATE'} DATABASE {identifier(name)} {options}",
+        use(name),
+        *([] if there and there.loading else [mark_table(name), made]),
+        *origin_sql(context, name, name),
+    ]
 
 
-def make_live(context: EngineContext, server: Server, names: Sequence[str], *, record: str = "") -> None:
-    """Make these schemas live: one transaction marks them complete, then their markers are dropped.
+def publish(context: EngineContext, server: Server, loaded: Mapping[str, str]) -> None:
+    """Move the tables that were `loaded` for these schemas into them."""
+    if not loaded:
+        return
+    schemas, statements, moves = read_schemas(context, server), [session_sql(context)], list[str]()
+    for live, new in loaded.items():
+        statements += marked_sql(context, schemas, live, schema_options_sql(schemas[new]))
+        moves += [f"{qualified(new, table)} TO {qualified(live, table)}" for table in schemas[new].content]
+    statements += [f"RENAME TABLE {', '.join(moves)}"] if moves else []
+    statements += [f"DROP DATABASE {identifier(new)}" for new in loaded.values()]
+    context.check_lease()
+    server.run(context, *statements, what=f"moving the tables into {', '.join(loaded)}")
 
-    `record` is the schema that then tells an undo that the only one of them is new.
-    """
+
+def make_live(context: EngineContext, server: Server, names: Sequence[str]) -> None:
+    """Make these schemas live: one transaction marks them complete, then their markers are dropped."""
     if not names:
         return
     context.check_lease()
-    whole = [mark(name, "stage", Stage.WHOLE.value.encode()) for name in names]
-    statements = ["BEGIN", *whole, "COMMIT", *_unmark(names)]
-    if record:
-        statements += [f"CREATE DATABASE {identifier(record)}", mark_table(record)]
-        statements += record_sql(context, record, names[0], made="1")
-    server.run(context, *statements, what="making the new schemas live")
+    whole = [sql for name in names for sql in (use(name), mark(name, "stage", Stage.WHOLE.value.encode()))]
+    unmark = [sql for name in names for sql in unmark_sql(name)]
+    server.run(context, "BEGIN", *whole, "COMMIT", *unmark, what="making the new schemas live")
 
 
-def _unmark(names: Iterable[str]) -> list[str]:
-    return [f"DROP TABLE IF EXISTS {qualified(name, MARK)}" for name in names]
-
-
-def end_loading(context: EngineContext, server: Server, schema: Schema) -> str:
-    """After an interrupted run: keep a schema that was marked complete, remove any other."""
-    marks = read_marks(context, server, schema.name)
-    context.check_lease()
-    if marks.get("stage") == Stage.WHOLE.value.encode():
-        server.run(context, *_unmark([schema.name]), what=f"making {schema.name} live")
-        return f"schema {schema.name} is live; an interrupted run had restored it"
-    end_statements(context, server, [schema.name])
-    server.run(context, *remove_sql(schema, marks), what="removing what an interrupted run left")
-    return f"removed {schema.name}, which an interrupted run was loading"
+def give_up(context: EngineContext, server: Server, schema: Schema) -> None:
+    """After a failure: take back what this run has done to a marked schema if that is still empty."""
+    marks, name = read_marks(context, server, schema.name), schema.name
+    if text_of(marks, "run") not in {context.run.id, ""}:
+        return
+    if not schema.empty:
+        text = (
+            f"schema {name} is incomplete and stays: a restore replaces it, and hasteward undo sets it aside"
+        )
+        context.reporter.emit(Warned("restore.incomplete", text))
+        return
+    drop = [f"DROP DATABASE {identifier(name)}"] if marks.get("made") == b"1" else unmark_sql(name)
+    server.run(context, *drop, what=f"removing the mark of {name}")

@@ -19,7 +19,7 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql.formatting import counted, human, unseen_space
-from hasteward_sql.mysql.catalog import Schema
+from hasteward_sql.mysql.catalog import RECORD, Schema
 from hasteward_sql.mysql.client import Flavour, Server, shown
 from hasteward_sql.mysql.quoting import batches, identifier, qualified
 
@@ -32,7 +32,8 @@ _ELSEWHERE = re.compile(r" DATA DIRECTORY ?= ?'")
 
 def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
     """The schemas that `databases` ask for; none means all. Raises if the snapshot lacks one."""
-    have = list(manifest.catalog.get("schemas", {}))
+    # an earlier version takes the record of restores for a schema of a user
+    have = [name for name in manifest.catalog.get("schemas", {}) if name != RECORD]
     unknown = [name for name in databases if name not in have]
     if unknown:
         raise InvalidInput(
@@ -127,12 +128,12 @@ def local_names(server: Server, names: Iterable[str]) -> list[str]:
     return here
 
 
-def check_role(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
-    """Whether this server accepts the restore: not a replica, not read-only, no prepared transactions.
+def check_primary(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
+    """Whether this server may be changed: not a replica, not read-only.
 
     `grouped`: the caller watches the other Galera members.
     """
-    settings = _variables(context, server, "read_only", "wsrep_on")
+    settings = variables(context, server, "read_only", "wsrep_on")
     if settings.get("wsrep_on") == "ON" and not grouped:
         raise Refused(
             "this server is part of a Galera cluster, and the other members have to be checked too",
@@ -151,6 +152,11 @@ def check_role(context: EngineContext, server: Server, *, force: bool, grouped: 
             hint="restore into its source; --force if this is the server you mean",
             code="restore.replica",
         )
+
+
+def check_role(context: EngineContext, server: Server, *, force: bool, grouped: bool = False) -> None:
+    """`check_primary`, and that no prepared transaction holds a table."""
+    check_primary(context, server, force=force, grouped=grouped)
     # without the right to list them, they make the swap time out
     unlisted = server.flavour is Flavour.MYSQL and server.privileges.lacks(["XA_RECOVER_ADMIN"])
     if prepared := [] if unlisted else server.lines(context, "XA RECOVER"):
@@ -222,7 +228,8 @@ def _sources(context: EngineContext, server: Server) -> str:
     return ", ".join(sorted({row[at] for row in rows if len(row) > at and row[at]}))
 
 
-def _variables(context: EngineContext, server: Server, *names: str) -> dict[str, str]:
+def variables(context: EngineContext, server: Server, *names: str) -> dict[str, str]:
+    """Those of these global variables that the server has."""
     listed = ", ".join(f"'{name}'" for name in names)
     answer = server.plain(context, f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({listed})")
     return dict(line.split("\t", 1) for line in answer.split("\n") if "\t" in line)
@@ -269,4 +276,5 @@ def sessions(context: EngineContext, server: Server) -> Counter[str]:
 def describe_live(schema: Schema, users: str) -> str:
     """Describes the schema that is replaced, for the plan."""
     changed = f", last changed {schema.changed}" if schema.changed else ""
+    changed += ", incomplete" if schema.loading else ""
     return f"{counted(schema.counts['tables'], 'table')}, {human(schema.size)}, {users}{changed}"

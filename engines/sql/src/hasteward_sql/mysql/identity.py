@@ -11,8 +11,9 @@ from hasteward_sql.mysql.quoting import batches, qualified
 SERVER = "server-uuid"
 ARIA = "aria-uuid"
 #: MariaDB has no server_uuid. Its Aria engine is always present and writes a UUID when the data directory is
-#: created.
-_CONTROL = 'f=$1/aria_log_control; [ -r "$f" ] || exit 0; od -An -v -tx1 -j4 -N16 "$f"'
+#: created. A socket ($4) may lead into a container, whose paths are not ours; that has another host name.
+_CONTROL = """[ -z "$4" ] || { [ "$4" -ef "$2" ] && [ "$3" = "$(exec uname -n)" ]; } || exit 0
+f=$1/aria_log_control; [ -r "$f" ] || exit 0; od -An -v -tx1 -j4 -N16 "$f" """
 _UUID_DIGITS = 32
 
 
@@ -25,10 +26,11 @@ def read_identity(context: EngineContext, server: Server) -> Identity:
 def _identifiers(context: EngineContext, server: Server) -> dict[str, str]:
     if server.flavour is Flavour.MYSQL:
         return {SERVER: str(server.rows(context, f"SELECT {shown('@@server_uuid')}")[0][0])}
-    if server.address:
+    if server.address and not server.address.socket:
         return {}  # a data directory beside the client programs may be that of another server
-    folder = server.rows(context, f"SELECT {shown('@@datadir')}")[0][0] or ""
-    answer = capture(context, server.place, ["sh", "-c", _CONTROL, "sh", folder])
+    (row,) = server.rows(context, f"SELECT {', '.join(map(shown, ('@@datadir', '@@socket', '@@hostname')))}")
+    words = [value or "" for value in (*row, server.address.host)]
+    answer = capture(context, server.place, ["sh", "-c", _CONTROL, "sh", *words])
     digits = "".join(answer.stdout.decode("ascii", "replace").split())
     known = answer.exit_status == 0 and len(digits) == _UUID_DIGITS and set(digits) != {"0"}
     return {ARIA: digits} if known else {}

@@ -12,10 +12,11 @@ from collections.abc import Mapping
 from hasteward import EngineContext, RunFailed, Warned
 from hasteward_sql.mysql.catalog import PLACEHOLDER
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.quoting import identifier, qualified, use
 
 _NO_TABLE = re.compile(r"ERROR 1146 .*?Table '([^'.]+)\.(.+?)' doesn't exist")
 _NO_COLUMN = re.compile(r"ERROR 1054 .*?Unknown column '(?:[^']*\.)?([^'.]+)' in ")
+_EXISTS = "ERROR 1050"
 #: errors to answer with a placeholder before giving up
 _TRIES = 60
 
@@ -43,7 +44,7 @@ def _create(context: EngineContext, server: Server, schema: str, create: str) ->
     """Create the view. Returns the server's error, or ""."""
     statement = create.replace("CREATE ", "CREATE OR REPLACE ", 1)
     try:
-        server.run(context, f"USE {identifier(schema)}", statement, what="a view")
+        server.run(context, use(schema), statement, what="a view")
     except RunFailed as error:
         return error.message[max(0, error.message.find("ERROR ")) :]
     return ""
@@ -58,18 +59,21 @@ def _add_placeholder(
         if table in made:
             return False
         columns = f"({identifier(PLACEHOLDER[:9])} INT) COMMENT = '{PLACEHOLDER}'"
-        statements = [f"CREATE TABLE {qualified(*table)} {columns}"]
+        statements = [use(table[0]), f"CREATE TABLE {qualified(*table)} {columns}"]
         made[table] = set()
     elif found := _NO_COLUMN.search(reason):
         without = [table for table, columns in made.items() if found[1] not in columns]
-        statements = [f"ALTER TABLE {qualified(*table)} ADD {identifier(found[1])} INT" for table in without]
+        statements = []
         for table in without:
+            statements += [use(table[0]), f"ALTER TABLE {qualified(*table)} ADD {identifier(found[1])} INT"]
             made[table].add(found[1])
     else:
         return False
     try:
         if statements:
             server.run(context, *statements, what="creating placeholders for a view")
-    except RunFailed:
+    except RunFailed as error:
+        if _EXISTS in error.message:  # somebody has just made the real one
+            made.popitem()
         return False
     return bool(statements)

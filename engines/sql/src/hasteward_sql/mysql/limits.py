@@ -9,11 +9,10 @@ from hasteward_sql.mysql.catalog import Schema, account_name, is_ours
 from hasteward_sql.mysql.client import Flavour, Server, shown
 from hasteward_sql.mysql.dump import read_definitions
 from hasteward_sql.mysql.load import Item
+from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.rewrite import User, definers_in, kinds_in
 from hasteward_sql.mysql.rights import check_routines, check_schemas, needed_to_see
 
-#: to load tables, keep our marker table, and move both
-_FOR_TABLES = ("SELECT", "INSERT", "DELETE", "CREATE", "ALTER", "DROP")
 _FOR_KIND = {
     "views": ("CREATE VIEW",),
     "triggers": ("TRIGGER",),
@@ -44,7 +43,7 @@ def check_restore(
         names = item.names
         wanted = [right for kind in kinds[item.name] for right in _FOR_KIND[kind]]
         ours = [names.old] if options.rename and options.keep_old else []
-        check_schemas(server, [*_FOR_TABLES, *wanted], [names.live, names.new, *ours])
+        check_schemas(server, [*FOR_TABLES, *wanted], [names.live, names.new, *ours])
     replaced = [item for item in items if not (item.names.fresh or item.table)]
     keys = [f"{part}:{name}" for name in kinds if kinds[name] for part in ("programs", "views")]
     stored = (b"".join(map(bytes, chunks)) for _, chunks in (source.read(keys) if keys else ()))
@@ -73,10 +72,10 @@ def check_swap(
         return []
     for schema in replaced:
         wanted = [right for kind, rights in _FOR_KIND.items() if schema.counts[kind] for right in rights]
-        wanted += [*_FOR_TABLES, *needed_to_see(server)]
+        wanted += [*FOR_TABLES, *needed_to_see(server)]
         check_schemas(server, wanted, [schema.name])
     # a view is created there to try a definer
-    check_schemas(server, [*_FOR_TABLES, "CREATE VIEW"], filter(is_ours, ours))
+    check_schemas(server, [*FOR_TABLES, "CREATE VIEW"], filter(is_ours, ours))
     check_routines(context, server, replaced)
     notes = _unseen(server) if replaced else []
     logged = server.privileges.lacks(["SUPER"]) and server.rows(context, f"SELECT {shown(_LOGGED)}") == [

@@ -21,7 +21,7 @@ from hasteward import (
     Workers,
 )
 from hasteward_sql.mysql.accounts import make_accounts, open_journal
-from hasteward_sql.mysql.catalog import Crossing, Schema, read_marks, read_schemas
+from hasteward_sql.mysql.catalog import Crossing, Schema, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server, release
 from hasteward_sql.mysql.compatibility import (
     needs_new_row_end,
@@ -31,9 +31,10 @@ from hasteward_sql.mysql.compatibility import (
 )
 from hasteward_sql.mysql.dump import schema_options_sql
 from hasteward_sql.mysql.foreign import missing_servers
-from hasteward_sql.mysql.fresh import create_marked, remove_sql
+from hasteward_sql.mysql.fresh import give_up, is_linked, marked_sql, stands_alone
 from hasteward_sql.mysql.gates import check_movable, local_names
 from hasteward_sql.mysql.keys import OWN, crossings_of, drop_waiting_keys, redirect_keys
+from hasteward_sql.mysql.leftovers import drop_ours
 from hasteward_sql.mysql.parts import Chunks, detached, in_schema, only_table, with_definitions
 from hasteward_sql.mysql.pieces import Pieces, index_work
 from hasteward_sql.mysql.placeholders import placeholder_sequences
@@ -43,13 +44,11 @@ from hasteward_sql.mysql.recompute import recompute
 from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.room import Room, end_statements, read_room
 from hasteward_sql.mysql.spans import Span
-from hasteward_sql.mysql.state import mark, mark_table
+from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 from hasteward_sql.mysql.swap import Names
 
 #: bytes of the files in which indexes are sorted, for each byte of rows in the dump
 _SORTED = 3
-#: a table of another storage engine, such as MERGE or FEDERATED, may need one of another schema
-_SELF_CONTAINED = {"innodb", "myisam", "aria", "memory", "csv", "archive"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,12 +69,14 @@ class Item:
 class Loading:
     """Progress of the load: messages, and the created accounts with their default roles.
 
-    `definitions` holds stored programs and views by live schema, for schemas loaded under their own name;
-    they are kept in memory because a failed run removes such a schema anyway. `plain` is set when the client
+    `definitions` holds stored programs and views by live schema, for schemas that replace nothing;
+    they are kept in memory because no later run completes such a schema. `plain` is set when the client
     rejects the first line of the dump (the sandbox command) or the dump selects its schema; such lines are
     then left out. `switched_off` has a line for each event of a copy, by its name.
     """
 
+    #: the remote servers to create
+    servers: Collection[str]
     checks: list[str] = field(default_factory=list)
     made: dict[str, str] = field(default_factory=dict)
     definitions: dict[str, dict[str, bytes]] = field(default_factory=dict)
@@ -90,9 +91,10 @@ def load(
     items: Sequence[Item],
     *,
     accounts: Collection[str],
+    servers: Collection[str],
 ) -> Loading:
     """Load everything, then compare the tables with the manifest."""
-    loading = Loading()
+    loading = Loading(servers)
     open_journal(context, server, accounts)
     try:
         _read(context, server, source, items, accounts=accounts, loading=loading)
@@ -108,7 +110,7 @@ def load(
             body = drop_waiting_keys(context, server, names.new, names.live, leaving)
             server.run(context, mark(names.new, OWN, body), what=f"keeping the keys of {names.live}")
     found = read_schemas(context, server)
-    check_movable(context, server, [found[item.names.new] for item in items if not item.names.fresh])
+    check_movable(context, server, [found[item.names.new] for item in items if not item.names.in_place])
     loading.checks = [_compare(context, server, item, found[item.names.new]) for item in items]
     zone = str(source.manifest.catalog.get("time_zone") or "")
     recompute(context, server, [item.names.new for item in items], zone)
@@ -116,13 +118,13 @@ def load(
 
 
 def remove_loaded(context: EngineContext, server: Server, items: Sequence[Item]) -> None:
-    """Remove what was loaded beside the live schemas or into new ones."""
+    """Remove what this run has loaded under names of ours."""
     found = read_schemas(context, server)
-    there = [(found[item.names.new], item.names.fresh) for item in items if item.names.new in found]
-    if loaded := [schema for schema, fresh in there if schema.loading or not fresh]:
-        end_statements(context, server, [schema.name for schema in loaded])
-        away = [sql for one in loaded for sql in remove_sql(one, read_marks(context, server, one.name))]
-        server.run(context, *away, what="removing what was loaded")
+    for names in (item.names for item in items):
+        if names.fresh and names.live in found and found[names.live].loading:
+            give_up(context, server, found[names.live])
+        if not names.in_place and names.new in found:
+            drop_ours(context, server, names.new)
 
 
 def _read(
@@ -134,13 +136,12 @@ def _read(
     accounts: Collection[str],
     loading: Loading,
 ) -> None:
-    by_name, catalog = {item.name: item for item in items}, source.manifest.catalog
+    by_name = {item.name: item for item in items}
     whole = [item.name for item in items if not item.table]
     keys = [f"tables:{name}" for name in by_name]
     keys += [f"{kind}:{name}" for name in whole for kind in ("programs", "views")]
     keys += [f"account:{name}" for name in accounts if name not in loading.made]
-    servers = catalog.get("servers", ()) if whole else ()
-    keys += [f"server:{name}" for name in missing_servers(context, server, servers)]
+    keys += [f"server:{name}" for name in missing_servers(context, server, loading.servers)]
     creates: dict[str, str] = {}
     there = read_schemas(context, server)
     with _loader(context, server, source, items, plain=loading.plain) as loader:
@@ -186,9 +187,7 @@ class _Loader:
     def tables(self, item: Item, section: Section, chunks: SectionBytes, *, there: bool) -> None:
         """Create the schema, and load its tables and rows."""
         context, server, manifest = self.context, self.server, self.source.manifest
-        apart = {str(engine).lower() for engine in item.entry["tables"].values()} <= _SELF_CONTAINED
-        # tables of other schemas may use its sequences
-        alone = _is_linked(manifest, item) or not apart or item.entry.get("sequences")
+        alone = not stands_alone(manifest, item.name, item.entry)
         before = self.begun if alone else [self.alone] if self.alone else []
         steps = _adapters(server, self.source, item, plain=self.plain)
         adapt = partial(reduce, lambda given, step: step(given), steps)
@@ -241,17 +240,12 @@ def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room
         found[item.name] = []
         for span in (Span(*numbers) for numbers in (() if item.table else item.entry.get("spans", ()))):
             needed = span.size * _SORTED
-            if span.indexes and space is not None and needed <= space and not _is_linked(manifest, item):
+            if span.indexes and space is not None and needed <= space and not is_linked(manifest, item.name):
                 found[item.name].append(span)
                 space -= needed
             elif room.sessions > 1:
                 found[item.name].append(replace(span, indexes=0))
     return found
-
-
-def _is_linked(manifest: Manifest, item: Item) -> bool:
-    """Whether foreign keys lead into or out of this schema."""
-    return any(item.name in {one["schema"], one["target"]} for one in manifest.catalog.get("crossings", ()))
 
 
 def _text(chunks: SectionBytes) -> bytes:
@@ -279,14 +273,16 @@ def _create_schema(context: EngineContext, server: Server, item: Item, *, there:
     kind = schema_options_sql(
         Schema(names.new, entry["charset"], entry["collation"], comment=comment, encrypted=encrypted)
     )
-    if names.fresh:
-        create_marked(context, server, names.live, kind, there=there)
+    if names.in_place:
+        # one that was not `there` is created, which fails if somebody has done that since
+        schemas = read_schemas(context, server, names.live) if there else {}
+        server.run(context, *marked_sql(context, schemas, names.live, kind), what=f"creating {names.live}")
         return
     server.run(
         context,
         f"CREATE DATABASE {identifier(names.new)} {kind}",
         mark_table(names.new),
-        mark(names.new, "run", context.run.id.encode()),
+        *origin_sql(context, names.new, names.live),
         what=f"creating a schema for {names.live}",
     )
 

@@ -16,6 +16,7 @@ from itertools import chain
 from hasteward import EngineContext, Feed, Piece, RunFailed, Workers
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.parts import Chunks
+from hasteward_sql.mysql.room import TAGGED
 from hasteward_sql.mysql.spans import Cutter, Span, Table
 
 #: Without unique_checks, MariaDB locks a table that is empty, and two sessions that try it deadlock.
@@ -131,7 +132,8 @@ class Pieces:
             self.then(partial(self._load, [_AS_THE_DUMP, *keys], ""), f"foreign keys of {self.name}")
 
     def _build(self, span: Span, table: Table) -> None:
-        sql, what = _AS_THE_DUMP + table.adding(table.indexes), f"the indexes of {self._of(table)}"
+        sql = _AS_THE_DUMP + table.adding(table.indexes).removesuffix(b";\n") + f" {TAGGED};\n".encode()
+        what = f"the indexes of {self._of(table)}"
         for attempt in range(1, _TRIES + 1):
             try:
                 self.server.load(self.context, [sql], what=what, schema=self.schema, silent=True)

@@ -8,11 +8,11 @@ can drop one that an interrupted run left.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from hasteward import EngineContext
-from hasteward_sql.mysql.catalog import PLACEHOLDER, Schema
+from hasteward_sql.mysql.catalog import PLACEHOLDER, Schema, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.quoting import qualified
 
@@ -33,13 +33,11 @@ def placeholder_sequences(
     try:
         yield
     finally:
-        server.run(
-            context,
-            *drop_placeholders_sql(live.name, missing),
-            what=f"dropping placeholder sequences in {live.name}",
-        )
+        for schema in read_schemas(context, server, live.name).values():
+            drop_placeholders(context, server, schema)
 
 
-def drop_placeholders_sql(schema: str, names: Sequence[str]) -> list[str]:
-    """The statements that drop them."""
-    return [f"DROP TABLE IF EXISTS {qualified(schema, name)}" for name in names]
+def drop_placeholders(context: EngineContext, server: Server, schema: Schema) -> None:
+    """Drop what still has the comment of a placeholder."""
+    if drops := [f"DROP TABLE IF EXISTS {qualified(schema.name, name)}" for name in schema.standins]:
+        server.run(context, *drops, what=f"dropping placeholder sequences in {schema.name}")

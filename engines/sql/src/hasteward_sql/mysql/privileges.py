@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 ALL = "ALL PRIVILEGES"
+#: to load tables, keep our marker table, and move both
+FOR_TABLES = ("SELECT", "INSERT", "DELETE", "CREATE", "ALTER", "DROP")
 _NAME = r"`(?:[^`]|``)*`"
 _LINE = re.compile(
     rf"(GRANT|REVOKE) ([^`(]*?) ON (\*|{_NAME})\.\* (?:TO|FROM) ((?:{_NAME}|[^\s`])+)", re.DOTALL
@@ -74,6 +76,11 @@ def _fixed(pattern: str, schema: str) -> int:
     ):
         return 0
     return 1 + next((at for at, one in enumerate(signs) if one in _WILDCARDS), len(signs) + 1)
+
+
+def matches(pattern: str, schema: str) -> bool:
+    """Whether the pattern of a grant or of a filter covers this schema."""
+    return bool(_fixed(pattern, schema))
 
 
 def literally(schema: str) -> str:

@@ -31,6 +31,16 @@ def encoded(text: str, codec: str = "utf-8") -> bytes:
     return text.encode(codec, "surrogateescape")
 
 
+def use(schema: str) -> str:
+    """Selects a schema. Filters of replication judge a statement by that, and not by what it names."""
+    return f"USE {identifier(schema)}"
+
+
+def script(statements: Iterable[str]) -> bytes:
+    """The statements as a client reads them."""
+    return encoded("".join(f"{statement};\n" for statement in statements))
+
+
 def literal(data: bytes | str) -> str:
     """A value in hexadecimal, which is independent of SQL mode and character set."""
     raw = encoded(data) if isinstance(data, str) else data

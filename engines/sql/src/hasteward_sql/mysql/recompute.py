@@ -10,7 +10,7 @@ from collections.abc import Collection
 from hasteward import EngineContext, RunFailed, Warned
 from hasteward_sql.mysql.catalog import of_users
 from hasteward_sql.mysql.client import Server, shown
-from hasteward_sql.mysql.quoting import qualified, text_literal
+from hasteward_sql.mysql.quoting import qualified, text_literal, use
 
 _UTC = ("UTC", "+00:00")
 
@@ -30,7 +30,7 @@ def recompute(context: EngineContext, server: Server, schemas: Collection[str], 
     for schema, name in names:
         force = f"ALTER TABLE {qualified(schema, name)} FORCE, ALGORITHM = COPY"
         try:
-            server.run(context, setting, force, what=f"computing the columns of {name}")
+            server.run(context, use(schema), setting, force, what=f"computing the columns of {name}")
         except RunFailed as error:
             text = (
                 f"columns of {name} that are computed from a TIMESTAMP hold values for UTC: {error.message}"

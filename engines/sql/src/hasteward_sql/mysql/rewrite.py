@@ -54,7 +54,7 @@ def _token(charset: str, *, escapes: bool, ansi: bool) -> re.Pattern[bytes]:
 
 
 @dataclass(slots=True)
-class _Statement:
+class Statement:
     """A program or a view, and the settings that follow it. Its second token is the definer, or empty."""
 
     codec: str = "utf-8"
@@ -76,7 +76,9 @@ class _Statement:
         words = [self.tokens[at] for at in self.code()]
         for at, word in enumerate(words[:-1]):
             if word.upper() in _KINDS:
-                name = words[at + 3] if words[at + 2 : at + 3] == [b"."] else words[at + 1]
+                fillers = {b"IF", b"NOT", b"EXISTS", *([b"BODY"] if word.upper() == b"PACKAGE" else [])}
+                rest = [part for part in words[at + 1 : at + 8] if part.upper() not in fillers]
+                name = rest[2] if rest[1:2] == [b"."] else rest[0]
                 # the server prints these names in UTF-8, whatever the program was written in
                 return word.decode().lower(), _unquoted(name).decode(errors="replace")
         return "", ""
@@ -87,8 +89,9 @@ def _unquoted(name: bytes) -> bytes:
     return name[1:-1].replace(quote * 2, quote) if quote in {b"`", b'"'} else name
 
 
-def _statements(text: bytes) -> Iterator[_Statement]:
-    text, at, charset, mode, one = unwrapped(text), 0, "", b"", _Statement()
+def statements(text: bytes) -> Iterator[Statement]:
+    """What precedes the first program or view, then each of them."""
+    text, at, charset, mode, one = unwrapped(text), 0, "", b"", Statement()
     while found := _token(charset, escapes=b"NO_BACKSLASH" not in mode, ansi=b"ANSI" in mode).match(text, at):
         at = found.end()
         charset = found["charset"].decode() if found["charset"] else charset
@@ -96,7 +99,7 @@ def _statements(text: bytes) -> Iterator[_Statement]:
         if head := found["head"]:
             yield one
             codec = "utf-8" if head.startswith(b"--") else CODECS.get(charset, "utf-8")
-            one = _Statement(codec, b"ANSI" in mode, _definer(found), [head, found[0][len(head) :]])
+            one = Statement(codec, b"ANSI" in mode, _definer(found), [head, found[0][len(head) :]])
         elif found["altered"]:
             # around a program whose schema had another collation; without a name it means the current schema
             one.tokens.append(b"ALTER DATABASE ")
@@ -112,12 +115,12 @@ def _definer(head: re.Match[bytes]) -> User | None:
 
 def definers_in(text: bytes) -> set[User]:
     """The accounts as which these programs or views run."""
-    return {one.definer for one in _statements(text) if one.definer}
+    return {one.definer for one in statements(text) if one.definer}
 
 
 def kinds_in(text: bytes) -> set[str]:
     """The kinds of these programs, such as ``trigger``."""
-    return {one.title()[0] for one in _statements(text) if one.definer}
+    return {one.title()[0] for one in statements(text) if one.definer}
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,7 +146,7 @@ class Rewrite:
     def apply(self, text: bytes) -> Rewritten:
         """Change programs or views."""
         parts, events, unsure = [], {}, []
-        for one in _statements(text):
+        for one in statements(text):
             if one.definer and one.definer in self.definers:
                 one.definer = self.definers[one.definer]
                 one.tokens[1] = encoded(account(*one.definer))
@@ -158,7 +161,7 @@ class Rewrite:
     def _is_old(self, name: str) -> bool:
         return name.lower() == self.old.lower() if self.ignore_case else name == self.old
 
-    def _rename(self, one: _Statement) -> bool:
+    def _rename(self, one: Statement) -> bool:
         """Returns False if the old schema may still be named, for example in a string that is prepared."""
         code = one.code()
         words = [*(one.tokens[at].upper() for at in code), *[b""] * 4]
@@ -177,7 +180,7 @@ class Rewrite:
         strings = (token for token in one.tokens if token[:1] in {b"'", b'"'})
         return sure and not any(in_text.search(text.decode(one.codec, "replace")) for text in strings)
 
-    def _new(self, one: _Statement) -> bytes:
+    def _new(self, one: Statement) -> bytes:
         try:
             return identifier(self.new).encode(one.codec)
         except UnicodeEncodeError:
@@ -194,7 +197,7 @@ def _names_object(words: list[bytes], at: int) -> bool:
     return bool(_BEFORE_OBJECT.fullmatch(before)) or after[0] in {b".", b"("} or after == [b"FOR", b"EACH"]
 
 
-def _switch_off(event: _Statement) -> bool:
+def _switch_off(event: Statement) -> bool:
     """Returns whether it was on. A replica shows an event that runs on its source as DISABLE ON SLAVE."""
     code = event.code()
     words = [event.tokens[at] for at in code]

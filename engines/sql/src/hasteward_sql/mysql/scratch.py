@@ -179,7 +179,7 @@ def start(
     if answer.exit_status != 0:
         raise RunFailed(f"the scratch server did not start: {said}", code="scratch.start")
     quiet = replace(context, approve=lambda _: True)
-    server = connect(quiet, place, user=_USER, password="")
+    server = replace(connect(quiet, place, user=_USER, password=""), scratch=True)
     ((data,),) = server.rows(quiet, f"SELECT {shown('@@datadir')}")
     if (data or "").rstrip("/") != f"{folder}/data":
         raise Refused(

@@ -57,7 +57,9 @@ _WANTED = (
     _Setting("system_versioning_alter_history", "KEEP", For.WRITING),
     _Setting("alter_algorithm", "DEFAULT", For.WRITING),
 )
-NAMES = tuple(setting.name for setting in _WANTED)
+#: only read: how many connections the user may open, and whether there is a binary log
+CONNECTIONS, LOGGED = "max_user_connections", "log_bin"
+NAMES = (*(setting.name for setting in _WANTED), CONNECTIONS, LOGGED)
 #: in MySQL, a session can set these only with one of the privileges `ADMINS`
 RESTRICTED = ("innodb_strict_mode", "sql_require_primary_key")
 ADMINS = ("SUPER", "SYSTEM_VARIABLES_ADMIN", "SESSION_VARIABLES_ADMIN")

@@ -8,22 +8,34 @@ stage. Both schemas store the stored programs and views of their tables, because
 another schema. Whether the tables were swapped is not recorded separately: the same RENAME also renames an
 empty table of "old", so its name tells, even if the schema had no tables.
 
-A schema that was missing or empty is loaded under its own name. Until it is complete it holds the same table,
-with its ``run`` and whether the restore ``made`` the schema.
+A schema that was missing or empty holds the same table until it is complete, with its ``run`` and whether the
+restore ``made`` the schema.
 
-A restore under a new name replaces nothing. For its undo it leaves an "old" schema without tables, which says
-that it ``made`` the live schema, or the ``table`` in it.
+A restore of one table replaces nothing. For its undo it leaves an "old" schema without tables, which says
+that it ``made`` that ``table``; earlier versions did the same for a whole copy. An "old" schema without a
+stage cannot be put back.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import json
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from itertools import chain, count
 
 from hasteward import EngineContext
-from hasteward_sql.mysql.catalog import MARK, OLD_PREFIX, SWAPPED, WAITING, Schema
-from hasteward_sql.mysql.quoting import literal, qualified
+from hasteward_sql.mysql.catalog import (
+    MARK,
+    NAME_CHARACTERS,
+    NEW_PREFIX,
+    OLD_PREFIX,
+    SWAPPED,
+    WAITING,
+    Schema,
+    is_ours,
+)
+from hasteward_sql.mysql.quoting import literal, qualified, use
 
 
 class Stage(StrEnum):
@@ -60,10 +72,12 @@ def begun(marks: Mapping[str, bytes]) -> bool:
 def remedy(marks: Mapping[str, bytes], old: Schema) -> Remedy:
     """Decide by the name of the empty table, which the atomic RENAME of the swap changes.
 
-    A schema that holds tables counts as swapped in any case.
+    Without that table, a schema that holds others counts as swapped.
     """
     if not unfinished(marks):
         return Remedy.NOTHING
+    if WAITING in old.tables:
+        return Remedy.BACK
     return Remedy.FORWARD if SWAPPED in old.tables or old.content else Remedy.BACK
 
 
@@ -73,6 +87,8 @@ class Kept:
 
     `of` is the run that an undo reverted; "" for a restore. With `table`, only that table was added to the
     live schema or taken out. `made` is set if the schema or table did not exist before.
+    `name` is empty if the run has filled a missing or empty schema. `beside` are all schemas that it
+    replaced.
     """
 
     name: str
@@ -84,29 +100,67 @@ class Kept:
     of: str = ""
     table: str = ""
     made: bool = False
+    beside: tuple[str, ...] = ()
+
+
+def filled(live: str, run: str, job: str, *, made: bool, beside: Iterable[str] = ()) -> Kept:
+    """For a schema that was missing (`made`) or empty before `run`."""
+    return Kept("", live, run, job, undo=False, half=False, made=made, beside=tuple(beside))
+
+
+def whole(marks: Mapping[str, bytes]) -> bool:
+    """Whether a schema of a user is complete, although it still has these marks."""
+    return marks.get("stage") == Stage.WHOLE.value.encode()
+
+
+def incomplete(marks: Mapping[str, Mapping[str, bytes]]) -> list[Kept]:
+    """The schemas of users that a restore has not completed.
+
+    Earlier versions stored no time. The words for that sort last, which is right: any later run of such a
+    version would have dropped the schema.
+    """
+    return [
+        filled(
+            name,
+            text_of(rows, "run") or "(not known)",
+            text_of(rows, "job") or "an unknown time",
+            made=rows.get("made") == b"1",
+        )
+        for name, rows in marks.items()
+        if not is_ours(name) and not whole(rows)
+    ]
+
+
+def kept_name(job: str, name: str, taken: Collection[str], *, lower_case: bool) -> str:
+    """The name of a replaced schema; with a number instead of its own if that is too long or `taken`."""
+    names = (f"{OLD_PREFIX}{job}_{end}" for end in chain([name], count(1)))
+    local = (kept.lower() if lower_case else kept for kept in names)
+    return next(kept for kept in local if len(kept) <= NAME_CHARACTERS and kept not in taken)
 
 
 def kept_and_loading(marks: Mapping[str, Mapping[str, bytes]]) -> tuple[list[Kept], dict[str, str]]:
-    """From the marker rows of all schemas: the kept ones, and the run of each that is being loaded."""
+    """From the marker rows of all schemas: the kept ones, and the run of each that waits beside them."""
     kept = [_kept(name, rows) for name, rows in marks.items() if name.startswith(OLD_PREFIX) and begun(rows)]
-    return kept, {name: _text(rows, "run") for name, rows in marks.items() if not name.startswith(OLD_PREFIX)}
+    return kept, {name: text_of(rows, "run") for name, rows in marks.items() if name.startswith(NEW_PREFIX)}
 
 
 def _kept(name: str, rows: Mapping[str, bytes]) -> Kept:
     return Kept(
         name=name,
-        live=_text(rows, "live"),
-        run=_text(rows, "run"),
-        job=_text(rows, "job"),
-        undo=_text(rows, "undo") == "1",
+        live=text_of(rows, "live"),
+        run=text_of(rows, "run"),
+        job=text_of(rows, "job"),
+        undo=text_of(rows, "undo") == "1",
         half=unfinished(rows),
-        of=_text(rows, "of"),
-        table=_text(rows, "table"),
+        of=text_of(rows, "of"),
+        table=text_of(rows, "table"),
         made="made" in rows,
+        beside=tuple(json.loads(rows.get("beside", b"[]"))),
     )
 
 
-def _text(rows: Mapping[str, bytes], part: str) -> str:
+def text_of(rows: Mapping[str, bytes], part: str) -> str:
+    """One row; "" if it is missing."""
     return rows.get(part, b"").decode()
 
 
@@ -119,21 +173,31 @@ def interrupted_run(kept: Sequence[Kept], loading: Mapping[str, str]) -> str:
     for one in kept:
         if one.half:
             return one.of or one.run
-    runs = {one.run for one in kept}
+    runs = {one.run for one in kept if one.name}
     between = [one.of for one in kept] + list(loading.values())
     return next((run for run in between if run in runs), "")
 
 
 def obsolete(marks: Mapping[str, bytes], found: Mapping[str, Schema]) -> bool:
     """Whether these rows record a schema or a table under a new name that was dropped since."""
-    live, table = found.get(_text(marks, "live")), _text(marks, "table")
+    live, table = found.get(text_of(marks, "live")), text_of(marks, "table")
     return "made" in marks and (live is None or (bool(table) and table not in {*live.tables, *live.unread}))
 
 
-def record_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
-    """The statements that fill the marker table of `schema` for a run that has changed `live`."""
-    rows = {"live": live, "run": context.run.id, "job": context.run.job, **more, "stage": Stage.KEPT.value}
+def origin_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
+    """The statements that tell the marker table of `schema` that this run uses it for `live`."""
+    rows = {"run": context.run.id, "job": context.run.job, "live": live, **more}
     return [mark(schema, part, text.encode()) for part, text in rows.items()]
+
+
+def record_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
+    """The same for a run that has changed `live`."""
+    return origin_sql(context, schema, live, **more, stage=Stage.KEPT.value)
+
+
+def unmark_sql(schema: str) -> list[str]:
+    """The statements that drop the marker table."""
+    return [use(schema), f"DROP TABLE IF EXISTS {qualified(schema, MARK)}"]
 
 
 def mark_table(schema: str) -> str:

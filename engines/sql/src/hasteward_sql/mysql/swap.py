@@ -1,318 +1,328 @@
-"""Swaps the tables of one schema in a single RENAME.
+"""Swaps schemas, all or none: their tables by `exchange`, then what cannot be renamed into another schema.
 
-MySQL and MariaDB can rename tables into another schema, but not tables with triggers, and never views or
-stored programs. So the triggers of the live tables are dropped first, and the stored programs and views of
-the new live tables are created from statements in our marker tables. After a crash at any point,
+Stored programs and views are created from statements in our marker tables. After a crash at any point,
 `finish_interrupted` finishes or reverts the swap with what is stored in the server.
 """
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Mapping, Sequence
+import json
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
-from hasteward_sql.mysql.accounts import drop_sql, pending
-from hasteward_sql.mysql.activate import activate, complete, try_definers_sql
+from hasteward_sql.mysql.activate import activate, complete, sparing, try_definers_sql
 from hasteward_sql.mysql.catalog import (
     MARK,
-    NEW_PREFIX,
     OLD_PREFIX,
+    SWAPPED,
+    WAITING,
+    Crossing,
     Schema,
     read_all,
     read_marks,
     read_schemas,
 )
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.definitions import Title
 from hasteward_sql.mysql.dump import read_definitions, schema_options_sql
-from hasteward_sql.mysql.fresh import end_loading
-from hasteward_sql.mysql.keys import INCOMING, OWN, Key, add_keys, involving, read_keys, serialized
-from hasteward_sql.mysql.placeholders import drop_placeholders_sql
+from hasteward_sql.mysql.exchange import TRIES, Move, exchange, settle
+from hasteward_sql.mysql.keys import INCOMING, OWN, add_keys, involving, read_keys, serialized
+from hasteward_sql.mysql.leftovers import remove_leftovers
 from hasteward_sql.mysql.quoting import identifier, qualified
-from hasteward_sql.mysql.room import end_statements
 from hasteward_sql.mysql.routines import RIGHTS, grant_again, read_rights
 from hasteward_sql.mysql.state import (
     Remedy,
     Stage,
-    begun,
+    kept_name,
     mark,
     mark_table,
-    obsolete,
+    origin_sql,
     remedy,
-    rename_swap_flag,
     swap_flag_table,
+    unmark_sql,
 )
 
-_TRIES = 5
 #: lock wait timeout and deadlock: nothing was renamed
 _AGAIN = ("ERROR 1205", "ERROR 1213")
+#: row of the marker table: the schema to which a reversal moves the live tables; empty until one begins
+_BACK = "back"
+_Marks = Mapping[str, bytes]
 
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """The live schema, the one with the restored tables, and the one that receives the replaced tables.
+    """The live schema, the one with the restored tables if any, and the one that receives the replaced
+    tables.
 
-    With `vacate`, the live schema is dropped once it is empty.
+    With `vacate`, the live schema is dropped once it is empty. A `fresh` one is missing or empty, and needs
+    no swap.
     """
 
     live: str
     new: str
     old: str
     vacate: bool = False
+    fresh: bool = False
 
     @property
-    def fresh(self) -> bool:
-        """Whether nothing is replaced, so that the schema is loaded under its own name."""
+    def in_place(self) -> bool:
+        """Whether the schema is loaded under its own name."""
         return self.new == self.live
 
 
-def _lock_timeout(context: EngineContext) -> int:
-    """Seconds to wait for a table lock per attempt; all attempts share the run's lock timeout."""
-    return max(1, round(context.tuning.lock_seconds / _TRIES))
+def swap(
+    context: EngineContext,
+    server: Server,
+    swaps: Sequence[Names],
+    *,
+    announce: Callable[[], None],
+    rows: Mapping[str, str],
+) -> dict[str, bytes]:
+    """Make the tables of each `new` live and keep the replaced ones in `old`, whose marker also gets `rows`.
 
-
-def _moves(tables: list[str], source: str, target: str) -> list[str]:
-    return [f"{qualified(source, name)} TO {qualified(target, name)}" for name in tables]
-
-
-def exchange_sql(
-    live: Schema, incoming: Schema, names: Names, *, lock_timeout: int, keys: Sequence[Key] = ()
-) -> list[str]:
-    """Drop the triggers, then move the live tables out and the new ones in with one RENAME.
-
-    `keys` are the foreign keys between the live schema and others.
+    `announce` is called right before. On an error everything is as before, unless a warning says otherwise.
+    Returns the views that refer to something that is not there yet, for `finish`.
     """
-    drops = [f"DROP TRIGGER IF EXISTS {qualified(names.live, name)}" for name in live.triggers]
-    moves = [*_moves(live.content, names.live, names.old), *_moves(incoming.content, names.new, names.live)]
-    rename = f"RENAME TABLE {', '.join([*moves, rename_swap_flag(names.old)])}"
-    return [_session_sql(lock_timeout), *(key.drop for key in keys), *drops, rename]
+    incoming = {names: read_marks(context, server, names.new) for names in swaps}
+    moves = [_forward(names, marks.get("programs", b"")) for names, marks in incoming.items()]
+    try:
+        for attempt in range(1, TRIES + 1):
+            before, crossings = _prepare_all(context, server, swaps, rows)
+            if attempt == 1:
+                announce()
+            try:
+                exchange(context, server, moves, before, crossings)
+            except RunFailed as error:
+                old = read_schemas(context, server, swaps[0].old).get(swaps[0].old)
+                if old is not None and SWAPPED in old.tables:
+                    break  # `activate` deals with a trigger that the server has refused
+                if attempt == TRIES or not any(word in error.message for word in _AGAIN):
+                    raise
+                text = f"the swap is retried ({attempt} of {TRIES}): {error.message}"
+                context.reporter.emit(Warned("restore.swap_again", text))
+                for names in swaps:
+                    _abandon(context, server, names.old)
+            else:
+                break
+        return _activate_restored(context, server, incoming, before)
+    except BaseException:
+        revert(context, server, swaps)
+        raise
 
 
-def _session_sql(seconds: int) -> str:
-    return f"SET SESSION lock_wait_timeout = {seconds}, foreign_key_checks = 0"
+def _forward(names: Names, programs: bytes = b"") -> Move:
+    return Move(names.live, names.new, names.old, names.old, programs)
 
 
-def return_sql(
-    live: Schema, old: Schema, names: Names, *, lock_timeout: int, keys: Sequence[Key] = ()
-) -> list[str]:
-    """The reverse of `exchange_sql`."""
-    drops = [f"DROP TRIGGER IF EXISTS {qualified(names.live, name)}" for name in live.triggers]
-    moves = [*_moves(live.content, names.live, names.new), *_moves(old.content, names.old, names.live)]
-    rename = f"RENAME TABLE {', '.join([*moves, rename_swap_flag(names.old, back=True)])}"
-    return [_session_sql(lock_timeout), *(key.drop for key in keys), *drops, rename]
-
-
-def swap(context: EngineContext, server: Server, names: Names, *, of: str = "", last: bool = True) -> bool:
-    """Make the tables of `names.new` live and keep the replaced ones in `names.old`.
-
-    `of` is the run that this swap reverts. On an error everything is as before, unless the message says
-    otherwise. Returns False if views refer to a schema that is not restored yet and this is not the `last`
-    one; then `finish` completes the swap.
+def _prepare_all(
+    context: EngineContext, server: Server, swaps: Sequence[Names], rows: Mapping[str, str]
+) -> tuple[dict[str, Schema], list[Crossing]]:
+    """Each attempt records the schemas anew, because others may have changed them while the last one
+    waited.
     """
-    found, crossings = read_all(context, server, names.live)
-    live = found[names.live]
+    schemas, crossings = read_all(context, server)
+    for names in swaps:
+        if names.new and names.new not in schemas:
+            raise RunFailed(f"schema {names.new} was dropped meanwhile", code="restore.failed")
+        if names.live not in schemas:
+            schemas[names.live] = create_missing(context, server, names, schemas)
+        _prepare(context, server, names, schemas[names.live], crossings, swaps=swaps, more=rows)
+    return schemas, crossings
+
+
+def create_missing(
+    context: EngineContext, server: Server, names: Names, schemas: Mapping[str, Schema]
+) -> Schema:
+    """Create a live schema that was dropped since, so that tables can be moved into it."""
+    options = schema_options_sql(schemas[names.new]) if names.new in schemas else ""
+    context.check_lease()
+    server.run(context, f"CREATE DATABASE {identifier(names.live)} {options}", what=f"creating {names.live}")
+    return read_schemas(context, server, names.live)[names.live]
+
+
+def _prepare(
+    context: EngineContext,
+    server: Server,
+    names: Names,
+    live: Schema,
+    crossings: Sequence[Crossing],
+    *,
+    swaps: Sequence[Names],
+    more: Mapping[str, str],
+) -> None:
+    """Create `names.old` with all that is needed to bring the live schema back."""
+    swapped = [other.live for other in swaps]
     keys = read_keys(context, server, involving(crossings, names.live))
     programs, views = read_definitions(context, server, live)
-    context.check_lease()
-    rows = {"live": names.live.encode(), "new": names.new.encode(), "programs": programs, "views": views}
-    rows |= {"run": context.run.id.encode(), "job": context.run.job.encode(), "undo": b"1" if of else b"0"}
-    rows |= {"of": of.encode()} if of else {}
-    rows |= {"vacate": b"1"} if names.vacate else {}
+    texts = {"new": names.new, "beside": json.dumps(swapped), _BACK: "", **more}
+    texts |= {"vacate": "1"} if names.vacate else {}
+    rows = {"programs": programs, "views": views, RIGHTS: read_rights(context, server, live)}
     rows[OWN] = serialized(key for key in keys if key.schema == names.live)
-    rows[INCOMING] = serialized(key for key in keys if key.schema != names.live)
-    rows[RIGHTS] = read_rights(context, server, live)
-    statements = [
+    rows[INCOMING] = serialized(key for key in keys if key.schema not in swapped)
+    context.check_lease()
+    server.run(
+        context,
         f"CREATE DATABASE {identifier(names.old)} {schema_options_sql(live)}",
         *(try_definers_sql(names.old, programs, views) if server.sets_definers else ()),
         mark_table(names.old),
         swap_flag_table(names.old),
+        *origin_sql(context, names.old, names.live, **texts),
         *(mark(names.old, part, body) for part, body in rows.items()),
         mark(names.old, "stage", Stage.SWAPPING.value.encode()),
-    ]
-    try:
-        server.run(context, *statements, what=f"recording the definition of {names.live}")
-    except HastewardError:
-        with contextlib.suppress(HastewardError):
-            found = read_schemas(context, server)
-            _drop_unused(context, server, found.get(names.old), found=found, own=context.run.id)
-        raise
-    try:
-        _exchange(context, server, names)
-        marks = read_marks(context, server, names.new)
-        whole = activate(context, server, names.live, marks, like=names.new)
-        if last and not whole:
-            complete(context, server, {names.live: marks.get("views", b"")})
-        _restore_keys_and_grants(context, server, marks, rows)
-    except BaseException:
-        revert(context, server, names)
-        raise
-    if whole or last:
-        _mark_kept(context, server, names)
-    return whole or last
-
-
-def finish(
-    context: EngineContext,
-    server: Server,
-    waiting: Sequence[Names],
-    others: Mapping[str, bytes] | None = None,
-) -> None:
-    """Complete swaps whose views refer to one another, or to the views in `others` (by schema)."""
-    views = {one.live: read_marks(context, server, one.new).get("views", b"") for one in waiting}
-    complete(context, server, views | dict(others or {}))
-    for one in waiting:
-        _mark_kept(context, server, one)
-
-
-def _exchange(context: EngineContext, server: Server, names: Names) -> None:
-    for attempt in range(1, _TRIES + 1):
-        found, crossings = read_all(context, server, names.live, names.new)
-        keys = read_keys(context, server, involving(crossings, names.live))
-        context.check_lease()
-        statements = exchange_sql(
-            found[names.live], found[names.new], names, lock_timeout=_lock_timeout(context), keys=keys
-        )
-        try:
-            server.run(context, *statements, what=f"the swap of {names.live}")
-        except RunFailed as error:
-            if attempt == _TRIES or not any(word in error.message for word in _AGAIN):
-                raise
-            text = f"the swap of {names.live} is retried ({attempt} of {_TRIES}): {error.message}"
-            context.reporter.emit(Warned("restore.swap_again", text))
-        else:
-            return
-
-
-def _mark_kept(context: EngineContext, server: Server, names: Names) -> None:
-    vacated = names.vacate and read_schemas(context, server)[names.live].bare
-    server.run(
-        context,
-        f"DROP DATABASE IF EXISTS {identifier(names.new)}",
-        mark(names.old, "stage", Stage.KEPT.value.encode()),
-        *([f"DROP DATABASE {identifier(names.live)}"] if vacated else []),
-        what=f"finishing the swap of {names.live}",
+        what=f"recording the definition of {names.live}",
     )
 
 
-def _restore_keys_and_grants(
-    context: EngineContext, server: Server, live: Mapping[str, bytes], old: Mapping[str, bytes]
+def _activate_restored(
+    context: EngineContext, server: Server, incoming: Mapping[Names, _Marks], before: Mapping[str, Schema]
+) -> dict[str, bytes]:
+    """All that follows the RENAME. `before` has the schemas that this run has just recorded."""
+    outgoing = {names: read_marks(context, server, names.old) for names in incoming}
+    schemas = settle(context, server, {_forward(names): marks for names, marks in outgoing.items()})
+    waiting = {}
+    for names, stored in incoming.items():
+        live, marks, spared = schemas[names.live], stored, set[Title]()
+        if names.live not in before or before[names.live].unmovable != live.unmovable:
+            marks, spared = sparing(context, server, live, stored, outgoing[names], altered=True)
+        if not activate(context, server, names.live, marks, like=names.new, spared=spared):
+            waiting[names.live] = marks.get("views", b"")
+        add_keys(context, server, [(stored, OWN), (outgoing[names], INCOMING)])
+        grant_again(context, server, stored, outgoing[names])
+    return waiting
+
+
+def finish(
+    context: EngineContext, server: Server, swaps: Sequence[Names], views: Mapping[str, bytes]
 ) -> None:
-    """Restore foreign keys and grants on routines, from the marker rows of the live schema and of the
-    previous one.
-    """
-    add_keys(context, server, [(live, OWN), (old, INCOMING)])
-    grant_again(context, server, live, *([old] if old is not live else []))
+    """Create the `views` that had to wait for other schemas, and end the swaps."""
+    complete(context, server, views)
+    for names in swaps:
+        schemas = read_schemas(context, server, names.live, names.new)
+        live, new = schemas.get(names.live), schemas.get(names.new)
+        emptied = [f"DROP DATABASE IF EXISTS {identifier(names.new)}"] if new else []
+        # kept tables that could not be moved stay kept
+        if new and new.name.startswith(OLD_PREFIX) and not new.empty:
+            emptied = unmark_sql(new.name)
+        server.run(
+            context,
+            *emptied,
+            *([f"DROP DATABASE {identifier(names.live)}"] if names.vacate and live and live.bare else []),
+            mark(names.old, "stage", Stage.KEPT.value.encode()),
+            what=f"finishing the swap of {names.live}",
+        )
 
 
-def revert(context: EngineContext, server: Server, names: Names) -> None:
+def _abandon(context: EngineContext, server: Server, name: str) -> None:
+    """Remove the schema that was to receive the replaced tables; only its marks, if it holds any table."""
+    old = read_schemas(context, server, name).get(name)
+    if old is None:
+        return
+    # The RENAME of a killed run may still wait for a lock. Either it fails without the flag, or this does.
+    flag = [f"DROP TABLE {qualified(name, WAITING)}"] if {WAITING, SWAPPED} & old.tables.keys() else []
+    rest = (
+        f"TABLE IF EXISTS {qualified(name, MARK)}"
+        if old.content or old.unread
+        else f"DATABASE {identifier(name)}"
+    )
+    server.run(context, *flag, f"DROP {rest}", what="removing an empty schema")
+
+
+def revert(context: EngineContext, server: Server, swaps: Sequence[Names]) -> None:
     """After a failure: move the tables back and restore their stored programs."""
     try:
-        found, crossings = read_all(context, server)
-        old = found.get(names.old)
-        if old is None:
-            return
-        marks = read_marks(context, server, names.old)
-        if remedy(marks, old) is Remedy.FORWARD:
-            context.check_lease()
-            keys = read_keys(context, server, involving(crossings, names.live))
-            back = return_sql(found[names.live], old, names, lock_timeout=_lock_timeout(context), keys=keys)
-            server.run(context, *back, what=f"reverting the swap of {names.live}")
-        if not activate(context, server, names.live, marks, like=names.old):
-            complete(context, server, {names.live: marks.get("views", b"")})
-        _restore_keys_and_grants(context, server, marks, marks)
-        server.run(context, f"DROP DATABASE {identifier(names.old)}", what="removing an empty schema")
+        schemas = read_schemas(context, server)
+        begun = {names: read_marks(context, server, names.old) for names in swaps if names.old in schemas}
+        if any(remedy(marks, schemas[names.old]) is Remedy.FORWARD for names, marks in begun.items()):
+            _move_back(context, server, begun)
+            begun = {names: read_marks(context, server, names.old) for names in begun}
+            _activate_replaced(context, server, begun, altered=False)
+        for names in begun:
+            _abandon(context, server, names.old)
     except HastewardError as error:
-        text = f"the swap of {names.live} could not be reverted: {error.message}; run the restore again"
+        live = ", ".join(names.live for names in swaps)
+        text = f"the swap of {live} could not be reverted: {error.message}; run the restore again"
         context.reporter.emit(Warned("restore.half_swapped", text))
 
 
-def _resume(context: EngineContext, server: Server, names: Names, old: Mapping[str, bytes]) -> bool:
-    marks = read_marks(context, server, names.new)
-    if not marks:  # only the last step was left, which drops that schema; its programs are live
-        return True
-    whole = activate(context, server, names.live, marks, like=names.new)
-    _restore_keys_and_grants(context, server, marks, old)
-    return whole
+def _move_back(context: EngineContext, server: Server, begun: Mapping[Names, _Marks]) -> None:
+    """The restored tables were live and may have taken writes, so they are kept."""
+    context.check_lease()
+    taken = set(settle(context, server, {_forward(names): marks for names, marks in begun.items()}))
+    moves, statements = [], []
+    for names, marks in begun.items():
+        aside = names.new
+        if not aside.startswith(OLD_PREFIX):
+            aside = kept_name(context.run.job, names.live, taken, lower_case=bool(server.lower_case))
+            taken.add(aside)
+            statements += [f"CREATE DATABASE {identifier(aside)}", mark_table(aside)]
+            statements += origin_sql(context, aside, names.live)
+        statements.append(mark(names.old, _BACK, aside.encode()))
+        moves.append(Move(names.live, names.old, aside, names.old, marks["programs"]))
+    server.run(context, *statements, what="preparing to revert the swap")
+    try:
+        exchange(context, server, moves, *read_all(context, server))
+    except RunFailed:
+        if SWAPPED in read_schemas(context, server)[moves[0].journal].tables:
+            raise
+    for move in moves:
+        text = (
+            f"other tables of {move.live} were live for a moment; with any writes, they are in {move.target}"
+        )
+        context.reporter.emit(Warned("restore.set_aside", text))
+
+
+def _activate_replaced(
+    context: EngineContext, server: Server, begun: Mapping[Names, _Marks], *, altered: bool
+) -> None:
+    """Give the tables that were live before the swap their programs, views and keys again."""
+    moves = {
+        Move(names.live, names.old, marks[_BACK].decode(), names.old): marks
+        for names, marks in begun.items()
+        if _BACK in marks
+    }
+    schemas, waiting = settle(context, server, moves), {}
+    for names, stored in begun.items():
+        restored = read_marks(context, server, names.new)
+        marks, spared = sparing(context, server, schemas[names.live], stored, restored, altered=altered)
+        if not activate(context, server, names.live, marks, like=names.old, spared=spared):
+            waiting[names.live] = marks.get("views", b"")
+        add_keys(context, server, [(stored, OWN), (stored, INCOMING)])
+        grant_again(context, server, stored)
+    complete(context, server, waiting)
 
 
 def finish_interrupted(context: EngineContext, server: Server) -> list[str]:
-    """Finish or revert the swaps of interrupted runs; returns messages. The Lease excludes runs that are
-    still alive.
+    """Finish or revert the swaps of interrupted runs, and remove their leftovers; returns messages. The Lease
+    or the lock excludes runs that are still alive.
     """
-    messages, waiting = [], list[Names]()
-    found = read_schemas(context, server)
-    for old in (schema for name, schema in found.items() if name.startswith(OLD_PREFIX)):
-        marks = read_marks(context, server, old.name)
+    schemas = read_schemas(context, server)
+    chosen: dict[Remedy, dict[Names, _Marks]] = {kind: {} for kind in Remedy}
+    for name in (name for name in schemas if name.startswith(OLD_PREFIX)):
+        marks = read_marks(context, server, name)
         live, new = marks.get("live", b"").decode(), marks.get("new", b"").decode()
-        chosen = remedy(marks, old)
-        names = Names(live, new, old.name, vacate="vacate" in marks)
-        if _drop_unused(context, server, old, found=found):
-            continue
-        if chosen is Remedy.NOTHING or live not in found:
-            continue
+        chosen[remedy(marks, schemas[name])][Names(live, new, name, vacate="vacate" in marks)] = marks
+    back, forward = chosen[Remedy.BACK], list(chosen[Remedy.FORWARD])
+    if back or forward:
         context.check_lease()
-        if chosen is Remedy.BACK:
-            if not activate(context, server, live, marks, like=old.name):
-                complete(context, server, {live: marks.get("views", b"")})
-            _restore_keys_and_grants(context, server, marks, marks)
-            server.run(context, f"DROP DATABASE {identifier(old.name)}", what="removing an empty schema")
-            messages.append(
-                f"restored the triggers, views and routines of schema {live}, which an interrupted restore"
-                " had dropped"
-            )
-        else:
-            if not _resume(context, server, names, marks):
-                waiting.append(names)
-            else:
-                _mark_kept(context, server, names)
-            messages.append(f"finished the restore of schema {live}, which an interrupted run had started")
-    finish(context, server, waiting)
-    messages += _drop_waiting(context, server)
+        # a swap without the row is of a version that dropped triggers before the RENAME
+        if changed := {
+            names: marks for names, marks in back.items() if marks.get(_BACK) != b"" and names.live in schemas
+        }:
+            _activate_replaced(context, server, changed, altered=True)
+        for names in back:
+            _abandon(context, server, names.old)
+        incoming = {
+            names: read_marks(context, server, names.new) for names in forward if names.live in schemas
+        }
+        # without its marks only the last step was left, which drops that schema; its programs are live
+        incoming = {names: marks for names, marks in incoming.items() if marks or not names.new}
+        finish(context, server, forward, _activate_restored(context, server, incoming, {}))
+        schemas = read_schemas(context, server)
+    started = "which an interrupted run had started"
+    messages = [f"reverted the swap of schema {names.live}, {started}" for names in back]
+    messages += [f"finished the restore of schema {names.live}, {started}" for names in forward]
+    messages += remove_leftovers(context, server, schemas)
     for text in messages:
         context.reporter.emit(StepDone("restore", text))
-    return messages
-
-
-def _drop_unused(
-    context: EngineContext, server: Server, old: Schema | None, *, found: Mapping[str, Schema], own: str = ""
-) -> bool:
-    """Drop the schema for replaced tables if nothing can have been moved into it, or if it only records a
-    copy that is not among the schemas `found`.
-
-    Once its stage is written a table may have been moved, except by the run `own`, which knows that none was.
-    """
-    if old is None or old.content:
-        return False
-    marks = read_marks(context, server, old.name)
-    if begun(marks) and marks.get("run") != own.encode() and not obsolete(marks, found):
-        return False
-    context.check_lease()
-    server.run(context, f"DROP DATABASE {identifier(old.name)}", what="removing an empty schema")
-    return True
-
-
-def _drop_waiting(context: EngineContext, server: Server) -> list[str]:
-    """Remove schemas that an interrupted run was loading. Without a marker table only an empty one is
-    certainly ours.
-    """
-    messages = []
-    for name, schema in read_schemas(context, server).items():
-        if schema.standins:
-            server.run(
-                context,
-                *drop_placeholders_sql(name, schema.standins),
-                what=f"dropping placeholder sequences in {name}",
-            )
-        if schema.loading:
-            messages.append(end_loading(context, server, schema))
-        if not name.startswith(NEW_PREFIX):
-            continue
-        if MARK in schema.tables or not schema.tables:
-            accounts = drop_sql(pending(read_marks(context, server, name)))
-            context.check_lease()
-            end_statements(context, server, [name])
-            drop = f"DROP DATABASE {identifier(name)}"
-            server.run(context, *accounts, drop, what="removing what an interrupted run left")
-            messages.append(f"removed {name}, which an interrupted run was loading")
     return messages

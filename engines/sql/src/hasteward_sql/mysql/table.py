@@ -7,6 +7,7 @@ crash leaves beside them is empty or marked as loading, and the next run removes
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Mapping
 
 from hasteward import EngineContext, HastewardError
 from hasteward_sql.mysql.catalog import MARK
@@ -20,12 +21,23 @@ _Table = tuple[str, str]
 
 
 def add_table(
-    context: EngineContext, server: Server, names: Names, loaded: str, name: str, *, recorded: bool
+    context: EngineContext,
+    server: Server,
+    names: Names,
+    loaded: str,
+    name: str,
+    *,
+    rows: Mapping[str, str] | None,
 ) -> None:
-    """Move the table `loaded` of `names.new` into the live schema as `name`."""
+    """Move the table `loaded` of `names.new` into the live schema as `name`. With `rows` for the marker
+    table, it can be undone.
+    """
     before, moves = [], [((names.new, loaded), (names.live, name))]
-    if recorded:
-        before = [_create(names.old), *record_sql(context, names.new, names.live, table=name, made="1")]
+    if rows is not None:
+        before = [
+            _create(names.old),
+            *record_sql(context, names.new, names.live, table=name, made="1", **rows),
+        ]
         moves.append(((names.new, MARK), (names.old, MARK)))
     _move(context, server, before, moves, dropped=[names.new])
 

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection
 
 from hasteward import EngineContext
 from hasteward_sql.mysql.client import Flavour, Server, shown
@@ -28,10 +28,13 @@ def read_tablespaces(context: EngineContext, server: Server) -> list[str]:
     return sorted({str(name) for (name,) in server.rows(context, sql)})
 
 
-def make_tablespaces(context: EngineContext, server: Server, names: Iterable[str]) -> None:
+def missing_tablespaces(context: EngineContext, server: Server, names: Collection[str]) -> list[str]:
+    """The `names` that this server lacks."""
+    return sorted(set(names) - set(read_tablespaces(context, server))) if names else []
+
+
+def make_tablespaces(context: EngineContext, server: Server, names: Collection[str]) -> None:
     """Create the missing ones, in files named by the server. An unused one does no harm."""
-    wanted = list(names)
-    missing = set(wanted) - set(read_tablespaces(context, server)) if wanted else set[str]()
-    if missing:
-        make = [f"CREATE TABLESPACE {identifier(name)} ENGINE = InnoDB" for name in sorted(missing)]
+    if missing := missing_tablespaces(context, server, names):
+        make = [f"CREATE TABLESPACE {identifier(name)} ENGINE = InnoDB" for name in missing]
         server.run(context, *make, what="making general tablespaces")

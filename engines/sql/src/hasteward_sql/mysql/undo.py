@@ -1,19 +1,19 @@
 """Undoes a restore: swaps the kept schemas with the restored ones.
 
-Everything it needs is stored in the server (see `state`). Like a restore it swaps one schema at a time; after
-a crash, the same command does the rest.
+Everything it needs is stored in the server (see `state`). A schema that the restore has filled is swapped
+with nothing. After a crash, the same command does the rest.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 
 from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
-    KeptBy,
     PhaseStarted,
     Plan,
     PutBack,
@@ -23,180 +23,190 @@ from hasteward import (
     Step,
     StepDone,
     end_orphans,
-    last_restore,
 )
 from hasteward_sql.formatting import counted
-from hasteward_sql.mysql.catalog import Schema, read_all_marks, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_ignored
-from hasteward_sql.mysql.gates import check_functions, check_movable, check_role, describe_live, sessions
+from hasteward_sql.mysql.gates import (
+    check_functions,
+    check_movable,
+    check_primary,
+    check_role,
+    describe_live,
+    sessions,
+)
+from hasteward_sql.mysql.leftovers import leftover_steps, outdated, survey_again
 from hasteward_sql.mysql.limits import check_swap
-from hasteward_sql.mysql.quoting import identifier
-from hasteward_sql.mysql.restore import kept_name, loading_name
-from hasteward_sql.mysql.state import Kept, interrupted_run, kept_and_loading
-from hasteward_sql.mysql.swap import Names, finish, finish_interrupted, swap
+from hasteward_sql.mysql.record import Recorder, Survey, read_survey
+from hasteward_sql.mysql.replicas import FILTERED, read_followers
+from hasteward_sql.mysql.server_lock import locked, require_idle
+from hasteward_sql.mysql.state import Kept, interrupted_run, kept_name
+from hasteward_sql.mysql.swap import Names, create_missing, finish, finish_interrupted, swap
 from hasteward_sql.mysql.table import move_back
+from hasteward_sql.mysql.target import loading_name
 
 
 def undo_restore(
-    context: EngineContext, cluster: ClusterRef, server: Server, run: str, *, grouped: bool = False
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    run: str,
+    *,
+    grouped: bool = False,
+    replicas: Sequence[Server] = (),
 ) -> PutBack:
     """Undo the restore of `run`. Without `run`: the interrupted one, else the last one.
 
     An interrupted undo is finished, not reverted: its marker names the restore it was undoing.
 
-    `grouped` is as in `restore`.
+    `grouped` and `replicas` are as in `restore`.
     """
-    found = read_schemas(context, server)
-    marks = read_all_marks(context, server, found)
-    kept, loading = kept_and_loading(marks)
-    died = interrupted_run(kept, loading)
-    if loading and not died and (not run or run in loading.values()):
-        return _remove(context, cluster, server, loading)
-    wanted = run or died or _last(kept)
+    require_idle(context, server)
+    survey = read_survey(context, server)
+    died = interrupted_run(survey.kept, survey.loading)
+    unfinished = max((loader or "(not known)" for loader in survey.loading.values()), default="")
+    wanted = run or died or unfinished or survey.restores.to_undo()
     if not wanted:
         return PutBack()
-    chosen = sorted((one for one in kept if one.run == wanted), key=lambda one: one.live)
-    half = [one for one in kept if one.half]
-    if not chosen and wanted not in {one.of for one in half}:
+    chosen = _chosen(context, server, survey, wanted)
+    if not chosen and wanted not in {died, unfinished, *survey.loading.values()}:
         raise Refused(
             f"run {run} has kept nothing in the server that could be restored: it replaced nothing, or the"
-            " replaced schemas were dropped (--no-keep-old, or by hand)",
+            " replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
-    check_role(context, server, force=False, grouped=grouped)
-    _check(kept, chosen)
-    replaced = [found[one.live] for one in chosen if one.live in found and not one.table]
-    incoming = [marks[one.name].get(part, b"") for one in chosen for part in ("programs", "views")]
-    ours = [one.name for one in chosen]
-    # the kept schemas record the definers as they are, and an undo by a superuser brings them back
-    notes = check_swap(context, server, replaced, ours=ours, incoming=incoming, force=True)
-    check_ignored(server, (one for one in replaced if one.triggers))
-    check_functions(context, server, replaced)
-    check_movable(context, server, [*replaced, *(found[one.name] for one in chosen)])
-    left = [
-        *(f"drop {name}, left by an interrupted run" for name in loading),
-        *(f"finish or revert the swap of schema {o.live} that run {o.run} had started" for o in half),
-    ]
-    plan = _plan(context, server, found, chosen, left=left)
+    (check_role if chosen else check_primary)(context, server, force=False, grouped=grouped)
+    _check_order(survey, chosen)
+    notes = [] if wanted == died else _check_whole(chosen, named=bool(run))
+    notes += _check_server(context, server, survey, chosen, replicas) if chosen else []
+    plan = _plan(context, server, survey, chosen)
     there = f" in {server.where}" if server.address else ""
-    plan = replace(
-        plan, title=f"undo the restore of run {wanted} in {cluster}{there}", notes=(*plan.notes, *notes)
-    )
-    if not context.approve(plan):
+    title = f"undo the restore of run {wanted} in {cluster}{there}"
+    if not context.approve(replace(plan, title=title, notes=(*plan.notes, *notes))):
         return PutBack(wanted, planned_only=True)
-    end_orphans(context, server.place)
-    messages = finish_interrupted(context, server)
-    context.reporter.emit(PhaseStarted("undo", plan.title))
-    return _swap_all(context, server, wanted, chosen, messages=messages)
+    with locked(context, server) as held:
+        end_orphans(held, server.place)
+        now = survey_again(held, server, survey)
+        for kept in chosen:
+            if kept not in now.kept or (kept.live in now.schemas) > (kept.live in survey.schemas):
+                raise outdated(f"schema {kept.live}, or what is kept of it, has changed")
+        messages = finish_interrupted(held, server)
+        held.reporter.emit(PhaseStarted("undo", title))
+        back = _put_back(held, server, wanted, chosen, read_survey(held, server) if messages else now)
+    return replace(back, undone=(*messages, *back.undone))
 
 
-def _last(kept: Sequence[Kept]) -> str:
-    """The last restore. What an undo replaced is restored only if its run is named."""
-    return last_restore(KeptBy(one.job, one.run, one.undo) for one in kept)
+def _chosen(context: EngineContext, server: Server, survey: Survey, run: str) -> dict[Kept, Names]:
+    chosen, taken = {}, set(survey.schemas)
+    for kept in sorted((kept for kept in survey.kept if kept.run == run), key=lambda kept: kept.live):
+        old = kept_name(context.run.job, kept.table or kept.live, taken, lower_case=bool(server.lower_case))
+        taken.add(old)
+        chosen[kept] = Names(kept.live, kept.name, old, vacate=kept.made)
+    return chosen
 
 
-def _check(kept: Sequence[Kept], chosen: Sequence[Kept]) -> None:
-    for one in chosen:
-        replacing = [other for other in kept if other.live == one.live and not (other.undo or other.table)]
-        later = [other for other in replacing if other.job > one.job]
-        if later:
+def _check_order(survey: Survey, chosen: Iterable[Kept]) -> None:
+    for kept in chosen:
+        replacing = {
+            other.run
+            for other in survey.kept
+            if other.live == kept.live and other.name and not (other.undo or other.table)
+        }
+        if later := [run for run in survey.restores.after(kept.run) if run in replacing]:
             raise Refused(
-                f"run {later[-1].run} has replaced schema {one.live} after run {one.run}",
-                hint=f"hasteward undo {later[-1].run}   (that one first, with the same options)",
+                f"run {later[-1]} has replaced schema {kept.live} after run {kept.run}",
+                hint=f"hasteward undo {later[-1]}   (that one first, with the same options)",
                 code="undo.replaced",
             )
 
 
-def _plan(
+def _check_whole(chosen: Collection[Kept], *, named: bool) -> list[str]:
+    """Only a run that is `named` is undone in part. Returns notes for the plan."""
+    gone = {live for kept in chosen for live in kept.beside} - {kept.live for kept in chosen}
+    if not gone:
+        return []
+    run = next(iter(chosen)).run
+    text = f"run {run} has nothing kept of {', '.join(sorted(gone))}, so only a part of it can be undone"
+    if named:
+        return [text]
+    raise Refused(text, hint=f"hasteward undo {run}   # with the same options", code="undo.incomplete")
+
+
+def _check_server(
     context: EngineContext,
     server: Server,
-    found: Mapping[str, Schema],
-    chosen: Sequence[Kept],
-    *,
-    left: Sequence[str],
-) -> Plan:
-    steps = [Step(text, Reversal.REVERSIBLE) for text in left]
-    gives_up = []
-    for number, one in enumerate(chosen, 1):
-        old = kept_name(server, context.run.job, number, one.table or one.live)
-        steps.append(Step(_step(one, old), Reversal.REVERSIBLE))
-        live = found.get(one.live)
-        if live is not None and not one.table:
-            users = counted(sessions(context, server)[one.live], "session")
-            gives_up.append(f"schema {one.live} ({describe_live(live, users)}; kept as {old})")
-        elif live is not None and one.made and one.table in live.tables:
-            gives_up.append(f"table {one.table} of {one.live} (kept in {old})")
-    notes = [] if any(one.made or one.table for one in chosen) else ["accounts that the restore created stay"]
-    if len(chosen) > 1:
-        notes.append("the schemas are swapped one after the other, not all at once")
-    return Plan("", tuple(steps), tuple(gives_up), tuple(notes))
+    survey: Survey,
+    chosen: Mapping[Kept, Names],
+    replicas: Sequence[Server],
+) -> list[str]:
+    found, sources = survey.schemas, [kept.name for kept in chosen if kept.name]
+    replaced = [found[kept.live] for kept in chosen if kept.live in found and not kept.table]
+    incoming = [survey.marks[name].get(part, b"") for name in sources for part in ("programs", "views")]
+    ours = [*sources, *(names.old for names in chosen.values())]
+    # the kept schemas record the definers as they are, and an undo by a superuser brings them back
+    notes = check_swap(context, server, replaced, ours=ours, incoming=incoming, force=True)
+    check_ignored(server, (schema for schema in replaced if schema.triggers))
+    check_functions(context, server, replaced)
+    check_movable(context, server, [*replaced, *(found[name] for name in sources)])
+    forced = any(FILTERED in survey.marks[name] for name in sources)
+    moved = [*ours, *(kept.live for kept in chosen)]
+    return notes + read_followers(context, server, replicas).check(moved=moved, force=forced)
 
 
-def _step(one: Kept, old: str) -> str:
-    if one.table:
-        source, target = (one.live, old) if one.made else (one.name, one.live)
-        return f"move table {one.table} from {source} to {target}"
-    if one.made:
-        return f"move the tables of {one.live} to {old}, and drop {one.live}"
-    return f"swap the tables of {one.live} and {one.name} in one RENAME"
+def _plan(context: EngineContext, server: Server, survey: Survey, chosen: Mapping[Kept, Names]) -> Plan:
+    steps, gives_up, using = leftover_steps(survey), [], sessions(context, server)
+    for kept, names in chosen.items():
+        steps.append(Step(_step(kept, names.old), Reversal.REVERSIBLE))
+        live = survey.schemas.get(kept.live)
+        if live is not None and not kept.table:
+            users = counted(using[kept.live], "session")
+            gives_up.append(f"schema {kept.live} ({describe_live(live, users)}; kept as {names.old})")
+        elif live is not None and kept.made and kept.table in live.tables:
+            gives_up.append(f"table {kept.table} of {kept.live} (kept in {names.old})")
+    notes = () if all(kept.table for kept in chosen) else ("accounts that the restore created stay",)
+    return Plan("", tuple(steps), tuple(gives_up), notes, after=survey.restores.last)
 
 
-def _remove(
-    context: EngineContext, cluster: ClusterRef, server: Server, loading: Mapping[str, str]
+def _step(kept: Kept, old: str) -> str:
+    if kept.table:
+        source, target = (kept.live, old) if kept.made else (kept.name, kept.live)
+        return f"move table {kept.table} from {source} to {target}"
+    if kept.made or not kept.name:
+        return f"move the tables of {kept.live} to {old}" + (f", and drop {kept.live}" if kept.made else "")
+    return f"swap the tables of {kept.live} and {kept.name} in one RENAME"
+
+
+def _put_back(
+    context: EngineContext, server: Server, run: str, planned: Mapping[Kept, Names], survey: Survey
 ) -> PutBack:
-    """Undo a restore that died before its first swap, or that kept nothing of what it replaced."""
-    run = max(loading.values())
-    steps = tuple(Step(f"drop {name}, left by an interrupted run", Reversal.FORWARD_ONLY) for name in loading)
-    title = f"remove what an interrupted restore of {cluster} was loading"
-    if not context.approve(Plan(title, steps, notes=("the live schemas stay as they are",))):
-        return PutBack(run, planned_only=True)
-    end_orphans(context, server.place)
-    return PutBack(run or "(not known)", tuple(finish_interrupted(context, server)))
-
-
-def _swap_all(
-    context: EngineContext, server: Server, run: str, chosen: Sequence[Kept], *, messages: Sequence[str]
-) -> PutBack:
-    undone, stayed, waiting = list(messages), [], list[Names]()
-    for number, one in enumerate(chosen, 1):
-        found = read_schemas(context, server)
-        # `finish_interrupted` has reverted a half swap, or dropped the record of a copy that is gone
-        if one.name not in found:
-            undone += [f"{one.table or one.live} was dropped already"] if one.made else []
-            continue
-        old = kept_name(server, context.run.job, number, one.table or one.live)
-        names = Names(one.live, one.name, old, vacate=one.made)
-        try:
-            _create_missing(context, server, found, names)
-            if one.table:
-                move_back(context, server, one, loading_name(server, context.run.job, number), old)
-            elif not swap(context, server, names, of=run, last=len(chosen) == 1):
-                waiting.append(names)
-        except HastewardError as error:
-            done = f" ({'; '.join(undone)})" if undone else ""
-            raise RunFailed(
-                f"{error.message}; schema {one.live} is not restored{done}",
-                hint=f"hasteward undo {run}   (with the same options; does the rest)",
-                code="undo.partly",
-            ) from error
-        what = f"table {one.table} of {one.live}" if one.table else f"schema {one.live}"
-        text = f"{what} is gone" if one.made else f"{what} is as before the restore"
-        context.reporter.emit(StepDone("undo", text))
-        undone.append(text)
-        stayed += [old] if one.made or not one.table else []
-    finish(context, server, waiting)
+    # `finish_interrupted` may have done the work
+    left = {(kept.run, kept.live) for kept in survey.kept}
+    chosen = {kept: names for kept, names in planned.items() if (run, kept.live) in left}
+    recorder = Recorder(context, server, survey)
+    announce = partial(recorder.swapped, undo=True)
+    swaps, views = [names for kept, names in chosen.items() if not kept.table], dict[str, bytes]()
+    try:
+        with recorder.attempt():
+            if swaps:
+                views = swap(context, server, swaps, announce=announce, rows={"undo": "1", "of": run})
+            for kept in (kept for kept in chosen if kept.table):
+                announce()
+                if kept.live not in survey.schemas:
+                    create_missing(context, server, chosen[kept], survey.schemas)
+                move_back(context, server, kept, loading_name(server, context.run.job, 1), chosen[kept].old)
+    except HastewardError as error:
+        raise RunFailed(
+            f"{error.message}; schema {', '.join(kept.live for kept in chosen)} is not restored",
+            hint=f"hasteward undo {run}   (with the same options; does the rest)",
+            code="undo.partly",
+        ) from error
+    finish(context, server, swaps, views)
+    recorder.undone(run)
+    undone = []
+    for kept in chosen:
+        what = f"table {kept.table} of {kept.live}" if kept.table else f"schema {kept.live}"
+        undone.append(f"{what} is gone" if kept.made else f"{what} is as before the restore")
+        context.reporter.emit(StepDone("undo", undone[-1]))
+    stayed = (names.old for kept, names in chosen.items() if kept.made or not kept.table)
     return PutBack(run, tuple(undone), tuple(stayed))
-
-
-def _create_missing(
-    context: EngineContext, server: Server, found: Mapping[str, Schema], names: Names
-) -> None:
-    """Create the live schema if it was dropped since, so that tables can be moved into it."""
-    if names.live in found:
-        return
-    kept = found[names.new]
-    charset = f"CHARACTER SET {kept.charset} COLLATE {kept.collation}"
-    statement = f"CREATE DATABASE IF NOT EXISTS {identifier(names.live)} {charset}"
-    server.run(context, statement, what=f"creating {names.live}")

@@ -22,7 +22,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             from hasteward_sql import mysql
 
             server = mysql_server(context, cluster, wanted, where)
-            return mysql.dump(context, cluster, server, sink, options.selection)
+            return mysql.dump(
+                context, cluster, server, sink, options.selection, flag_incomplete=options.flag_incomplete
+            )
         case DbType.FILES:
             from hasteward_standalone.dump import files
 
@@ -32,9 +34,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         case DbType.MONGO:
             from hasteward_standalone.dump import mongo
 
-            return mongo.dump(context, cluster, mongo_client(context, cluster, wanted, where), sink)
+            return mongo.dump(context, cluster, mongo_client(context, cluster, wanted, where), sink, options)
         case DbType.POSTGRES:
             from hasteward_standalone.dump import postgres
 
             found = postgresql_server(context, cluster, wanted, where)
-            return postgres.dump(context, cluster, found, sink, options.selection)
+            return postgres.dump(context, cluster, found, sink, options)

@@ -1,0 +1,166 @@
+"""Moves the live tables of schemas out and others in, so that no write passes a table without its triggers.
+
+A table with triggers can be renamed only inside its schema, and MariaDB has no lock that outlasts a RENAME.
+So one RENAME, which waits for all locks and changes all or nothing, swaps the other tables and parks these
+under names of ours. There they lose their triggers, and the incoming tables get theirs before they get their
+names. It is one script, which the client finishes even if we are killed; otherwise `settle` does.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from hasteward import EngineContext, RunFailed
+from hasteward_sql.mysql.activate import alter_like_sql, loadable
+from hasteward_sql.mysql.catalog import INCOMPLETE, MARK, Crossing, Schema, is_ours, read_all
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.definitions import trigger_tables, triggers_on
+from hasteward_sql.mysql.keys import Key
+from hasteward_sql.mysql.quoting import qualified, script, use
+from hasteward_sql.mysql.state import mark, rename_swap_flag
+
+#: attempts of a swap, which share the run's lock timeout
+TRIES = 5
+#: row of the marker table that lists the parked tables
+PARKED = "parked"
+_OUT, _IN = "hasteward_out_{}", "hasteward_in_{}"
+#: a parked table has a constraint with the name of an incoming one
+_NAME_TAKEN = ("ERROR 1025", "ERROR 1050", "ERROR 1826", "ERROR 3822")
+_NOTHING = Schema("", "", "")
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """The tables of `live` go to `target`; those of `source`, which have `programs`, take their place.
+
+    `journal` is the schema that records it: the target of a swap, and the source of its reversal.
+    """
+
+    live: str
+    source: str
+    target: str
+    journal: str
+    programs: bytes = b""
+
+
+def session_sql(context: EngineContext) -> str:
+    """The settings of a session that renames live tables."""
+    seconds = max(1, round(context.tuning.lock_seconds / TRIES))
+    return f"SET SESSION lock_wait_timeout = {seconds}, foreign_key_checks = 0"
+
+
+def _to(source: str, table: str, target: str, name: str = "") -> str:
+    return f"{qualified(source, table)} TO {qualified(target, name or table)}"
+
+
+def _rename(parts: Sequence[str]) -> list[str]:
+    return [f"RENAME TABLE {', '.join(parts)}"] if parts else []
+
+
+def _drop_triggers(schema: Schema, tables: Iterable[str]) -> list[str]:
+    chosen = set(tables)
+    names = [name for name, table in schema.trigger_tables.items() if table in chosen]
+    return [f"DROP TRIGGER IF EXISTS {qualified(schema.name, name)}" for name in names]
+
+
+def _parts(
+    server: Server, move: Move, schemas: Mapping[str, Schema], *, all_late: bool
+) -> tuple[str, list[str], bytes]:
+    """What records the parked tables, the parts of the first RENAME, and what follows it."""
+    live, source = schemas[move.live], schemas[move.source] if move.source else _NOTHING
+    programs, outgoing, incoming = loadable(server, move.programs), set(live.content), set(source.content)
+    named = {name: name.lower() if server.lower_case else name for name in trigger_tables(programs).values()}
+    leaving, coming = outgoing & set(live.trigger_tables.values()), incoming & set(named.values())
+    parked = sorted(leaving | coming)
+    out = {name: _OUT.format(number) for number, name in enumerate(parked) if name in leaving}
+    staged = {name: _IN.format(number) for number, name in enumerate(parked) if name in coming}
+    late = incoming if all_late else incoming & set(parked)
+    first = [_to(live.name, name, move.target) for name in live.content if name not in out]
+    first += [_to(live.name, name, live.name, other) for name, other in out.items()]
+    first += [_to(live.name, MARK, move.target, INCOMPLETE)] if live.loading else []
+    first += [_to(source.name, INCOMPLETE, live.name, MARK)] if INCOMPLETE in source.tables else []
+    first += [_to(source.name, name, live.name) for name in source.content if name not in late]
+    first.append(rename_swap_flag(move.journal, back=move.journal == move.source))
+    second = [_to(live.name, other, move.target, name) for name, other in out.items()]
+    second += [_to(source.name, name, live.name, staged.get(name, "")) for name in sorted(late)]
+    rest = script([*_drop_triggers(live, out), *_rename(second)])
+    if staged:
+        third = [_to(live.name, other, live.name, name) for name, other in staged.items()]
+        rest += script([*alter_like_sql(live, source), use(live.name)])
+        rest += triggers_on(programs, {word: staged[name] for word, name in named.items() if name in staged})
+        rest += b"\n" + script(["SET NAMES utf8mb4", *_rename(third)])
+    return mark(move.journal, PARKED, json.dumps(parked).encode()), first, rest
+
+
+def exchange(
+    context: EngineContext,
+    server: Server,
+    moves: Sequence[Move],
+    schemas: Mapping[str, Schema],
+    crossings: Iterable[Crossing],
+) -> None:
+    """Run the script. Whether it fails or not, the swap flags tell what has happened, and `settle`
+    follows.
+    """
+    swapped = {move.live for move in moves}
+    children = {(key.schema, key.table) for key in crossings if key.target in swapped}
+    # Changes nothing, but waits for the lock that `settle` needs, while the swap can still be given up.
+    probes = [
+        f"ALTER TABLE {qualified(schema, table)} ENABLE KEYS"
+        for schema, table in sorted(children)
+        if schema not in swapped and not is_ours(schema)
+    ]
+    what = f"the swap of {', '.join(move.live for move in moves)}"
+    for all_late in (False, True):
+        marks, firsts, rests = zip(
+            *(_parts(server, move, schemas, all_late=all_late) for move in moves), strict=True
+        )
+        rename = _rename([part for first in firsts for part in first])
+        before = script([session_sql(context), *marks, *probes])
+        line = before.count(b"\n") + 1
+        context.check_lease()
+        try:
+            server.load(context, [before, script(rename), *rests], what=what, short=True)
+        except RunFailed as error:
+            taken = f" at line {line}:" in error.message and any(
+                code in error.message for code in _NAME_TAKEN
+            )
+            if all_late or not taken:
+                raise
+        else:
+            return
+
+
+def settle(
+    context: EngineContext, server: Server, moves: Mapping[Move, Mapping[str, bytes]]
+) -> dict[str, Schema]:
+    """After the first RENAME: do what the script has left, and drop the foreign keys that have followed the
+    outgoing tables. `moves` have the marker rows of their journals. Returns all schemas.
+    """
+    schemas, crossings = read_all(context, server)
+    if rest := [sql for move, marks in moves.items() for sql in _rest_sql(move, marks, schemas)]:
+        server.run(context, session_sql(context), *rest, what="giving parked tables their names")
+        schemas, crossings = read_all(context, server)
+    targets = {move.target for move in moves}
+    keys = [
+        Key(key.schema, key.table, key.key, "") for key in crossings if targets & {key.schema, key.target}
+    ]
+    if keys:
+        drops = [key.drop for key in keys]
+        server.run(context, session_sql(context), *drops, what="detaching the replaced tables")
+    return schemas
+
+
+def _rest_sql(move: Move, marks: Mapping[str, bytes], schemas: Mapping[str, Schema]) -> list[str]:
+    """If somebody has taken the name of a parked table, the RENAME fails, and both tables stay."""
+    if PARKED not in marks:
+        return []
+    live, parked = schemas[move.live], list(enumerate(json.loads(marks[PARKED])))
+    out = {_OUT.format(number): name for number, name in parked if _OUT.format(number) in live.tables}
+    staged = {_IN.format(number): name for number, name in parked if _IN.format(number) in live.tables}
+    parts = [_to(live.name, other, move.target, name) for other, name in out.items()]
+    parts += [_to(live.name, other, live.name, name) for other, name in staged.items()]
+    parts += [_to(move.source, name, live.name) for name in schemas.get(move.source, _NOTHING).content]
+    return [*_drop_triggers(live, out), *_rename(parts)]

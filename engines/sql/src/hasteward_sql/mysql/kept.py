@@ -1,0 +1,80 @@
+"""Lists and discards what restores and undos have left in a server."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hasteward import EngineContext, KeptData, KeptKind, Refused, end_orphans, require_listed
+from hasteward_sql.mysql.catalog import NEW_PREFIX, is_ours, read_crossings
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.gates import check_primary
+from hasteward_sql.mysql.leftovers import drop_ours
+from hasteward_sql.mysql.record import Recorder, Survey, read_survey
+from hasteward_sql.mysql.server_lock import locked
+from hasteward_sql.mysql.state import interrupted_run, text_of, unmark_sql
+
+
+def list_kept(context: EngineContext, server: Server) -> tuple[KeptData, ...]:
+    """Schemas with names of ours, and those of users that are marked as loading."""
+    return _listed(read_survey(context, server))
+
+
+def _listed(survey: Survey) -> tuple[KeptData, ...]:
+    listed = []
+    for name, marks in survey.marks.items():
+        schema, kind = (
+            survey.schemas[name],
+            KeptKind.LEFTOVER if name.startswith(NEW_PREFIX) else KeptKind.REPLACED,
+        )
+        live, table = text_of(marks, "live"), text_of(marks, "table")
+        if schema.loading:
+            live, kind = name, KeptKind.INCOMPLETE
+        of = f"table {live}.{table}" if table else f"schema {live}" if live else "a restore"
+        size = sum(schema.sizes[table] for table in schema.content)
+        listed.append(KeptData(name, of, text_of(marks, "run"), text_of(marks, "job"), kind, size))
+    return tuple(listed)
+
+
+def discard(
+    context: EngineContext, server: Server, chosen: Sequence[KeptData], *, grouped: bool = False
+) -> None:
+    """Drop these schemas; of an incomplete one only the mark. `grouped` is as in `restore`."""
+    try:
+        check_primary(context, server, force=False, grouped=grouped)
+    except Refused as error:
+        hint = "discard on the primary; in a Galera cluster, with the engine galera"
+        raise Refused(error.message, hint=hint, code=error.code) from error
+    with locked(context, server) as held:
+        survey = read_survey(held, server)
+        require_listed(chosen, _listed(survey))
+        _check_unneeded(held, server, survey, chosen)
+        end_orphans(held, server.place)
+        # some runs are known only by what they have kept
+        Recorder(held, server, survey).unchanged()
+        for data in chosen:
+            held.check_lease()
+            if data.kind is KeptKind.INCOMPLETE:
+                server.run(held, *unmark_sql(data.name), what=f"removing the mark of {data.name}")
+            else:
+                drop_ours(held, server, data.name)
+
+
+def _check_unneeded(
+    context: EngineContext, server: Server, survey: Survey, chosen: Sequence[KeptData]
+) -> None:
+    if run := interrupted_run(survey.kept, survey.loading):
+        runs = {run, *(kept.run for kept in survey.kept if kept.of == run)}
+        if needed := [data.name for data in chosen if data.run in runs]:
+            raise Refused(
+                f"an interrupted swap still needs {', '.join(needed)}; nothing was discarded",
+                hint=f"hasteward undo {run}   # with the same options; or restore again",
+                code="discard.needed",
+            )
+    dropped = {data.name for data in chosen if data.kind is not KeptKind.INCOMPLETE}
+    for key in read_crossings(context, server):
+        if key.target in dropped and not is_ours(key.schema):
+            raise Refused(
+                f"foreign key {key}; nothing was discarded",
+                hint="drop that key, or let it refer to a live table",
+                code="discard.needed",
+            )

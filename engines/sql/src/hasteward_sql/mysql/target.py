@@ -1,0 +1,272 @@
+"""Checks a restore against its server, and makes its plan. Nothing is changed here."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    Manifest,
+    Plan,
+    RestoreOptions,
+    RestoreSource,
+    Reversal,
+    Step,
+    some_of,
+)
+from hasteward_sql.formatting import counted, human
+from hasteward_sql.mysql.accounts import (
+    compare,
+    may_create,
+    split,
+    untouched,
+)
+from hasteward_sql.mysql.catalog import (
+    NEW_PREFIX,
+    RECORD,
+    Schema,
+    account_name,
+    is_ours,
+)
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.copies import check_new_name, copy_notes, rewrite_of, twins_of
+from hasteward_sql.mysql.dumper import check_ignored
+from hasteward_sql.mysql.foreign import missing_servers
+from hasteward_sql.mysql.fresh import self_contained, stands_alone
+from hasteward_sql.mysql.gates import (
+    check_functions,
+    check_movable,
+    check_server,
+    check_space,
+    check_writable,
+    describe_live,
+    entries_of,
+    local_names,
+    sessions,
+)
+from hasteward_sql.mysql.group import check_replicated
+from hasteward_sql.mysql.leftovers import leftover_steps
+from hasteward_sql.mysql.limits import check_restore
+from hasteward_sql.mysql.load import Item
+from hasteward_sql.mysql.needs import needed_accounts
+from hasteward_sql.mysql.privileges import FOR_TABLES
+from hasteward_sql.mysql.record import Survey, may_record, read_survey
+from hasteward_sql.mysql.replicas import read_followers
+from hasteward_sql.mysql.rewrite import User, definers_in
+from hasteward_sql.mysql.server_lock import require_idle
+from hasteward_sql.mysql.state import kept_name
+from hasteward_sql.mysql.swap import Names
+from hasteward_sql.mysql.tablespaces import missing_tablespaces
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """What the restore needs, after all checks have passed."""
+
+    items: tuple[Item, ...]
+    accounts: tuple[str, ...]
+    plan: Plan
+    #: messages about existing accounts that lack rights
+    lacks: tuple[str, ...]
+    survey: Survey
+    #: the remote servers and the tablespaces to create
+    servers: Sequence[str]
+    tablespaces: Sequence[str]
+    #: whether filters keep replicas from following
+    filtered: bool
+
+
+def prepare(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    source: RestoreSource,
+    options: RestoreOptions,
+    *,
+    grouped: bool = False,
+    replicas: Sequence[Server] = (),
+) -> Target:
+    """Run all checks and build the plan. Changes nothing."""
+    manifest = source.manifest
+    entries = entries_of(manifest, options)
+    wanted = list(entries)
+    check_server(context, server, manifest, options, grouped=grouped)
+    require_idle(context, server)
+    notes = check_space(context, server, entries, options)
+    notes += check_replicated(entries, options) if grouped else []
+    survey, followers = read_survey(context, server), read_followers(context, server, replicas)
+    found = survey.schemas
+    # filtered replicas, which may be out of sight, follow only what is loaded under its own name
+    in_place = followers.logged or not _can_wait(context, server, manifest, entries)
+    items = _items(context, server, entries, found, options, in_place=in_place)
+    beside = [item.names for item in items if not item.names.in_place]
+    moved = [name for names in beside for name in (names.live, names.new, names.old)]
+    loaded = [item.names.live for item in items if item.names.in_place]
+    notes += followers.check(moved=moved, loaded=loaded, force=options.force)
+    check_writable(item.live for item in items)
+    replaced = [item.live for item in items if not (item.names.fresh or item.table)]
+    notes += check_restore(context, server, source, items, options)
+    check_ignored(server, (one for one in replaced if one.triggers))
+    check_functions(context, server, replaced)
+    check_movable(context, server, replaced)
+    missing, lacks, twins = _accounts(context, server, source, survey, options)
+    if options.is_copy:
+        items = tuple(replace(one, rewrite=rewrite_of(server, manifest, one, twins)) for one in items)
+    notes += lacks
+    if options.from_cluster and options.databases and not options.rename:
+        notes.append(
+            "of the other cluster's accounts, only definers and those with rights on these schemas come"
+        )
+    notes += [] if options.rename else _notes(manifest, found, wanted, swaps=len(replaced))
+    notes += copy_notes(manifest, items, options, twins)
+    if not may_record(server):
+        notes.append(
+            f"{server.user} has no rights on {RECORD}, so hasteward undo will not know of this restore"
+        )
+    # a remote server holds a password of the other cluster
+    unneeded = options.table or (
+        options.is_copy and options.databases and all(map(self_contained, entries.values()))
+    )
+    servers = missing_servers(context, server, () if unneeded else manifest.catalog.get("servers", ()))
+    tablespaces = missing_tablespaces(context, server, manifest.catalog.get("tablespaces", ()))
+    first = leftover_steps(survey) + [
+        Step(f"create the {kind} that are missing: {', '.join(names)}", Reversal.REVERSIBLE)
+        for kind, names in (("accounts", missing), ("remote servers", servers), ("tablespaces", tablespaces))
+        if names
+    ]
+    plan = _plan(context, cluster, server, source, items=items, options=options)
+    plan = replace(plan, steps=(*first, *plan.steps), notes=tuple(notes), after=survey.restores.last)
+    return Target(items, missing, plan, lacks, survey, servers, tablespaces, bool(followers.blocking(moved)))
+
+
+def _can_wait(
+    context: EngineContext, server: Server, manifest: Manifest, entries: Mapping[str, Mapping[str, Any]]
+) -> bool:
+    """Whether missing schemas can be loaded under names of ours, with the same result."""
+    if server.scratch or server.privileges.lacks(FOR_TABLES, loading_name(server, context.run.job, 1)):
+        return False
+    return all(
+        entry.get("movable") and stands_alone(manifest, name, entry) for name, entry in entries.items()
+    )
+
+
+def _items(
+    context: EngineContext,
+    server: Server,
+    entries: Mapping[str, Mapping[str, Any]],
+    found: Mapping[str, Schema],
+    options: RestoreOptions,
+    *,
+    in_place: bool,
+) -> tuple[Item, ...]:
+    here = local_names(server, [options.rename] if options.rename and not options.table else entries)
+    job, items, taken = context.run.job, [], set(found)
+    for number, ((name, entry), there) in enumerate(zip(entries.items(), here, strict=True), 1):
+        live = found.get(there) or Schema(there, "", "")
+        fresh = live.empty and not options.table
+        new = there if fresh and in_place else loading_name(server, job, number)
+        old = kept_name(job, options.rename or there, taken, lower_case=bool(server.lower_case))
+        taken.add(old)
+        items.append(Item(name, Names(there, new, old, fresh=fresh), entry, live, table=options.table))
+    if options.rename:
+        check_new_name(server, found, items[0], options.rename)
+    return tuple(items)
+
+
+def _accounts(
+    context: EngineContext,
+    server: Server,
+    source: RestoreSource,
+    survey: Survey,
+    options: RestoreOptions,
+) -> tuple[tuple[str, ...], tuple[str, ...], dict[User, User]]:
+    """The accounts to create, messages about those that lack rights, and the `twins_of` another cluster's.
+
+    A restore under a new name creates none: their grants are on the original.
+    """
+    if options.rename and not options.from_cluster:
+        return (), (), {}
+    catalog = source.manifest.catalog
+    rights = catalog.get("rights") or dict.fromkeys(catalog.get("accounts", []), ())
+    if not server.sees_accounts:
+        unseen = f"{server.user} cannot see accounts, so none is created: {some_of(list(rights))}"
+        return (), (unseen,) if rights and not options.rename else (), {}
+    stale = [name for rows in survey.marks.values() for name in untouched(context, server, rows)]
+    missing, lacks = compare(context, server, rights, stale=stale)
+    twins = twins_of(context, server, missing, stale=stale) if options.from_cluster else {}
+    if options.rename:
+        return (), (), twins
+    missing = tuple(name for name in missing if split(name) not in twins)
+    # the oldest manifests have no grants to tell by
+    if missing and options.from_cluster and options.databases and "rights" in catalog:
+        needed = needed_accounts(rights, options.databases, _definers(source, options.databases))
+        missing = tuple(name for name in missing if name in needed)
+    if missing and not may_create(context, server):
+        return (), (*lacks, f"{server.user} cannot create the missing accounts: {some_of(missing)}"), twins
+    return missing, lacks, twins
+
+
+def _definers(source: RestoreSource, schemas: Sequence[str]) -> set[str]:
+    sections = source.read([f"{part}:{name}" for name in schemas for part in ("programs", "views")])
+    return {
+        account_name(*user) for _, chunks in sections for user in definers_in(b"".join(map(bytes, chunks)))
+    }
+
+
+def loading_name(server: Server, job: str, number: int) -> str:
+    """The name of a schema while it is loaded beside the live ones."""
+    return local_names(server, [f"{NEW_PREFIX}{job}_{number}"])[0]
+
+
+def _notes(manifest: Manifest, found: Mapping[str, Schema], wanted: list[str], *, swaps: int) -> list[str]:
+    notes = ["accounts that exist keep their passwords and grants"]
+    skipped = [name for name in manifest.catalog["schemas"] if name not in wanted]
+    if skipped:
+        notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")
+    others = [name for name in found if name not in manifest.catalog["schemas"] and not is_ours(name)]
+    if others:
+        notes.append(f"not in the snapshot, left as they are: {', '.join(others)}")
+    if swaps:
+        notes.append("in the swap, views, routines and tables with triggers are missing for a moment")
+    return notes
+
+
+def _plan(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    source: RestoreSource,
+    *,
+    items: tuple[Item, ...],
+    options: RestoreOptions,
+) -> Plan:
+    steps, gives_up = [], []
+    using = sessions(context, server) if any(not one.names.fresh for one in items) else Counter[str]()
+    for item in items:
+        names = item.names
+        size = human(int(item.entry.get("bytes") or 0))
+        where = "under its own name" if names.in_place else "beside the live schemas"
+        where = f"as {names.live}" if options.rename and names.in_place else where
+        what = f"table {item.table} of {item.name}" if item.table else item.name
+        steps.append(Step(f"load {what} ({size}) {where}", Reversal.REVERSIBLE))
+    for item in items:
+        names = item.names
+        if item.table:
+            steps.append(Step(f"move it into {names.live} as {options.rename}", Reversal.REVERSIBLE))
+        if names.fresh and not names.in_place:
+            steps.append(Step(f"make {item.name} live as {names.live}", Reversal.REVERSIBLE))
+        if names.fresh or item.table:
+            continue
+        steps.append(Step(f"swap the tables of {names.live} in one RENAME", Reversal.REVERSIBLE))
+        users = counted(using[names.live], "session")
+        kept = f"kept as {names.old}" if options.keep_old else "DROPPED after the swap"
+        gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {kept})")
+    if gives_up and not options.keep_old:
+        steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
+    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}"
+    title += f" in {server.where}" if server.address else ""
+    return Plan(title, tuple(steps), tuple(gives_up))

@@ -1,0 +1,244 @@
+# ruff: noqa: S608 - statements of a test
+"""People and applications act during a restore, at its question, and after it was killed."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+import standalone_kit
+from death_kit import GOOD, SPOILT
+from mysql_kit import PROGRAMS, MySQL, needs_mysql
+from test_schema_copies import become, oracle  # noqa: F401 - a fixture
+
+from hasteward import KeptKind, Refused, RunFailed
+from hasteward_sql import mysql
+from hasteward_sql.mysql.identity import read_identity
+from hasteward_sql.mysql.server_lock import locked
+from hasteward_sql.mysql.swap import finish_interrupted
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
+LEFT = Path(__file__).parents[3] / "compatibility" / "4866807c"
+HAS = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA LIKE '{}' AND TABLE_NAME = '{}'"
+SWAPPED = HAS.format("%", "hasteward_swapped")
+
+
+@pytest.fixture(params=["mariadb", pytest.param("oracle", marks=[pytest.mark.long, needs_mysql])])
+def server(request: pytest.FixtureRequest, steward: Any) -> Iterator[Any]:
+    server = request.getfixturevalue(request.param)
+    steward.via = standalone_kit.HostRef(server.prefix)
+    server.sql(GOOD)
+    yield server
+    drops = "".join(
+        f"DROP DATABASE IF EXISTS `{name}`;" for name in [*server.schemas(), "hasteward_restores"]
+    )
+    server.sql(f"SET foreign_key_checks = 0; {drops} DROP USER IF EXISTS app, idle, few@localhost")
+
+
+def connected(steward: Any) -> tuple[Any, mysql.Server]:
+    context = steward.context()
+    return context, mysql.connect(context, steward.via, user="root", password=standalone_kit.PASSWORD)
+
+
+@contextlib.contextmanager
+def watched(steward: Any, act: Callable[[], None]) -> Iterator[None]:
+    """`act` runs before each command."""
+    alive = steward.host
+    steward.host = standalone_kit.Watched(alive, lambda _argv: act())
+    try:
+        yield
+    finally:
+        steward.host = alive
+
+
+def kill_restore(steward: Any, server: Any, *, when: str) -> None:
+    def die() -> None:
+        if server.sql(when):
+            raise standalone_kit.Death
+
+    with watched(steward, die), pytest.raises(standalone_kit.Death):
+        steward.restore("tiny")
+
+
+def reading(server: Any, table: str) -> Any:
+    client = str(PROGRAMS / "mysql") if isinstance(server, MySQL) else "mariadb"
+    return standalone_kit.idle_after(f"BEGIN; SELECT * FROM {table}", client, server.socket)
+
+
+@pytest.mark.parametrize("held", ["tiny.quiet", pytest.param("far.child", marks=pytest.mark.long)])
+def test_every_write_passes_its_trigger_whether_the_swap_fails_or_not(
+    server: Any, steward: Any, held: str
+) -> None:
+    server.sql(
+        "CREATE TABLE tiny.quiet (n INT PRIMARY KEY); CREATE DATABASE far;"
+        "CREATE TABLE far.child (n INT, CONSTRAINT up FOREIGN KEY (n) REFERENCES tiny.quiet (n))"
+    )
+    steward.backup()
+    far = server.content("far")
+
+    def write() -> None:
+        unlogged = "SELECT n FROM a WHERE n NOT IN (SELECT n FROM log)"
+        assert not server.sql(f"USE tiny; INSERT INTO a SELECT MAX(n) + 1 FROM a; {unlogged}")
+
+    with watched(steward, write):
+        with reading(server, held), pytest.raises(RunFailed, match=r"ERROR 1205.*not restored: tiny"):
+            steward.restore("tiny")
+        assert (server.schemas(), server.content("far")) == (["far", "tiny"], far)
+        steward.restore("tiny")
+    failed, again = steward.approval.plans[-2:]
+    assert (again.token, server.content("far")) == (failed.token, far)
+
+
+def test_a_reverted_swap_keeps_what_was_written_meanwhile(server: Any, steward: Any) -> None:
+    steward.backup()
+    server.sql(SPOILT)
+    before, failures = server.content("tiny"), [RunFailed("the connection is lost")]
+
+    def fail() -> None:
+        if failures and server.sql(SWAPPED):
+            server.sql("INSERT INTO tiny.a VALUES (3)")
+            raise failures.pop()
+
+    with watched(steward, fail), pytest.raises(RunFailed, match="not restored: tiny"):
+        steward.restore()
+
+    (aside,) = mysql.list_kept(*connected(steward))
+    assert (server.content("tiny"), server.sql(f"SELECT n FROM {aside.name}.log")) == (before, "1\n2\n3\n")
+
+
+def test_a_half_done_swap_is_finished_around_what_a_person_has_made(server: Any, steward: Any) -> None:
+    steward.backup()
+    server.sql(SPOILT)
+    kill_restore(steward, server, when=SWAPPED)
+    server.sql(
+        "USE tiny; CREATE PROCEDURE p() SELECT 'mine'; CREATE VIEW own AS SELECT 8; CREATE TABLE t (n INT);"
+        "CREATE TRIGGER twice BEFORE INSERT ON a FOR EACH ROW SET NEW.n = NEW.n * 2;"
+        # as a crash of the server leaves it
+        "RENAME TABLE a TO hasteward_in_0"
+    )
+    context, client = connected(steward)
+    with pytest.raises(Refused, match="an interrupted swap still needs"):
+        mysql.discard(context, client, mysql.list_kept(context, client))
+
+    finish_interrupted(context, client)
+
+    used = "USE tiny; INSERT INTO a VALUES (5); SELECT MAX(n) FROM log; CALL p(); SHOW TABLES"
+    assert server.sql(used).split() == ["10", "mine", "a", "log", "own", "t", "v"]
+
+
+def test_the_schema_and_accounts_of_a_killed_restore_are_the_users(server: Any, steward: Any) -> None:
+    server.sql("CREATE USER app, idle; GRANT SELECT ON tiny.* TO app, idle")
+    whole, granted = steward.backup().snapshot, server.sql("SHOW GRANTS FOR idle")
+    server.sql("DROP DATABASE tiny; DROP USER app, idle")
+    kill_restore(steward, server, when=HAS.format("tiny", "log"))
+    server.sql("CREATE TABLE tiny.invoices AS SELECT 7 AS n; ALTER USER app IDENTIFIED BY 'mine'")
+    theirs = server.content("tiny"), server.sql("SHOW CREATE USER app")
+
+    flagged = steward.backup()
+    stored = steward.repository.files[flagged.snapshot]
+    assert (flagged.incomplete, b"`invoices`" in stored, b"hasteward_kept" in stored) == (
+        ("tiny",),
+        True,
+        False,
+    )
+
+    steward.restore("tiny", snapshot=whole)
+    assert (steward.approval.plans[-1].replaced, server.sql("SHOW GRANTS FOR idle")) == (
+        ("schema tiny",),
+        granted,
+    )
+    steward.undo()
+    assert (server.content("tiny"), server.sql("SHOW CREATE USER app")) == theirs
+
+    context, client = connected(steward)
+    listed = mysql.list_kept(context, client)
+    assert [data.kind for data in listed] == [KeptKind.REPLACED, KeptKind.INCOMPLETE]
+    mysql.discard(context, client, listed)
+    assert (server.schemas(), server.sql("SHOW TABLES FROM tiny").split()) == (
+        ["tiny"],
+        ["a", "invoices", "log"],
+    )
+
+
+def test_the_lock_is_seen_by_any_login_and_its_loss_is_noticed(
+    server: Any, steward: Any, tmp_path: Path
+) -> None:
+    steward.backup()
+    context, client = connected(steward)
+    become(steward, server, "GRANT ALL ON tiny.* TO few@localhost")
+    steward.host = standalone_kit.local(tmp_path / "elsewhere")
+    with (
+        locked(context, client, reading=True),
+        locked(context, client, reading=True),
+        pytest.raises(Refused, match="a backup is working"),
+    ):
+        mysql.discard(context, client, ())
+    with locked(context, client) as held:
+        for command in (steward.backup, steward.restore, steward.undo):
+            with pytest.raises(Refused) as caught:
+                command()
+            assert caught.value.code == "lock.held"
+        server.sql("KILL " + server.sql("SELECT IS_USED_LOCK('hasteward restore')"))
+        with pytest.raises(Refused, match="lock of the server is lost"):
+            held.check_lease()
+
+
+@pytest.mark.long
+def test_an_owner_with_one_connection_restores_its_missing_schema(server: Any, steward: Any) -> None:
+    steward.backup()
+    limit = "ALTER USER few@localhost WITH MAX_USER_CONNECTIONS 1"
+    become(steward, server, f"GRANT ALL ON tiny.* TO few@localhost; {limit}; DROP DATABASE tiny")
+
+    steward.restore(force=True)
+
+    assert server.sql("SELECT c FROM tiny.v") == "2\n"
+    assert "lock.none" in steward.reporter.warnings()
+
+
+@pytest.mark.long
+def test_a_constraint_that_has_moved_to_a_table_with_a_trigger_stops_no_swap(
+    server: Any, steward: Any
+) -> None:
+    key = "ADD CONSTRAINT up FOREIGN KEY (n) REFERENCES a (n)"
+    server.sql(f"USE tiny; ALTER TABLE log {key}")
+    before = server.content("tiny")
+    steward.backup()
+    server.sql("USE tiny; ALTER TABLE log DROP FOREIGN KEY up; ALTER TABLE a ADD p INT")
+    server.sql(f"USE tiny; ALTER TABLE a {key.replace('n)', 'p)', 1)}")
+
+    steward.restore()
+
+    assert server.content("tiny").split() == before.split()
+
+
+@pytest.mark.parametrize("server", ["mariadb"], indirect=True)
+def test_a_socket_tells_the_same_identity(server: Any, steward: Any) -> None:
+    context, client = connected(steward)
+    by_socket = replace(client, address=replace(client.address, host=str(server.socket)))
+
+    assert read_identity(context, by_socket).identifiers == read_identity(context, client).identifiers != {}
+
+
+@pytest.mark.parametrize("server", ["mariadb"], indirect=True)
+@pytest.mark.parametrize(
+    ("left", "live", "kept"),
+    [("incomplete", [], 1), ("without-triggers", ["tiny"], 0), ("kept", ["tiny"], 1), ("copy", ["tiny"], 1)],
+)
+def test_what_4866807c_has_left_is_undone(
+    server: Any, steward: Any, left: str, live: list[str], kept: int
+) -> None:
+    """That release was restoring `GOOD` over `SPOILT`, beside it, or into nothing."""
+    server.sql(SPOILT)
+    spoilt = server.content("tiny")
+    server.sql("DROP DATABASE tiny;\n" + (LEFT / f"mariadb-{left}.sql").read_text())
+    steward.runs = 1000
+
+    result = steward.undo()
+
+    assert server.schemas() == [*result.kept, *live]
+    assert [server.content(name) for name in live] == [spoilt] * len(live)
+    assert [server.sql(f"SELECT n FROM {name}.a") for name in result.kept] == ["1\n2\n"] * kept
