@@ -93,7 +93,6 @@ def test_a_prune_that_only_deletes_has_not_stalled(
             return super().place(kind, name)
 
     # restic deletes five at a time
-    (location / "data" / "00").mkdir(exist_ok=True)
     for number in range(60):
         (location / "data" / "00" / f"{number:064x}").write_bytes(b"unused")
     backend = Slow(location)

@@ -21,7 +21,14 @@ _DEGREE = 53
 def write_repository(location: Path, password: str) -> Path:
     """Like `restic init`, with an id, a master key and a chunker of its own. For tests only."""
     location.mkdir(mode=0o700, parents=True, exist_ok=True)
-    for folder in ("data", "index", "keys", "locks", "snapshots"):
+    for folder in (
+        "data",
+        "index",
+        "keys",
+        "locks",
+        "snapshots",
+        *(f"data/{byte:02x}" for byte in range(256)),
+    ):
         (location / folder).mkdir(mode=0o700)
     master, salt = secrets.token_bytes(64), secrets.token_bytes(64)
     parts = {"encrypt": _text(master[:32]), "mac": {"k": _text(master[32:48]), "r": _text(master[48:])}}
