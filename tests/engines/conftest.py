@@ -46,7 +46,7 @@ def shop(mariadb: Any) -> Iterator[Any]:
 @pytest.fixture
 def steward(mariadb: Any, tmp_path: Path) -> Any:
     """hasteward for that server, through a command prefix."""
-    mariadb.sql("DROP DATABASE IF EXISTS hasteward_restores")  # each test counts its runs from 1
+    mariadb.sql("DROP DATABASE IF EXISTS hasteward_schema")  # each test counts its runs from 1
     secret = tmp_path / "secret"
     secret.write_text(standalone_kit.PASSWORD + "\n")
     return standalone_kit.Steward(

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 #: the system schemas of MariaDB and MySQL
-_OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys", "hasteward_restores"}
+_OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys", "hasteward_schema"}
 
 
 def free_port() -> int:

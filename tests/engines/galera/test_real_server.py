@@ -66,6 +66,7 @@ def shop(galera: Node) -> Iterator[Node]:
 
 @pytest.fixture
 def steward(shop: Node) -> Steward:
+    shop.sql("DROP DATABASE IF EXISTS hasteward_schema")  # each test counts its runs from 1
     return Steward(shop)
 
 

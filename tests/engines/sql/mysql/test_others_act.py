@@ -33,9 +33,7 @@ def server(request: pytest.FixtureRequest, steward: Any) -> Iterator[Any]:
     steward.via = standalone_kit.HostRef(server.prefix)
     server.sql(GOOD)
     yield server
-    drops = "".join(
-        f"DROP DATABASE IF EXISTS `{name}`;" for name in [*server.schemas(), "hasteward_restores"]
-    )
+    drops = "".join(f"DROP DATABASE IF EXISTS `{name}`;" for name in [*server.schemas(), "hasteward_schema"])
     server.sql(f"SET foreign_key_checks = 0; {drops} DROP USER IF EXISTS app, idle, few@localhost")
 
 
@@ -185,6 +183,43 @@ def test_the_lock_is_seen_by_any_login_and_its_loss_is_noticed(
         server.sql("KILL " + server.sql("SELECT IS_USED_LOCK('hasteward restore')"))
         with pytest.raises(Refused, match="lock of the server is lost"):
             held.check_lease()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("server", ["mariadb"], indirect=True)
+def test_odd_triggers_are_swapped_under_a_stream_of_writes(server: Any, steward: Any) -> None:
+    server.sql(
+        "USE tiny; CREATE TABLE `t``ä x` (n INT); CREATE TABLE stop (n INT);"
+        "CREATE TRIGGER z BEFORE INSERT ON tiny . `t``ä x` /* FOR EACH */ FOR EACH ROW SET @x = ';;';"
+        "CREATE TRIGGER y BEFORE INSERT ON `t``ä x` FOR EACH ROW PRECEDES z SET @x = 1;"
+        """SET sql_mode = ANSI; CREATE TRIGGER "q" BEFORE DELETE ON "a" FOR EACH ROW SET @x = 1;"""
+        "CREATE TRIGGER IF NOT EXISTS maybe BEFORE UPDATE ON a FOR EACH ROW SET @x = 1"
+    )
+    triggers = (
+        "SELECT TRIGGER_NAME, EVENT_OBJECT_TABLE, ACTION_ORDER, ACTION_STATEMENT, SQL_MODE"
+        " FROM information_schema.TRIGGERS ORDER BY 1"
+    )
+    before = server.sql(triggers)
+    steward.backup()
+    server.sql("USE tiny; CREATE SEQUENCE s; ALTER TABLE a ADD m INT DEFAULT NEXTVAL(s)")
+    writer = server.session(
+        "DELIMITER //\nBEGIN NOT ATOMIC DECLARE i INT DEFAULT 9;"
+        " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; WHILE NOT EXISTS (SELECT 1 FROM stop) DO"
+        " SET i = i + 1; INSERT INTO a (n) VALUES (i); DO SLEEP(0.002); END WHILE; END",
+        "tiny",
+    )
+    try:
+        steward.restore()
+        (restored,) = steward.undo().kept
+        assert writer.poll() is None
+    finally:
+        server.sql("INSERT INTO tiny.stop VALUES (1)")
+        writer.wait(60)
+
+    assert server.sql(triggers) == before
+    for schema in ("tiny", restored):
+        counts = "SELECT COUNT(*) > 2, COUNT(*) - (SELECT COUNT(*) FROM log) FROM a"
+        assert server.sql(counts, schema) == "1\t0\n"
 
 
 @pytest.mark.long

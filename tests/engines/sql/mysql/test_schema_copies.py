@@ -63,7 +63,7 @@ def oracle() -> Iterator[MySQL]:
 def server(request: pytest.FixtureRequest, steward: Any) -> Iterator[Any]:
     found = request.getfixturevalue(request.param)
     steward.via = standalone_kit.HostRef(found.prefix)
-    found.sql(f"DROP DATABASE IF EXISTS hasteward_restores; {NAMING}")
+    found.sql(f"DROP DATABASE IF EXISTS hasteward_schema; {NAMING}")
     yield found
     drops = "".join(f"DROP DATABASE `{name.replace('`', '``')}`;" for name in found.schemas())
     found.sql(

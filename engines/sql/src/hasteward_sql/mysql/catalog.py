@@ -22,7 +22,7 @@ MARK = "hasteward_kept"
 #: the marker table of an incomplete schema of a user, while that is kept
 INCOMPLETE = "hasteward_incomplete"
 #: the schema with the record of restores
-RECORD = "hasteward_restores"
+RECORD = "hasteward_schema"
 NAME_CHARACTERS = 64
 #: an empty table in the schema that receives the replaced tables; the RENAME that swaps them renames it too
 WAITING = "hasteward_waiting"

@@ -1,4 +1,4 @@
-"""What restores have left in a server, and their record in the schema ``hasteward_restores``.
+"""What restores have left in a server, and their record in the schema ``hasteward_schema``.
 
 Each version of the record is a new table, written with that schema selected. So a replica takes all of its
 statements or none, and needs no earlier version: it may have been filled from a backup, which has none.
