@@ -13,7 +13,10 @@ from vault_real import Bao
 
 from hasteward.domain.check import Verdict
 from hasteward.domain.errors import Refused, RunFailed
+from hasteward.domain.kept import Unwanted
 from hasteward.domain.report import Authority, Health, TriageReport
+from hasteward.pipelines.kept import discard
+from hasteward.testing import load_engine
 from hasteward.testing.repository import FakeRepository
 from hasteward_lab import rights
 from hasteward_vault.plugin import plugin
@@ -55,7 +58,9 @@ def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policie
     assert undone.returncode == 0, undone.stderr
     bao.until(lambda found: found.healthy)
     assert (bao.get("kept"), bao.get("added")) == ("new", "later"), "what the restore replaced comes back"
-    bao.lab.exec(result.member, ["rm", path])
+    discarded = discard(load_engine(plugin), bao.context(), CLUSTER, Unwanted(outcome.kept))
+    assert [bool(data.run and data.size) for data in discarded] == [True]
+    assert bao.lab.exec(result.member, ["test", "-e", path]).returncode == 1
     for role in ("backup", "repair"):
         used = rights.used(bao.lab.audit(), role)
         assert used <= rights.granted(DEPLOY / "rbac", role) | rights.granted(DEPLOY / "vault", "role")
