@@ -241,7 +241,7 @@ def test_the_restore_of_a_subdirectory_ends_backups_and_tokens_above_it(
 
 
 def test_a_backup_only_reads_and_has_no_record_of_restores(either: Any, site: Path) -> None:
-    write(site, LIVE | {"sub/.hasteward-restores": "0 []", "sub/.hasteward-old-20260101T000000Z/two": ""})
+    write(site, LIVE | {"sub/.hasteward-restores/x": "", "sub/.hasteward-old-20260101T000000Z/two": ""})
     with mounted(site, site, "ro"):
         either.backup()
 

@@ -48,7 +48,7 @@ def picture(folder: Path) -> dict[str, tuple[int, str]]:
     return {
         str(path.relative_to(folder)): (path.stat().st_mode, path.read_text() if path.is_file() else "")
         for path in folder.rglob("*")
-        if ".hasteward-old-" not in str(path) and path.name != ".hasteward-restores"
+        if ".hasteward-old-" not in str(path) and ".hasteward-restores" not in str(path)
     }
 
 
@@ -141,6 +141,12 @@ def test_what_a_restore_of_root_has_kept_is_closed_but_hinders_no_backup(keeper:
         keeper.undo()
     saved = keeper.backup()
     assert keeper.restore().snapshot == saved.snapshot
+
+
+def test_a_record_that_root_owns_does_not_stop_the_owner_of_the_directory(keeper: Any, data: Path) -> None:
+    (data / ".hasteward-restores").mkdir()
+
+    there_and_back(keeper, data)
 
 
 def test_a_file_in_a_read_only_directory_is_refused_before_anything_moves(keeper: Any, data: Path) -> None:

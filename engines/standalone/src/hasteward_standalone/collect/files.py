@@ -11,8 +11,10 @@ from hasteward import EngineContext, Place, RunFailed, capture
 PREFIX = ".hasteward-"
 #: exists while a restore moves entries
 MARKER = f"{PREFIX}swap"
-#: the record of restores, after the run that has written it
+#: The folder with the record of restores: all that a restore leaves is folders, which people's scripts skip.
+#: Its file has the run that has written it, and the record.
 RECORD = f"{PREFIX}restores"
+RECORD_FILE = f"{RECORD}/{PREFIX}record"
 #: how the names of locks begin, and those of the folders with extracted and with replaced files
 LOCK, NEW, OLD = f"{PREFIX}lock-", f"{PREFIX}new-", f"{PREFIX}old-"
 #: for scripts: reads the next line of `path_lines` into $p

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from hasteward import EngineContext, Place, Refused
-from hasteward_standalone.collect.files import LOCK, MARKER, NEW, OLD, PREFIX, RECORD, ask
+from hasteward_standalone.collect.files import LOCK, MARKER, NEW, OLD, PREFIX, RECORD, RECORD_FILE, ask
 from hasteward_standalone.facts.traces import Traces
 
 #: For scripts: whether the holder of the lock file $1 is alive. flock(1) fails silently only if it is. Where
@@ -20,7 +20,9 @@ HELD = r"""held() {
 _READ = rf"""{HELD}
 show() {{
   printf '\0%s\0' "$2"
-  [ ! -f "$1/{RECORD}" ] || printf 'record %s\n' "$(head -n 1 "$1/{RECORD}" | tr -d '\000')"
+  if [ -f "$1/{RECORD_FILE}" ] || {{ [ -d "$1/{RECORD}" ] && [ ! -x "$1/{RECORD}" ]; }}; then
+    printf 'record %s\n' "$(head -n 1 "$1/{RECORD_FILE}" | tr -d '\000')"
+  fi
   for e in "$1"/{PREFIX}*; do
     n=${{e##*/}} mark=
     case $n in *[!A-Za-z0-9._-]*) continue ;; {LOCK}*) held "$e" && echo "lock $n" ;; esac

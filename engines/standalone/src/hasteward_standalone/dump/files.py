@@ -52,7 +52,7 @@ _CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
 _RECORDED = 100
 _BLOCK = 512
 #: left out at every depth, because a subdirectory may have been restored by itself
-_OURS = (RECORD, f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
+_OURS = (f"{RECORD}*", f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
 
 
 @dataclass(slots=True)

@@ -32,7 +32,7 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql.formatting import human
-from hasteward_standalone.collect.files import RECORD, ask, measure, shown
+from hasteward_standalone.collect.files import RECORD, ask, measure, shown, wiping
 from hasteward_standalone.collect.listing import Finder, is_here
 from hasteward_standalone.collect.saved import Saved
 from hasteward_standalone.collect.tar import GNU, Tar, check_readable, find_tar
@@ -202,9 +202,9 @@ class _Restore:
         context = self.stage.context
         try:
             self.stage.discard(self.paths)
-            if new_records:
+            for folder in new_records:
                 context.check_lease()
-                capture(context, self.site.where, ["rm", "-f", "--", *new_records])
+                capture(context, self.site.where, wiping(folder))
         except HastewardError as error:
             context.reporter.emit(Warned("restore.left", f"{error.message}; the next restore cleans up"))
 

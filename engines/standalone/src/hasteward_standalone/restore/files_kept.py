@@ -52,7 +52,7 @@ def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen
                 raise Refused(
                     f"{data.name} has files of a swap that was interrupted; nothing was discarded",
                     hint="hasteward undo   # with the same options",
-                    code="kept.needed",
+                    code="discard.needed",
                 )
             if data.kind is KeptKind.REPLACED:
                 require_unneeded(locked, where, data.name)
@@ -76,7 +76,7 @@ def require_unneeded(context: EngineContext, where: Place, folder: str) -> None:
         raise Refused(
             f"{folder}/{shown(needed[0])} in {where} is a repository, or hasteward needs it",
             hint="move it out of that folder first; a repository may have backups that no other has",
-            code="kept.repository",
+            code="discard.repository",
         )
 
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from hasteward import EngineContext, HostRef, Place, Refused, Restores, RunFailed, capture, coprocess
-from hasteward_standalone.collect.files import LOCK, OLD, RECORD, shown
+from hasteward_standalone.collect.files import LOCK, OLD, RECORD, RECORD_FILE, shown
 from hasteward_standalone.collect.mounts import Part, Parts, find_parts
 from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.traces import HELD, Overlap, lock_held, read_traces
@@ -53,9 +53,22 @@ take() {{ # COUNT DIRECTORY... FILE...
 }}
 take $# "$@"
 """
-#: for scripts: stores the record $2 in the directory $1
-STORE = rf"""store() {{
+#: For scripts: stores the record $2 in the directory $1. Whoever may write the directory has to be able to,
+#: so the folder gets its owner and mode; one that cannot be written all the same can still be renamed.
+STORE = rf"""share() {{
+  [ ! -L "$1/{RECORD}" ] || return
+  chmod "$(stat -c %a "$1/")" "$1/{RECORD}"
+  chmod u+w,a+rx,-t "$1/{RECORD}"
+  chown -h "$(stat -c %u:%g "$1/")" "$1/{RECORD}" || chgrp -h "$(stat -c %g "$1/")" "$1/{RECORD}"
+}} 2>/dev/null
+store() {{
   r=$1/{RECORD}
+  if [ -L "$r" ] || [ ! -d "$r" ] || [ ! -w "$r" ]; then
+    [ ! -L "$r" ] && [ ! -e "$r" ] || mv -- "$r" "$r-${{2%% *}}" || return
+    mkdir -- "$r" || return
+    share "$1"
+  fi
+  r=$1/{RECORD_FILE}
   rm -f -- "$r.tmp" && (umask 022; set -C; printf '%s\n' "$2" >"$r.tmp") &&
     {{ sync "$r.tmp" 2>/dev/null; mv -f -- "$r.tmp" "$r"; }} || {{ rm -f -- "$r.tmp"; false; }}
 }}

@@ -71,7 +71,8 @@ own() { # FROM TO: copy owner, mode and attributes of the directory itself
 }
 adopt() { # FOLDER: only its owner and root may change the directory itself
   [ -e "$1/.hasteward-own" ] && { [ -O . ] || [ "$(id -u)" = 0 ]; } || return 0
-  if [ -d "$1/.hasteward-own" ]; then own "$1/.hasteward-own" .; else own "$1" .; fi
+  if [ -d "$1/.hasteward-own" ]; then own "$1/.hasteward-own" .; else own "$1" .; fi || return
+  share . || :
 }
 close() { # make the directory that `move` has opened read-only again, whether it has moved or not
   [ -e .hasteward-open ] || return 0
