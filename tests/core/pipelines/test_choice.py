@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import io
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from hasteward import DumpProof, InvalidInput, Plan, Refused, RestoreOptions, Unproven, Warned, hookimpl
 from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.pipelines.backup import BackupOptions, save_dump
 from hasteward.pipelines.export import export
 from hasteward.pipelines.extract import choose
 from hasteward.pipelines.restore import RestoreRequest, restore
@@ -195,3 +197,18 @@ def test_a_snapshot_that_went_at_the_question_is_refused_before_anything_changes
         restore(world.engine, context, world.cluster, world.repository, RestoreRequest())
 
     assert world.picture() == replace(before, snapshots=())
+
+
+def test_a_repository_that_cannot_hold_still_restores(world: Any) -> None:
+    snapshot, offered = nightly(world), ("open", "prefetch", "snapshots", "read", "read_small")
+    world.repository = SimpleNamespace(**{name: getattr(world.repository, name) for name in offered})
+
+    assert world.restore(world.engine).snapshot == snapshot
+
+
+def test_a_server_with_only_a_flagged_database_is_not_empty(world: Any) -> None:
+    world.toy.loading = ("box",)
+
+    save_dump(world.engine, world.context(), world.cluster, world.repository, BackupOptions(), empty=True)
+
+    assert not world.proven()[0].snapshot.empty

@@ -154,10 +154,18 @@ def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[
             )
         )
     follows = {manifest.id: manifest.tags.follows for manifest in manifests.values()}
-    followers = order.followers(((e.snapshot, follows[e.manifest_id]) for e in found if e.proven), now)
-    found = [replace(e, followers=times) if (times := followers.get(e.snapshot.id)) else e for e in found]
+    followers = order.followers(
+        ((entry.snapshot, follows[entry.manifest_id]) for entry in found if entry.proven), now
+    )
+    found = [
+        replace(entry, followers=times) if (times := followers.get(entry.snapshot.id)) else entry
+        for entry in found
+    ]
     # `time` has whole seconds
-    found.sort(key=lambda e: (e.position, e.snapshot.made or e.snapshot.time, e.snapshot.id), reverse=True)
+    found.sort(
+        key=lambda entry: (entry.position, entry.snapshot.made or entry.snapshot.time, entry.snapshot.id),
+        reverse=True,
+    )
     return _completed(found, records.known_damage(snapshots))
 
 
@@ -171,9 +179,11 @@ def _completed(found: Sequence[SnapshotEntry], damage: records.KnownDamage | Non
         if records.short(one.snapshot.id) in hurt or records.short(one.manifest_id) in hurt
     }
     sound = {
-        one.snapshot.id: one
-        for one in reversed(found)
-        if one.proven and one.snapshot.tags.type == SnapshotType.BACKUP and one.snapshot.id not in damaged
+        entry.snapshot.id: entry
+        for entry in reversed(found)
+        if entry.proven
+        and entry.snapshot.tags.type == SnapshotType.BACKUP
+        and entry.snapshot.id not in damaged
     }
     predecessors = series.predecessors(
         (entry.snapshot for entry in sound.values()), lambda snapshot: sound[snapshot.id].position

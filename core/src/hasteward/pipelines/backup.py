@@ -127,7 +127,9 @@ class _Sink:
                 code="proof.flag",
             )
         self.incomplete = tuple(sorted({*self.incomplete, *databases}))
-        self._tags = replace(self._tags, incomplete=selection_tag(self.incomplete))
+        if self.incomplete:
+            # `identify` need not count a marked database as data
+            self._tags = replace(self._tags, incomplete=selection_tag(self.incomplete), data="")
 
     def _begin(self, path: str, tags: SnapshotTags) -> SaveStream:
         stall = self._context.tuning.stall_seconds

@@ -1,22 +1,15 @@
-"""Find snapshots in the repository, and read their manifests."""
+"""Find the snapshot that an id or ``latest`` means."""
 
 from __future__ import annotations
 
-import functools
-import json
-from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import replace
 from datetime import datetime
-from itertools import pairwise
-from typing import TYPE_CHECKING, Any
 
-from hasteward.domain.contents import holds, probes
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
-from hasteward.domain.identity import IdentityMatch, kinship
-from hasteward.domain.manifest import SCHEMA, Manifest, covers
+from hasteward.domain.manifest import Manifest
 from hasteward.domain.order import SKEW
 from hasteward.domain.selection import Selection
 from hasteward.domain.snapshot import (
@@ -25,24 +18,22 @@ from hasteward.domain.snapshot import (
     SnapshotFilter,
     SnapshotType,
     entries,
-    manifest_path,
     newest_proven,
 )
 from hasteward.domain.tags import selection_tag
-from hasteward.domain.units import age
+from hasteward.pipelines.dropped import OLDER, dated, history_of, with_required
+from hasteward.pipelines.manifests import encode, manifest_of, read_manifest, require_proven
 from hasteward.ports.repository import Repository
 
-if TYPE_CHECKING:
-    from pydantic import TypeAdapter
+__all__ = [
+    "LATEST", "LATEST_VERIFIED", "Choose", "Selections", "backups", "called", "encode", "find", "flagged_in",
+    "incomplete_in", "manifest_of", "read_manifest", "require_proven", "with_selection",
+]  # fmt: skip
 
 LATEST = "latest"
 #: the newest one that a drill has verified
 LATEST_VERIFIED = "latest-verified"
-#: the code of the warning that ``latest`` is older than the newest backup, which lacks what is wanted
-OLDER = "snapshot.older"
 _SHORTEST_ID = 4
-#: manifests that are read at the same time
-_AHEAD = 3
 
 
 def backups(repository: Repository, wanted: SnapshotFilter) -> list[SnapshotEntry]:
@@ -104,7 +95,7 @@ def find(
         )
     entry = _instead_of(entry, best, wanted, tell) if entry.damaged else entry
     if wanted[0].required:
-        entry = _with_required(repository, _history(entry, whole, wanted), wanted[0], now, tell)
+        entry = with_required(repository, history_of(entry, whole, wanted), wanted[0], now, tell)
     _tell_partial(entry.snapshot, whole, wanted, tell)
     matching = [other for other in found if newest_proven([other], *wanted)]
     for warning in _doubts(entry, matching, wanted[0].selected, now):
@@ -149,11 +140,6 @@ def _only_incomplete(snapshot: Snapshot) -> Refused:
     )
 
 
-def _dated(snapshot: Snapshot, now: datetime | None = None) -> str:
-    old = f", {age((now - snapshot.time).total_seconds())} old" if now else ""
-    return f"{snapshot.short_id} of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC{old}"
-
-
 def _doubts(
     taken: SnapshotEntry, matching: Sequence[SnapshotEntry], selected: Selection, now: datetime | None
 ) -> Iterator[Warned]:
@@ -165,92 +151,24 @@ def _doubts(
     newer = (entry.snapshot for entry in matching if entry.position >= taken.position)
     if flagged := next((other for other in newer if flagged_in(other, selected)), None):
         text = incomplete_in(flagged.id, flagged_in(flagged, selected))
-        text += f"; so an older one is used: {_dated(snapshot, now)}"
+        text += f"; so an older one is used: {dated(snapshot, now)}"
         if len(selected.databases) != 1:
             text += (
-                f". ALL databases are that old in it; for the newer data of the others ({_dated(flagged)}),"
+                f". ALL databases are that old in it; for the newer data of the others ({dated(flagged)}),"
                 " name them with --database"
             )
         yield Warned(OLDER, text)
     last = max(matching, key=lambda entry: entry.snapshot.time)
     if last.followers or (now and last.snapshot.time > now + SKEW):
-        text = f"a clock was or is wrong: snapshot {_dated(last.snapshot)} is dated"
+        text = f"a clock was or is wrong: snapshot {dated(last.snapshot)} is dated"
         text += (
             " after a backup that followed it"
             if now is None or last.snapshot.time <= now
             else " in the future"
         )
         if last.snapshot.id != snapshot.id:
-            text += f"; {_dated(snapshot)} is used (--snapshot {last.snapshot.short_id} selects the other)"
+            text += f"; {dated(snapshot)} is used (--snapshot {last.snapshot.short_id} selects the other)"
         yield Warned("snapshot.clock", text)
-
-
-def _history(
-    newest: SnapshotEntry, found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
-) -> list[SnapshotEntry]:
-    """`newest`, and the sound backups of its cluster before it whose selection has the required databases."""
-    ours = newest.snapshot
-    first = min(entry.position for entry in found if entry.snapshot.tags.identity == ours.tags.identity)
-
-    def is_own(entry: SnapshotEntry) -> bool:
-        kin = kinship(ours.identifiers, entry.snapshot.identifiers)
-        same = entry.snapshot.tags.identity == ours.tags.identity or kin is IdentityMatch.SAME
-        # with other identifiers, one that was backed up at the same time is a copy or a namesake
-        return same or (kin is not IdentityMatch.OTHER and entry.position < first)
-
-    earlier = (
-        entry
-        for entry in found[found.index(newest) + 1 :]
-        if not entry.damaged and newest_proven([entry], *wanted) and is_own(entry)
-        if set(wanted[0].misses(entry.snapshot)) <= set(wanted[0].misses(ours))
-    )
-    return [newest, *earlier]
-
-
-def _with_required(
-    repository: Repository,
-    history: Sequence[SnapshotEntry],
-    wanted: SnapshotFilter,
-    now: datetime | None,
-    tell: Callable[[Event], None],
-) -> SnapshotEntry:
-    """The newest of `history` that has what is required. If none has, the first: the engine refuses it, and
-    names what it has.
-    """
-
-    @functools.cache
-    def read(place: int) -> SnapshotEntry:
-        return replace(history[place], manifest=read_manifest(repository, history[place]))
-
-    def has(place: int) -> bool | None:
-        try:
-            return holds(read_manifest(repository, read(place)), wanted.required, wanted.table)
-        except (RunFailed, Unproven) as error:
-            tell(
-                Warned(
-                    "snapshot.unread", f"{_dated(history[place].snapshot)} is passed over: {error.message}"
-                )
-            )
-            return None
-
-    newest = read(0)
-    if has(0) is not False:
-        return newest
-    what = f"table {wanted.table} of " * bool(wanted.table) + f"database {' or '.join(wanted.required)}"
-    places = probes([entry.snapshot.size for entry in history])
-    for at, (lacking, place) in enumerate(pairwise([0, *places])):
-        # usually the first one has it
-        for ahead in (history[later] for later in places[at : at + _AHEAD] if at):
-            repository.prefetch("read_small", ahead.manifest_id, manifest_path(ahead.snapshot.path))
-        if has(place):
-            taken = read(bisect_left(range(place), 1, lacking + 1, key=lambda between: bool(has(between))))
-            text = f"the newest backup, {newest.snapshot.short_id}, lacks {what}, so an older one is used"
-            tell(Warned(OLDER, f"{text}: {_dated(taken.snapshot, now)}"))
-            return taken
-    if places:
-        text = f"{what} was not found in older backups either: {len(places)} of {len(history) - 1} were read"
-        tell(Warned("snapshot.searched", f"{text}, back to {_dated(history[-1].snapshot)}"))
-    return newest
 
 
 def _most_complete(found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> list[SnapshotEntry]:
@@ -364,65 +282,3 @@ def called(found: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
             code="snapshot.unknown",
         )
     return matching[0]
-
-
-def encode(manifest: Manifest) -> bytes:
-    """The manifest as JSON."""
-    document: dict[str, Any] = asdict(manifest)
-    return json.dumps(document, indent=1, sort_keys=True).encode() + b"\n"
-
-
-@functools.cache
-def _manifest_parser() -> TypeAdapter[Manifest]:
-    """Built on first use, because importing pydantic takes longer than everything else here."""
-    from pydantic import TypeAdapter
-
-    return TypeAdapter(Manifest)
-
-
-def manifest_of(repository: Repository, entry: SnapshotEntry) -> Manifest:
-    """The manifest of a proven snapshot. Raises Unproven if it does not match the snapshot."""
-    manifest, snapshot = read_manifest(repository, entry), entry.snapshot
-    if snapshot.size is not None and manifest.size != snapshot.size:
-        raise _mismatch(snapshot)
-    return manifest
-
-
-def read_manifest(repository: Repository, entry: SnapshotEntry) -> Manifest:
-    """The same, but without a comparison of the size, for damaged snapshots."""
-    require_proven(entry)
-    if entry.manifest:
-        return entry.manifest
-    snapshot = entry.snapshot
-    return _parse_manifest(snapshot, repository.read_small(entry.manifest_id, manifest_path(snapshot.path)))
-
-
-def require_proven(entry: SnapshotEntry) -> None:
-    """Raise Refused if the snapshot has no manifest."""
-    snapshot = entry.snapshot
-    if not entry.proven:
-        raise Refused(
-            f"snapshot {snapshot.short_id} is unproven: it has no manifest",
-            hint=f"hasteward export --snapshot {snapshot.short_id} -o dump.sql.gz   # to inspect it",
-            code="snapshot.unproven",
-        )
-
-
-def _parse_manifest(snapshot: Snapshot, raw: bytes) -> Manifest:
-    try:
-        manifest = _manifest_parser().validate_json(raw)
-    except ValueError as error:  # the message of pydantic is too long to show
-        raise Unproven(f"the manifest of snapshot {snapshot.short_id} cannot be read") from error
-    fits = (
-        manifest.schema == SCHEMA
-        and manifest.run == snapshot.tags.run
-        and manifest.path == snapshot.path
-        and (manifest.tree == snapshot.tree if snapshot.is_tree else covers(manifest.sections, manifest.size))
-    )
-    if not fits:
-        raise _mismatch(snapshot)
-    return manifest
-
-
-def _mismatch(snapshot: Snapshot) -> Unproven:
-    return Unproven(f"the manifest of snapshot {snapshot.short_id} does not match it", code="proof.manifest")

@@ -3,22 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import replace
 from functools import cache
+from typing import cast
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan
 from hasteward.domain.snapshot import Snapshot
 from hasteward.ports.context import EngineContext
-from hasteward.ports.repository import Repository
+from hasteward.ports.repository import HoldingRepository, Repository
+
+
+def holding(repository: Repository, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
+    """`HoldingRepository.hold`, for any repository."""
+    if not hasattr(repository, "hold"):
+        return nullcontext(lambda: False)
+    return cast("HoldingRepository", repository).hold(snapshot_id)
 
 
 def hold(repository: Repository, snapshot: Snapshot, stack: ExitStack) -> Callable[[], None]:
     """Begin to hold it until `stack` is closed. The result waits for that, and raises Refused if the snapshot
     is gone.
     """
-    is_held = stack.enter_context(repository.hold(snapshot.id))
+    is_held = stack.enter_context(holding(repository, snapshot.id))
 
     @cache
     def require() -> None:

@@ -18,7 +18,8 @@ from hasteward.domain.series import series_of
 from hasteward.domain.snapshot import SnapshotEntry, entries, manifest_path
 from hasteward.domain.units import duration, some_of
 from hasteward.pipelines import elsewhere
-from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, OLDER, Choose, manifest_of, require_proven
+from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, manifest_of, require_proven
+from hasteward.pipelines.dropped import OLDER
 from hasteward.pipelines.extract import choose, extract, is_capture
 from hasteward.pipelines.holding import held_on_approval
 from hasteward.pipelines.leased import leased_on_approval, sharing_host

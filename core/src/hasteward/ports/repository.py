@@ -79,13 +79,6 @@ class Repository(Protocol):
     ) -> AbstractContextManager[SaveStream]:
         """Begin a snapshot of one file. Nothing is saved if the context ends without `commit`."""
 
-    def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
-        """Begin to keep prunes out of the repository, until the context ends or this process dies.
-
-        Its value waits, and tells whether that is so and the snapshot exists. It MUST NOT raise or wait long
-        if the repository is read-only or locked: reading does not depend on it.
-        """
-
     def read(
         self, snapshot_id: str, path: str, *, stall_seconds: float
     ) -> AbstractContextManager[Iterator[memoryview]]:
@@ -96,3 +89,14 @@ class Repository(Protocol):
 
     def read_small(self, snapshot_id: str, path: str) -> bytes:
         """The content of a stored file of at most a few MiB."""
+
+
+class HoldingRepository(Protocol):
+    """What a `Repository` may offer in addition."""
+
+    def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
+        """Begin to keep prunes out of the repository, until the context ends or this process dies.
+
+        Its value waits, and tells whether that is so and the snapshot exists. It MUST NOT raise or wait long
+        if the repository is read-only or locked: reading does not depend on it.
+        """

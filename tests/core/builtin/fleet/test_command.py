@@ -87,6 +87,7 @@ def test_a_cluster_is_shown_with_what_its_backups_record(desk: Workstation) -> N
     time = f"{newest.time:%Y-%m-%dT%H:%M:%SZ}"
     assert done.code == 0
     assert shown | {"trend": round(shown["trend"], 2), "days": [one["state"] for one in shown["days"]]} == {
+        "copied": False,
         "cluster": {"engine": "toy", "namespace": "db", "name": "box"},
         "repository": "near",
         "table": "",

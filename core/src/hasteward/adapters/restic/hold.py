@@ -27,7 +27,7 @@ _END_SECONDS = 5.0
 
 @contextmanager
 def holding(launcher: Launcher, snapshot_id: str) -> Iterator[Callable[[], bool]]:
-    """See `hasteward.ports.repository.Repository.hold`."""
+    """See `hasteward.ports.repository.HoldingRepository.hold`."""
     # on a read-only mount, restic tries for minutes to store its lock
     retrying, retries = threading.Event(), Retries()
     retries.tell = lambda _reason: retrying.set()

@@ -19,6 +19,7 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.saved import without_passwords
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter
 from hasteward.domain.units import counted, size, some_of
+from hasteward.pipelines.holding import holding
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
 
@@ -117,7 +118,9 @@ class CopyRequest:
         plan = _plan(info.location, targets)
         if plan is not None and run.approve(plan):
             # the lock is on the whole repository, so any snapshot will do
-            with source.hold(next(lack.backup.id for one in targets for lack in one.lacks)) as is_held:
+            with holding(
+                source, next(lack.backup.id for target in targets for lack in target.lacks)
+            ) as is_held:
                 is_held()
                 for target in targets:
                     _copy(run, source, target)

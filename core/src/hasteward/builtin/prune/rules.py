@@ -120,7 +120,7 @@ def _doubtful_dates(found: Sequence[SnapshotEntry], now: datetime) -> dict[str, 
 
 def _misdated(found: Sequence[Snapshot]) -> set[str]:
     """The ids of snapshots that are dated after they were written, or before one that existed already."""
-    wrong = {one.id for one in found if one.made and one.time > one.made + SKEW}
+    wrong = {backup.id for backup in found if backup.made and backup.time > backup.made + SKEW}
     latest: dict[Hashable, datetime] = {}
     written = [(one.made, one.time, one) for one in found if one.made is not None and one.time <= one.made]
     for made, time, one in sorted(written, key=lambda each: each[:2]):
@@ -138,7 +138,9 @@ def _judge_warily(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterat
     if first := _after_a_jump(jobs, now):
         earlier = _judge([job for job in jobs if job.best.time < first.best.time], policy, now)
         # without the first, the end of the pause would stay recent for ever
-        spared = {one.entries[0].snapshot.id for one in earlier if one.kept} | {first.entries[0].snapshot.id}
+        spared = {decision.entries[0].snapshot.id for decision in earlier if decision.kept} | {
+            first.entries[0].snapshot.id
+        }
     for decision in _judge(jobs, policy, now):
         is_spared = not decision.kept and decision.entries[0].snapshot.id in spared
         yield replace(decision, kept=True, reasons=("the clock may have jumped",)) if is_spared else decision

@@ -1,0 +1,82 @@
+"""Write manifests, read them, and check them against their snapshots."""
+
+from __future__ import annotations
+
+import functools
+import json
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+from hasteward.domain.errors import Refused, Unproven
+from hasteward.domain.manifest import SCHEMA, Manifest, covers
+from hasteward.domain.snapshot import (
+    Snapshot,
+    SnapshotEntry,
+    manifest_path,
+)
+from hasteward.ports.repository import Repository
+
+if TYPE_CHECKING:
+    from pydantic import TypeAdapter
+
+
+def encode(manifest: Manifest) -> bytes:
+    """The manifest as JSON."""
+    document: dict[str, Any] = asdict(manifest)
+    return json.dumps(document, indent=1, sort_keys=True).encode() + b"\n"
+
+
+@functools.cache
+def _manifest_parser() -> TypeAdapter[Manifest]:
+    """Built on first use, because importing pydantic takes longer than everything else here."""
+    from pydantic import TypeAdapter
+
+    return TypeAdapter(Manifest)
+
+
+def manifest_of(repository: Repository, entry: SnapshotEntry) -> Manifest:
+    """The manifest of a proven snapshot. Raises Unproven if it does not match the snapshot."""
+    manifest, snapshot = read_manifest(repository, entry), entry.snapshot
+    if snapshot.size is not None and manifest.size != snapshot.size:
+        raise _mismatch(snapshot)
+    return manifest
+
+
+def read_manifest(repository: Repository, entry: SnapshotEntry) -> Manifest:
+    """The same, but without a comparison of the size, for damaged snapshots."""
+    require_proven(entry)
+    if entry.manifest:
+        return entry.manifest
+    snapshot = entry.snapshot
+    return _parse_manifest(snapshot, repository.read_small(entry.manifest_id, manifest_path(snapshot.path)))
+
+
+def require_proven(entry: SnapshotEntry) -> None:
+    """Raise Refused if the snapshot has no manifest."""
+    snapshot = entry.snapshot
+    if not entry.proven:
+        raise Refused(
+            f"snapshot {snapshot.short_id} is unproven: it has no manifest",
+            hint=f"hasteward export --snapshot {snapshot.short_id} -o dump.sql.gz   # to inspect it",
+            code="snapshot.unproven",
+        )
+
+
+def _parse_manifest(snapshot: Snapshot, raw: bytes) -> Manifest:
+    try:
+        manifest = _manifest_parser().validate_json(raw)
+    except ValueError as error:  # the message of pydantic is too long to show
+        raise Unproven(f"the manifest of snapshot {snapshot.short_id} cannot be read") from error
+    fits = (
+        manifest.schema == SCHEMA
+        and manifest.run == snapshot.tags.run
+        and manifest.path == snapshot.path
+        and (manifest.tree == snapshot.tree if snapshot.is_tree else covers(manifest.sections, manifest.size))
+    )
+    if not fits:
+        raise _mismatch(snapshot)
+    return manifest
+
+
+def _mismatch(snapshot: Snapshot) -> Unproven:
+    return Unproven(f"the manifest of snapshot {snapshot.short_id} does not match it", code="proof.manifest")
