@@ -20,6 +20,8 @@ from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.kept import Unwanted
 from hasteward.pipelines import kept
 
+pytestmark = pytest.mark.wide
+
 SAVED, LIVE = (dict.fromkeys(("one", "sub/two"), text) for text in ("saved", "live"))
 RELEASED = json.loads((Path(__file__).parents[2] / "compatibility/4866807c/files.json").read_text())
 

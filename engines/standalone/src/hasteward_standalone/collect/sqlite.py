@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Sequence
-from urllib.parse import quote
+from pathlib import Path
 
 from hasteward import EngineContext, Place, RunFailed, capture
 from hasteward_standalone.collect.files import PREFIX, ask
@@ -156,4 +156,4 @@ def find_databases(context: EngineContext, where: Place, folder: str) -> list[st
 def copying(where: Place, path: str) -> list[str]:
     """The command that prints a consistent copy of a database."""
     python = sys.executable if is_here(where) else "python3"
-    return ["sh", "-c", _COPY, "sh", path, python, _PYTHON, f"file:{quote(path)}"]
+    return ["sh", "-c", _COPY, "sh", path, python, _PYTHON, Path(path).as_uri()]

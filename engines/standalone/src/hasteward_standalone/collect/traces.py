@@ -78,7 +78,7 @@ class Overlap:
 def lock_held(where: Place, path: str, name: str) -> Refused:
     """The refusal for the lock file `name`."""
     return Refused(
-        f"run {name.removeprefix(LOCK).rpartition('-')[0]} of hasteward is working on {path} in {where}",
+        f"run {name.removeprefix(LOCK).rpartition('-')[0]} is working on {path} in {where}",
         hint=f"wait until it has ended; if it has lost its connection, delete {path}/{name}",
         code="lock.held",
     )

@@ -70,6 +70,8 @@ class Traces:
                     traces = replace(traces, half=kept[name], source=source)
                 case "half", _:
                     traces = replace(traces, half=Folder("", NOT_KNOWN))
+                case _:
+                    pass  # not a name of ours
         return replace(traces, kept=tuple(kept.values()), leftovers=tuple(leftovers))
 
     @property

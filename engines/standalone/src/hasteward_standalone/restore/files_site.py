@@ -44,8 +44,11 @@ take() {{ # COUNT DIRECTORY... FILE...
   (set -C; : >"$d/$name") 2>/dev/null || {{ take $((n - 1)) "$@"; return; }}
   {{
     flock 9 2>/dev/null
+    first=
     for e in "$d"/{LOCK}*; do
-      [ "$e" != "$d/$name" ] || continue
+      [ "$e" != "$d/$name" ] || {{ first=1; continue; }}
+      # of two that come at once, the first by name waits for the other to give way
+      [ -z "$first" ] || ! held "$e" || sleep 1
       if held "$e"; then other="$n ${{e##*/}}"; else rm -f -- "$e"; fi
     done
     take $((n - 1)) "$@" "$d/$name"
