@@ -10,7 +10,6 @@ import postgres_kit
 import pytest
 import standalone_kit
 from local_servers import free_port
-from real_restic import *  # noqa: F403  fixtures
 
 from .targets import Directory, MariaDB, PostgreSQL, Target
 
@@ -41,9 +40,17 @@ def mariadb() -> Iterator[Target]:
 
 
 @pytest.fixture
-def files(tmp_path: Path) -> Target:
-    (tmp_path / "site").mkdir()
-    return Directory(tmp_path / "site")
+def folder() -> Iterator[Path]:
+    """Unlike `tmp_path`, the user of a scratch server can enter it."""
+    with tempfile.TemporaryDirectory(prefix="hsq-", dir="/tmp") as name:
+        Path(name).chmod(0o755)
+        yield Path(name)
+
+
+@pytest.fixture
+def files(folder: Path) -> Target:
+    (folder / "site").mkdir()
+    return Directory(folder / "site")
 
 
 @pytest.fixture

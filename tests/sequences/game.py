@@ -6,7 +6,6 @@ import itertools
 import json
 import os
 import shlex
-import shutil
 import subprocess
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -15,6 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from real_restic import PASSWORD
+
+from hasteward_lab.repository import write_repository
 
 from .model import KEEP_LAST, Attempt, Backup, Command, Model, require_content
 from .runs import PROGRAM, Run, wait_until
@@ -36,7 +37,7 @@ class Pause:
 
 
 class Game:
-    def __init__(self, target: Target, folder: Path, empty_repository: Path) -> None:
+    def __init__(self, target: Target, folder: Path) -> None:
         self.target, self.folder = target, folder
         self.model = Model(of_files=isinstance(target, Directory))
         #: ends what lasts for one move of ours: a transaction, a revoked right, a wrong clock
@@ -61,10 +62,10 @@ class Game:
         target.wipe()
         config = '[clusters.app]\nengine = "standalone"\nnamespace = "here"\nvia = ""\n'
         config += f'[jobs.backup]\nschedule = "0 3 * * *"\n[jobs.prune]\nkeep_last = {KEEP_LAST}'
-        self.world(f"mkdir -p {folder}; echo '{config}' >{folder}/config.toml")
+        self.world(f"mkdir -pm 1777 {folder}/tmp; echo '{config}' >{folder}/config.toml")
         for name in ("repository", "offsite"):
             print(f"hasteward init --backups-path {folder / name}")
-            shutil.copytree(empty_repository, folder / name)
+            write_repository(folder / name, PASSWORD)
 
     def new_row(self, database: str, table: str) -> Row:
         return Row(database, table, f"row{next(self._numbers):04}")
@@ -113,7 +114,7 @@ class Game:
         print(f"HOME={home} hasteward {shlex.join(words)}")
         folder = self.folder / f"run{len(self.model.attempts)}"
         folder.mkdir()
-        environment = self._environment | {"HOME": str(home)}
+        environment = self._environment | {"HOME": str(home), "TMPDIR": str(self.folder / "tmp")}
         run = Run([*self.target.launcher, PROGRAM, *words], environment, folder, self.clock)
         attempt = Attempt(command, run, self.model.state, self.model.state, self.paused, bool(self.clock))
         self.model.attempts.append(attempt)

@@ -46,7 +46,7 @@ class Command:
 
     def after(self, word: str) -> str:
         """The argument that follows `word`."""
-        found = re.search(rf"{word} ([^-]\S*)", self.text)
+        found = re.search(rf"{word} ([^- ]\S*)", self.text)
         return found[1] if found else ""
 
 
@@ -227,6 +227,14 @@ def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
     require_none((row for row in replaced if row.table or not model.of_files), "rule 3: not as before")
 
 
+def undo_finds_the_last_restore(model: Model, undo: Attempt) -> None:
+    if undo.command.verb == "undo" and undo.run.status == 0 and not undo.run.plan and model.swaps:
+        last = model.swaps[-1]
+        kept = not any(past.destroys for past in model.attempts[model.attempts.index(last) :])
+        restored = last.command.verb == "restore" and last.run.status == 0 and last.changed & model.state
+        assert not (restored and kept and last.run.data["undo"]), "rule 3: neither undone nor refused"
+
+
 def retained_backups_stay(model: Model, attempt: Attempt, snapshots: set[str]) -> None:
     keep = int(attempt.command.after("--keep-last") or KEEP_LAST)
     for name, backup in model.backups.items():
@@ -286,6 +294,7 @@ def an_error_has_a_cause(_model: Model, attempt: Attempt) -> None:
 
 RULES_AT_THE_END = (
     undo_gives_the_state_before,
+    undo_finds_the_last_restore,
     a_restore_gives_what_was_saved,
     a_token_dies_with_the_next_restore,
     an_error_has_a_cause,

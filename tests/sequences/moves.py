@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Protocol, TypeVar
 
 from .game import Game, Pause
-from .model import DATABASES, Attempt, Command, live, values
-from .targets import Row, Server
+from .model import DATABASES, Attempt, Command, live
+from .targets import Directory, Row, Server, State
 
 T = TypeVar("T")
 
@@ -71,14 +71,18 @@ def hold_transaction(game: Game, database: str) -> None:
     with suppress(BrokenPipeError):
         session.stdin.write(f"{begin}\n".encode())
     game.in_transaction = b"begun\n" in session.stdout
+    begun = len(game.model.attempts) - bool(game.paused)
 
     def commit() -> None:
         print("echo 'COMMIT;' >&3; exec 3>&-")
         session.communicate(b"COMMIT;\n")
         game.in_transaction = False
         game.model.world_moved(game.target.read())
-        # SQLite also commits to a file that was rightly deleted
-        deleted = game.model.of_files and row.value not in values(game.model.state)
+        # SQLite commits to the file that it has open, also if that was moved aside or rightly deleted
+        meanwhile = game.model.attempts[begun:] if game.model.of_files else []
+        for attempt in meanwhile:
+            attempt.unsure.add(row)
+        deleted = any(attempt.destroys for attempt in meanwhile)
         if session.returncode == 0 and not deleted:
             game.model.acknowledged.add(row.value)
 
@@ -118,14 +122,15 @@ def world_move(game: Game, pick: Pick) -> None:
     """Mostly on the database that our last command was about."""
     move = pick(weighted(WORLD))
     last = game.model.attempts[-1].command
-    if game.paused and (game.target.kind, last.verb) == ("mariadb", "backup") and move in _SCHEMA_CHANGES:
+    # a backup of MariaDB reads the catalog and the rows at different moments, and cannot bear this yet
+    dumping = game.paused and (game.target.kind, last.verb) == ("mariadb", "backup")
+    if move in {migrate, load_by_hand, drop} and (dumping or game.in_transaction):
         move = write
     databases = [place.partition("/")[0] for place in last.scope[:2]] * 4 + list(DATABASES)
-    move(game, pick(game.target.rights if move is revoke else databases))
+    if move is not load_by_hand:
+        databases = [name for name in databases if (Row(name) in game.model.state) != (move is create)]
+    move(game, pick(game.target.rights if move is revoke else databases or DATABASES))
 
-
-#: not played during a backup of MariaDB, which reads the catalog and the rows at different moments
-_SCHEMA_CHANGES = (migrate, load_by_hand, drop)
 
 # -- our moves ---------------------------------------------------------------------------------------------
 
@@ -192,36 +197,45 @@ def restore_table(game: Game, pick: Pick) -> Command:
     return Command(f"restore --database shop --table {table} --as {name}", (f"shop/{name}",), "shop/orders")
 
 
+def kept(game: Game) -> list[str]:
+    names = sorted({row.database for row in game.model.state if re.match(".?hasteward.old", row.database)})
+    return [f"{game.target.path}/{name}" for name in names] if isinstance(game.target, Directory) else names
+
+
+def half_loaded(game: Game) -> list[str]:
+    """The databases that an unfinished restore has created."""
+    made = [row for past in game.model.swaps if past.run.status != 0 for row in sorted(past.changed)]
+    return [row.database for row in made if not row.table and row in game.model.state]
+
+
+def open_plans(game: Game) -> list[Attempt]:
+    used = {past.command.after("--confirm") for past in game.model.attempts}
+    plans = [past for past in game.model.attempts if "--dry-run" in past.command.text and past.run.plan]
+    return [planned for planned in plans if planned.run.plan["token"] not in used]
+
+
+def recent_runs(game: Game) -> list[str]:
+    return [past.run.id for past in game.model.swaps if past.changed and not past.destroys][-3:]
+
+
 def undo(game: Game, pick: Pick) -> Command:
-    if not game.model.swaps:
-        return restore(game, pick)
-    return pick([UNDO, UNDO, Command(f"undo {pick(game.model.swaps[-3:]).run.id} --yes")])
+    return Command(f"undo {pick(['', '', '', *recent_runs(game)])} --yes")
 
 
 def discard(game: Game, pick: Pick) -> Command:
-    """All kept data, or that of one name or run."""
-    names = sorted({row.database for row in game.model.state if re.match(".?hasteward.old", row.database)})
-    if not game.model.swaps:
-        return restore(game, pick)
-    if game.model.of_files:
-        names = [f"{game.target.path}/{name}" for name in names]
-    return Command(f"discard {pick(['', pick(names or ['']), pick(game.model.swaps[-2:]).run.id])} --yes")
+    return Command(f"discard {pick(['', '', *kept(game)[:1], *recent_runs(game)[-1:]])} --yes")
 
 
-def discard_mark(game: Game, pick: Pick) -> Command:
-    """Of a database that an unfinished restore has created."""
-    made = [row for past in game.model.swaps if past.run.status != 0 for row in sorted(past.changed)]
-    names = [row.database for row in made if not row.table and row in game.model.state]
-    return Command(f"discard --mark {names[-1]} --yes") if names else discard(game, pick)
+def discard_mark(game: Game, _pick: Pick) -> Command:
+    return Command(f"discard --mark {half_loaded(game)[-1]} --yes")
 
 
 def plan(game: Game, pick: Pick) -> Command:
-    return dry_run(pick([restore, restore, undo, discard])(game, pick))
+    return dry_run(pick([restore, undo, discard] if kept(game) else [restore])(game, pick))
 
 
-def confirm(game: Game, pick: Pick) -> Command:
-    plans = [past for past in game.model.attempts if "--dry-run" in past.command.text and past.run.plan]
-    return confirmation(plans[-1]) if plans else plan(game, pick)
+def confirm(game: Game, _pick: Pick) -> Command:
+    return confirmation(open_plans(game)[0])
 
 
 def verify(_game: Game, _pick: Pick) -> Command:
@@ -236,45 +250,66 @@ def copy(game: Game, _pick: Pick) -> Command:
     return Command(f"copy --to {game.folder}/offsite")
 
 
-OURS: dict[Callable[[Game, Pick], Command], int] = {
-    backup: 6,
-    restore: 11,
-    restore_copy: 3,
-    restore_table: 2,
-    undo: 9,
-    discard: 2,
-    discard_mark: 1,
-    plan: 1,
-    confirm: 3,
-    verify: 1,
-    prune: 3,
-    copy: 1,
-}
+def next_command(game: Game, pick: Pick) -> Command:
+    """A command costs seconds, so one that would find nothing to do is rare."""
+    swaps = game.model.swaps
+    undoable = swaps and (swaps[-1].command.verb == "restore" or swaps[-1].run.status != 0)
+    weights: dict[Callable[[Game, Pick], Command], int] = {
+        backup: 7,
+        restore: 11,
+        restore_copy: 1 if game.model.of_files else 3,
+        restore_table: 2,
+        undo: 10 if undoable else 3 if swaps else 0,
+        discard: 3 if kept(game) else 1 if swaps else 0,
+        discard_mark: 4 if half_loaded(game) and not game.model.of_files else 0,
+        plan: 0 if open_plans(game) else 2,
+        confirm: 8 if open_plans(game) else 0,
+        verify: 1,
+        prune: min(2 * len(game.model.backups) - 2, 6),
+        copy: 1,
+    }
+    return pick(weighted(weights))(game, pick)
+
+
 #: about how many commands a run starts; a pause beyond its last one does not happen
-COMMANDS = {"restore": 24, "undo": 16, "backup": 28, "verify": 20, "discard": 6, "prune": 5, "copy": 6}
+_COMMANDS = {"backup": 30, "verify": 40, "discard": 8, "prune": 5, "copy": 7}
+COMMANDS = {
+    "postgres": _COMMANDS | {"restore": 28, "undo": 12},
+    "mariadb": _COMMANDS | {"restore": 36, "undo": 36},
+    "files": _COMMANDS | {"restore": 42, "undo": 35},
+}
 
 
 def our_move(game: Game, pick: Pick) -> None:
     """A command: left alone, killed, or with a move of the world or a second command in its middle."""
-    command = pick(weighted(OURS))(game, pick)
-    way, at = pick([0, 0, 0, 1]), pick(range(COMMANDS[command.verb]))
+    command, way = next_command(game, pick), pick([0, 0, 0, 1])
+    places = range(COMMANDS[game.target.kind][command.verb])
+    at = max(pick(places), pick(places))  # more happens towards the end
 
     def second() -> None:
-        game.play(pick(weighted(OURS))(game, pick), way=1 - way)
+        game.play(next_command(game, pick), way=1 - way)
 
     def world() -> None:
         world_move(game, pick)
 
+    def changed(state: State) -> bool:
+        return live(state) != live(game.model.state)
+
     pauses = {
-        None: 6,
-        Pause(at, kill=True): 5,
+        None: 4,
+        Pause(at, kill=True): 4,
+        Pause(when=changed, kill=True): 2,
+        Pause(when=changed, meanwhile=world): 1,
         Pause(at, meanwhile=world): 3,
         Pause(0, meanwhile=world): 1,
         Pause(at, meanwhile=world, kill=True): 1,
         Pause(at, meanwhile=second): 2,
         Pause(0, meanwhile=second): 1,
     }
-    game.play(command, pick(weighted(pauses)), way=way)
+    options = weighted(pauses)
+    if command.verb not in {"restore", "undo"}:  # it changes nothing to wait for
+        options = [None if pause and pause.when is changed else pause for pause in options]
+    game.play(command, pick(options), way=way)
 
 
 def opening(game: Game) -> None:

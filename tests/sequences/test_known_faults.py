@@ -22,8 +22,8 @@ def on(*kinds: str, long: tuple[str, ...] = ()) -> pytest.MarkDecorator:
 
 
 @pytest.fixture
-def game(target: Target, tmp_path: Path, template: Path) -> Iterator[Game]:
-    game = Game(target, tmp_path, template)
+def game(target: Target, folder: Path) -> Iterator[Game]:
+    game = Game(target, folder)
     with game.troubles:
         moves.opening(game)
         yield game

@@ -55,9 +55,9 @@ class Machine(RuleBasedStateMachine):
             raise Harm(error) from error
 
 
-def walk(target: Target, folder: Path, template: Path, seed: int) -> None:
+def walk(target: Target, folder: Path, seed: int) -> None:
     print(f"# {target.kind}, SEED={seed}")
-    game = Game(target, folder, template)
+    game = Game(target, folder)
     settings = hypothesis.settings(
         max_examples=1,
         stateful_step_count=TURNS + 1,
@@ -74,19 +74,17 @@ def walk(target: Target, folder: Path, template: Path, seed: int) -> None:
 
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(("kind", "seed"), [("postgres", 1), ("mariadb", 1), ("files", 1)])
-def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, tmp_path: Path, template: Path) -> None:
-    walk(target, tmp_path, template, seed)
+def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, folder: Path) -> None:
+    walk(target, folder, seed)
 
 
 @pytest.mark.long
 @pytest.mark.timeout(60 * MINUTES + 1800)
 @pytest.mark.parametrize("kind", KINDS)
-def test_new_sequences_do_no_harm(
-    target: Target, tmp_path: Path, template: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_new_sequences_do_no_harm(target: Target, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     end = time.monotonic() + 60 * MINUTES / len(KINDS)
     for seed in itertools.count(sweeps.SEED):
-        walk(target, tmp_path / str(seed), template, seed)
+        walk(target, folder / str(seed), seed)
         if time.monotonic() > end:
             break
         capsys.readouterr()  # a failure shows only its own moves
