@@ -551,6 +551,23 @@ def test_a_backup_and_an_undo_notice_the_runs_beside_them(
     assert server.content() == saved
 
 
+@pytest.mark.long
+def test_in_a_container_with_little_memory_one_collection_is_loaded_at_a_time(
+    server: Mongo, keeper: Steward, tmp_path: Path
+) -> None:
+    (meminfo := tmp_path / "meminfo").write_text("MemAvailable: 300000 kB\n")
+    box = ("bwrap", "--dev-bind", "/", "/", "--ro-bind", str(meminfo), "/proc/meminfo")
+    keeper.backup()
+    saved, words = server.content(), list[str]()
+    damage(server)
+    keeper.via, keeper.host = HostRef((*box, *PREFIX, "container=bwrap")), Watched(keeper.host, words.extend)
+
+    keeper.restore()
+
+    assert "--numParallelCollections=1 --batchSize=100" in " ".join(words)
+    assert server.content() == saved
+
+
 def leave_as_4866807c(server: Mongo, keeper: Steward, case: str) -> None:
     """Its restore has ended, or was interrupted. The backup had the document "saved", but not "later"."""
     left = json_util.loads((Path(__file__).parents[2] / "compatibility/4866807c/mongo.json").read_text())[
