@@ -296,7 +296,8 @@ class DyingHost:
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[Any]:
         """Run a command, or raise `Death` if it is the chosen one."""
         self.calls += 1
-        if self.dead or (self.calls == self.at and not self.done):
+        # a command that holds a lock is still running when the next one starts
+        if self.dead or 0 < self.at < self.calls or (self.calls == self.at and not self.done):
             self.dead = True
             raise Death
         with self.inner.run(host, argv, stall_seconds=stall_seconds) as stream:

@@ -24,15 +24,17 @@ CREATE TABLE a (n INT PRIMARY KEY, x INT); CREATE TABLE b (n INT);
 CREATE TRIGGER other BEFORE INSERT ON a FOR EACH ROW SET NEW.x = 9;
 CREATE VIEW w AS SELECT 5 AS five; INSERT INTO a (n) VALUES (7);
 """
+#: so that each restore makes the same calls as the first
+FORGET = "DROP DATABASE IF EXISTS hasteward_schema;"
 #: The number of commands from just before a restore's first durable change to its end.
-LAST_CALLS = 9
+LAST_CALLS = 12
 
 
 def die_everywhere(tiny: Any, steward: Any, calls: Callable[[int], Iterable[int]]) -> set[str]:
     """Kill a restore before and after each chosen command; returns the live states after recovery."""
     steward.backup()
     good = tiny.content("tiny")
-    tiny.sql(SPOILT)
+    tiny.sql(FORGET + SPOILT)
     spoilt = tiny.content("tiny")
     alive = steward.host
     counted = standalone_kit.DyingHost(alive, 0, done=False)
@@ -42,7 +44,7 @@ def die_everywhere(tiny: Any, steward: Any, calls: Callable[[int], Iterable[int]
     for at in calls(counted.calls):
         for done in (False, True):
             steward.host = alive
-            tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()) + SPOILT)
+            tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()) + FORGET + SPOILT)
             steward.host = standalone_kit.DyingHost(alive, at, done=done)
             with pytest.raises(standalone_kit.Death):
                 steward.restore("tiny")

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import standalone_kit
 import sweeps
-from death_kit import GOOD, LAST_CALLS, SPOILT, die_everywhere
+from death_kit import FORGET, GOOD, LAST_CALLS, SPOILT, die_everywhere
 
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward_sql import mysql
@@ -49,7 +49,7 @@ def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_no
     tiny.sql("CREATE USER clerk@localhost; GRANT SELECT ON tiny.* TO clerk@localhost")
     good, granted = tiny.content("tiny"), tiny.sql("SHOW GRANTS FOR clerk@localhost")
     steward.backup()
-    wipe = "DROP DATABASE IF EXISTS tiny; DROP USER IF EXISTS clerk@localhost"
+    wipe = f"{FORGET} DROP DATABASE IF EXISTS tiny; DROP USER IF EXISTS clerk@localhost"
     tiny.sql(wipe)
     alive = steward.host
     steward.host = counted = standalone_kit.DyingHost(alive, 0, done=False)
@@ -102,7 +102,7 @@ def test_no_dump_is_taken_while_two_schemas_are_swapped(tiny: Any, steward: Any,
         return script + script.replace("tiny", "twin")
 
     def spoil() -> None:
-        tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()) + both(SPOILT))
+        tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()) + FORGET + both(SPOILT))
 
     tiny.sql(both(GOOD).replace("CREATE DATABASE tiny;", "DROP DATABASE tiny; CREATE DATABASE tiny;", 1))
     steward.backup()

@@ -91,6 +91,18 @@ def test_every_write_passes_its_trigger_whether_the_swap_fails_or_not(
     assert (again.token, server.content("far")) == (failed.token, far)
 
 
+@pytest.mark.long
+def test_an_undo_that_waits_in_vain_for_a_kept_table_has_changed_nothing(server: Any, steward: Any) -> None:
+    steward.backup()
+    (kept,) = steward.restore().outcome.kept
+    run, before = steward.last, server.content("tiny", kept)
+
+    with reading(server, f"{kept}.a"), pytest.raises(RunFailed, match="ERROR 1205"):
+        steward.undo()
+
+    assert (server.content("tiny", kept), steward.undo().run) == (before, run)
+
+
 def test_a_reverted_swap_keeps_what_was_written_meanwhile(server: Any, steward: Any) -> None:
     steward.backup()
     server.sql(SPOILT)
@@ -201,7 +213,7 @@ def test_odd_triggers_are_swapped_under_a_stream_of_writes(server: Any, steward:
     )
     before = server.sql(triggers)
     steward.backup()
-    server.sql("USE tiny; CREATE SEQUENCE s; ALTER TABLE a ADD m INT DEFAULT NEXTVAL(s)")
+    server.sql("USE tiny; CREATE SEQUENCE s; ALTER TABLE `t``ä x` ADD m INT DEFAULT NEXTVAL(s)")
     writer = server.session(
         "DELIMITER //\nBEGIN NOT ATOMIC DECLARE i INT DEFAULT 9;"
         " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; WHILE NOT EXISTS (SELECT 1 FROM stop) DO"

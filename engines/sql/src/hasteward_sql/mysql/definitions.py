@@ -98,14 +98,16 @@ def replacing_triggers(programs: bytes) -> bytes:
 
 
 def _worded(texts: Iterable[bytes]) -> set[tuple[Title, bytes | None]]:
-    """Without definers, quotes and comments. None for an invalid view, which a server words differently."""
+    """Without definers, quotes and comments. None for a view that is invalid or was written by
+    mysqldump: the same view has other words then.
+    """
     worded: set[tuple[Title, bytes | None]] = set()
     for text in texts:
         for statement in list(statements(text))[1:]:
             end = _end(statement)
             code = (statement.tokens[at] for at in statement.code() if 1 < at < end)
             words = b" ".join(word if word[:1] == b"'" else word.strip(b'`"').lower() for word in code)
-            worded.add((statement.title(), None if _is_invalid(statement) else words))
+            worded.add((statement.title(), words if statement.tokens[0].startswith(b"CREATE") else None))
     return worded
 
 

@@ -72,19 +72,23 @@ def _parts(
     live, source = schemas[move.live], schemas[move.source] if move.source else _NOTHING
     programs, outgoing, incoming = loadable(server, move.programs), set(live.content), set(source.content)
     named = {name: name.lower() if server.lower_case else name for name in trigger_tables(programs).values()}
+    # one that has triggers already cannot come at all, and the first RENAME must be the one that fails
+    incoming -= set(source.trigger_tables.values())
     leaving, coming = outgoing & set(live.trigger_tables.values()), incoming & set(named.values())
-    parked = sorted(leaving | coming)
+    parked = sorted(leaving | (incoming if all_late else coming))
     out = {name: _OUT.format(number) for number, name in enumerate(parked) if name in leaving}
-    staged = {name: _IN.format(number) for number, name in enumerate(parked) if name in coming}
-    late = incoming if all_late else incoming & set(parked)
+    # these are parked in their own schema first, where nobody can hold them up any more
+    late = {name: _IN.format(number) for number, name in enumerate(parked) if name in incoming}
+    staged = {name: other for name, other in late.items() if name in coming}
     first = [_to(live.name, name, move.target) for name in live.content if name not in out]
     first += [_to(live.name, name, live.name, other) for name, other in out.items()]
     first += [_to(live.name, MARK, move.target, INCOMPLETE)] if live.loading else []
     first += [_to(source.name, INCOMPLETE, live.name, MARK)] if INCOMPLETE in source.tables else []
     first += [_to(source.name, name, live.name) for name in source.content if name not in late]
+    first += [_to(source.name, name, source.name, other) for name, other in late.items()]
     first.append(rename_swap_flag(move.journal, back=move.journal == move.source))
     second = [_to(live.name, other, move.target, name) for name, other in out.items()]
-    second += [_to(source.name, name, live.name, staged.get(name, "")) for name in sorted(late)]
+    second += [_to(source.name, other, live.name, staged.get(name, name)) for name, other in late.items()]
     rest = script([*_drop_triggers(live, out), *_rename(second)])
     if staged:
         third = [_to(live.name, other, live.name, name) for name, other in staged.items()]
@@ -159,8 +163,11 @@ def _rest_sql(move: Move, marks: Mapping[str, bytes], schemas: Mapping[str, Sche
         return []
     live, parked = schemas[move.live], list(enumerate(json.loads(marks[PARKED])))
     out = {_OUT.format(number): name for number, name in parked if _OUT.format(number) in live.tables}
-    staged = {_IN.format(number): name for number, name in parked if _IN.format(number) in live.tables}
     parts = [_to(live.name, other, move.target, name) for other, name in out.items()]
-    parts += [_to(live.name, other, live.name, name) for other, name in staged.items()]
-    parts += [_to(move.source, name, live.name) for name in schemas.get(move.source, _NOTHING).content]
+    parts += [
+        _to(schema.name, _IN.format(number), live.name, name)
+        for schema in (live, schemas.get(move.source, _NOTHING))
+        for number, name in parked
+        if _IN.format(number) in schema.tables
+    ]
     return [*_drop_triggers(live, out), *_rename(parts)]
