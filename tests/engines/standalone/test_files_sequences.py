@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import json
 import shutil
 import subprocess
@@ -302,3 +303,37 @@ def test_a_repository_that_4866807c_has_kept_is_never_deleted(streamed: Any, sit
 
     assert (texts(site), f"except {site}/backups" in undone) == (LIVE | newer, True)
     assert [path.read_text() for path in site.glob(".hasteward-old-*/backups/config")] == ["live"]
+
+
+def test_a_volume_with_a_repository_is_not_entered(keeper: Any, site: Path) -> None:
+    write(site.parent, repository := repository_at("disk", "live"))
+    with mounted(site.with_name("disk"), site / "disk"):
+        keeper.restore(keep_old=False)
+
+        assert (texts(site), list(site.glob("disk/.*"))) == (SAVED | repository, [])
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("command", ["restore", "undo"])
+def test_an_undo_follows_a_kill_at_every_rename(
+    keeper: Any, site: Path, tmp_path: Path, command: str
+) -> None:
+    calls = tmp_path / "calls"
+    for at in itertools.count(1):
+        shutil.rmtree(site)
+        write(site, live := LIVE | {"sub/cache": "live"})
+        if command == "undo":
+            keeper.restore(exclude_path=("cache",))
+        calls.write_text("")
+        script = f"echo >>{calls}; [ $(wc -l <{calls}) != {at} ] || {{ kill -KILL $PPID; exit; }}"
+        keeper.via = with_tool(tmp_path, "mv", script)
+        with contextlib.suppress(RunFailed):
+            getattr(keeper, command)(exclude_path=("cache",))
+            break
+        keeper.via = ELSEWHERE
+
+        keeper.undo()
+
+        assert texts(site) == live, at
+    assert at > len(live)
