@@ -236,6 +236,31 @@ def test_a_database_that_takes_the_place_of_the_loading_one_is_untouched(
     assert app.content("app") == theirs
 
 
+def test_a_failed_restore_frees_the_name_again_and_keeps_what_was_written(app: Postgres, keeper: Any) -> None:
+    keeper.backup()
+    app.psql("DROP DATABASE app")
+    before(keeper, LOAD, lambda: app.psql("CREATE TABLE t AS SELECT 7 id", "app"))
+
+    with pytest.raises(RunFailed, match="already exists"):
+        keeper.restore()
+    failed = keeper.last
+
+    assert keeper.undo().undone == ()
+    (aside,) = app.names()
+    assert (rows(app, aside), kept(keeper)) == ("7", [("database app", KeptKind.REPLACED)])
+    discard(engine(), keeper.context(), CLUSTER, Unwanted((failed,)))
+    assert (app.names(), app.psql(ROLES)) == ([], "app")
+
+
+@pytest.mark.long
+def test_a_login_with_one_connection_restores_without_the_lock(app: Postgres, keeper: Any) -> None:
+    keeper.backup()
+    app.psql(f"ALTER ROLE app CREATEDB CONNECTION LIMIT 1 PASSWORD {literal(PASSWORD)}")
+
+    assert keeper.restore(db_user="app").outcome.restored == ("app",)
+    assert "lock.none" in [getattr(event, "code", "") for event in keeper.reporter.events]
+
+
 def test_a_failed_restore_leaves_a_role_that_somebody_has_taken_over(app: Postgres, keeper: Any) -> None:
     app.psql("CREATE ROLE clerk")
     keeper.backup()

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 import standalone_kit
 from postgres_kit import Postgres, drill
+from standalone_kit import Watched
 
 from hasteward import HastewardError, HostRef, InvalidInput, Refused, RunFailed, Unproven, Untried, Warned
 from hasteward.domain.verdict import VerdictResult
@@ -275,15 +276,14 @@ def test_a_synchronous_standby_that_is_gone_is_named_before_and_during_a_restore
         keeper.restore()
 
     with contextlib.ExitStack() as stack:
-        context = keeper.context
+        pending = [configured(app, synchronous_standby_names="far")]
 
-        def approve(_plan: object) -> bool:
-            stack.enter_context(configured(app, synchronous_standby_names="far"))
-            return True
+        def lose_it_once_recorded(_argv: object) -> None:
+            if pending and app.psql("SELECT 1 FROM pg_db_role_setting WHERE setconfig::text ~ 'restores'"):
+                stack.enter_context(pending.pop())
 
-        keeper.context = lambda **options: replace(
-            made := context(**options), approve=approve, tuning=replace(made.tuning, stall_seconds=8)
-        )
+        keeper.host = Watched(keeper.host, lose_it_once_recorded)
+        keeper.tuning = replace(keeper.tuning, stall_seconds=8)
         with pytest.raises(Unproven, match=gone):
             keeper.restore()
 

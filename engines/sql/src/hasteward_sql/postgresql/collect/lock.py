@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from typing import Any
 
-from hasteward import Coprocess, EngineContext, Refused, RunFailed, coprocess
+from hasteward import Coprocess, EngineContext, Refused, RunFailed, Warned, coprocess
 from hasteward_sql.postgresql.collect.client import Login, application_name, one_line, psql, without_prompt
 
 #: "hast", "ewar"
@@ -22,6 +22,10 @@ HOLDERS = (
     "array(SELECT json_build_object('pid', pid, 'user', usename, 'application', application_name)"  # noqa: S608  constants
     " FROM pg_locks JOIN pg_stat_activity USING (pid)"
     f" WHERE locktype = 'advisory' AND granted AND (classid, objid, objsubid) = ({_KEY}, 2))"
+)
+_LAST_CONNECTION = (
+    "SELECT NOT rolsuper AND rolconnlimit BETWEEN 0 AND"
+    " (SELECT count(*) FROM pg_stat_activity WHERE usename = user) FROM pg_roles WHERE rolname = user;"
 )
 #: the server notices within two minutes that our machine is gone
 _KEEPALIVE = ("tcp_keepalives_idle=60", "tcp_keepalives_interval=10", "tcp_keepalives_count=6")
@@ -46,7 +50,7 @@ def _held(login: Login, holder: str) -> Refused:
 
 
 class ServerLock:
-    """Held from `take` until `release`."""
+    """Held from `take` until `release`, unless it would take the last connection of the login."""
 
     def __init__(self, context: EngineContext, login: Login) -> None:
         self._context, self._login = context, login
@@ -68,9 +72,12 @@ class ServerLock:
                 raise without_prompt(error) from error
             if taken != "t":
                 raise _held(login, "another run")
+            if self._session is None and session.ask(_LAST_CONNECTION) == "t":
+                text = f"{login.user} has no connection to spare for the lock: start no other restore now"
+                context.reporter.emit(Warned("lock.none", text))
+                return
             stack.callback(context.clock.every(_HEARTBEAT_SECONDS, self._beat))
-            if self._session is not None:
-                self.check()
+            self.check()
             self.release()
             self._stack, self._session = stack.pop_all(), session
 
@@ -78,7 +85,8 @@ class ServerLock:
         """Raise Refused if the lock was lost. Another run may have worked since, and a server that has
         restarted may have lost loaded rows, so it is not taken again.
         """
-        assert self._session is not None  # noqa: S101  a mistake of ours
+        if self._session is None:
+            return
         try:
             self._session.ask("SELECT 1;")
         except RunFailed as error:

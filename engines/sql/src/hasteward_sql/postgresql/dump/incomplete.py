@@ -1,4 +1,4 @@
-"""A database that a restore has left incomplete is dumped as ``hasteward discard --mark`` would leave it.
+"""A database that a restore has left incomplete is dumped as it would be after its mark is discarded.
 
 The server is not changed for that: the mark and the loading role are taken out of what it says.
 """

@@ -137,6 +137,8 @@ def prepare(
         for item in items
         if item.live and item.live.incomplete
     ]
+    if free := [item.name for item in items if item.loaded_as == item.name]:
+        notes.append(f"if the load fails, what has arrived of {', '.join(free)} is set aside and kept")
     snapshot_roles = select_roles(manifest.catalog, options)
     new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
     check_commits(destination.texts, found)

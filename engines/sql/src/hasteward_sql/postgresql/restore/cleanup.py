@@ -1,7 +1,7 @@
 """Drops what restores have under names of ours: the run's own after a failure, and that of dead runs.
 
-A database with a user's name always stays. Superusers can connect to it while it is loaded, so nothing proves
-that it holds only what we have put there.
+A database with a user's name is never dropped. Superusers can connect to it while it is loaded, so nothing
+proves that it holds only what we have put there.
 """
 
 from __future__ import annotations
@@ -11,13 +11,14 @@ from contextlib import contextmanager
 from functools import partial
 
 from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
-from hasteward_sql.postgresql.collect.client import SETTINGS, Login, query
+from hasteward_sql.postgresql.collect.client import SETTINGS, Login, application_name, query
 from hasteward_sql.postgresql.facts.errors import sqlstate
 from hasteward_sql.postgresql.facts.marks import AddedTable, load_mark, marked_loading, read_mark
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import NEW_PREFIX
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role
+from hasteward_sql.postgresql.restore.sql import set_aside
 from hasteward_sql.postgresql.restore.survey import leftovers, load_roles, survey
 from hasteward_sql.postgresql.restore.swap import drop_database, run_as_superuser
 from hasteward_sql.postgresql.restore.target import Item, LiveDatabase, Target, loading_schema
@@ -106,6 +107,25 @@ def role_states(context: EngineContext, login: Login) -> dict[str, str]:
     return dict(query(context, login, _ROLE_STATES.format("pg_authid" if login.superuser else "pg_roles")))
 
 
+def _free_name(context: EngineContext, target: Target, database: LiveDatabase) -> bool:
+    """Set aside what a failed run has loaded under a user's name, unless somebody renamed or uses it."""
+    name, why = database.name, "somebody has renamed it"
+    for item in (item for item in target.items if item.name == name):
+        script = set_aside(database, item.old_name, application_name(context))
+        asked = (context, target.swap_context.destination, target.swap_context.algorithm)
+        try:
+            run_as_superuser(*asked, script, f"renaming {name}", settings=_LOCALLY)
+        except HastewardError as error:
+            why = error.message
+        else:
+            text = f"the partly loaded {name} is kept as {item.old_name}; hasteward discard removes it"
+            context.reporter.emit(Warned("restore.set_aside", text))
+            return True
+    text = f"{name} stays, marked as incomplete ({why}); a restore replaces it, and undo sets it aside"
+    context.reporter.emit(Warned("restore.incomplete", text))
+    return False
+
+
 def drop_made(
     context: EngineContext, target: Target, *, roles: Sequence[str], states: Mapping[str, str]
 ) -> None:
@@ -123,15 +143,14 @@ def drop_made(
         except HastewardError as error:
             stayed.append(f"{what} ({error.message})")
 
-    incomplete = []
+    named = []
     with dropping("what was loaded"):
         now = survey(context, destination.login)
         made = {item.new_name for item in target.items}
         made.update(name for name, database in now.databases.items() if database.loaded_by == run)
         made.update(name for name, comment in now.role_comments.items() if comment == load_mark(run))
-        incomplete = [
-            name for name, database in now.databases.items() if name in made and database.incomplete
-        ]
+        named = [database for name, database in now.databases.items() if name in made and database.incomplete]
+        freed = [_free_name(context, target, database) for database in named]
         left, remarked = leftovers(now)
         for name in (name for name in (*left.databases, *remarked) if name in made):
             with dropping(f"database {name}"):
@@ -139,7 +158,7 @@ def drop_made(
         for name in left.among(made).roles:
             with dropping(f"role {name}"):
                 run_as_superuser(*asked, drop_role(name), f"dropping role {name}", settings=_LOCALLY)
-        if roles and not incomplete:
+        if roles and all(freed):
             # all or none: the next restore grants no memberships among roles that exist
             with dropping(f"roles {', '.join(roles)}"):
                 context.check_lease()
@@ -148,14 +167,8 @@ def drop_made(
                     raise RunFailed(f"somebody has changed or uses {', '.join(used)}")
                 script = f"DROP ROLE IF EXISTS {', '.join(map(identifier, reversed(roles)))};\n"
                 run_as_superuser(*asked, script, "dropping the new roles", settings=_LOCALLY)
-    if incomplete:
-        text = (
-            f"partly loaded and marked as incomplete: {', '.join(incomplete)}; another restore replaces that,"
-            " and hasteward undo sets it aside"
-        )
-        reporter.emit(Warned("restore.incomplete", text))
     if stayed:
         text = f"the live databases are unchanged, but these could not be dropped: {'; '.join(stayed)}"
         reporter.emit(Warned("restore.left", f"{text}; the next restore drops the databases"))
-    elif not incomplete:
+    elif not named:
         reporter.emit(StepDone("restore", "removed what was loaded: the live databases are unchanged"))

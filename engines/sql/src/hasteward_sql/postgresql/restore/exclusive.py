@@ -116,8 +116,7 @@ def exclusive(context: EngineContext, destination: Destination) -> Iterator[Excl
 
     def check() -> None:
         context.check_lease()
-        if context.via is not None:
-            lock.check()
+        lock.check()
 
     try:
         take(login.home)

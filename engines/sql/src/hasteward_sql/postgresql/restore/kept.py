@@ -59,8 +59,8 @@ def _kept(
                     KeptData(name, f"database {kept.database}", kept.swap.run, kept.swap.job, size=size),
                     drop,
                 )
-            elif job := _job_in(name):  # another login has marked it
-                yield KeptData(name, f"database {name.partition(f'{job}_')[2]}", "", job, size=size), drop
+            elif job := _job_in(name):  # of a failed load, or marked by another login
+                yield KeptData(name, f"database {name.partition(f'{job}_')[2]}", run, job, size=size), drop
     for name, added in left.tables:
         data = KeptData(
             loading_schema(name, added), f"a table of {name}", added.run, added.job, KeptKind.LEFTOVER

@@ -21,7 +21,7 @@ from hasteward_sql.postgresql.facts.ownership import privileges_in_order
 from hasteward_sql.postgresql.facts.quoting import connect, identifier, literal, set_clause
 from hasteward_sql.postgresql.names import TEST_DATABASE
 from hasteward_sql.postgresql.restore import timescale
-from hasteward_sql.postgresql.restore.target import Exchange, Item, SwapContext
+from hasteward_sql.postgresql.restore.target import Exchange, Item, LiveDatabase, SwapContext
 
 _Mark = Callable[[str, str | None], str]
 _ICU_FROM = 15
@@ -250,6 +250,17 @@ def _rename_incoming(one: Exchange, mark: _Mark) -> list[str]:
     if incoming.limit is not None:
         lines.append(f"ALTER DATABASE {name} CONNECTION LIMIT {incoming.limit};")
     return [*lines, f"ALTER DATABASE {name} IS_TEMPLATE true;"] if incoming.template else lines
+
+
+def set_aside(database: LiveDatabase, name: str, application: str) -> str:
+    """Rename a half-loaded database. Only our sessions are ended, so it fails if a person is in it."""
+    roles = ", ".join(["NULL", *map(literal, database.load_roles)])
+    return (
+        f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = {database.oid}"  # noqa: S608  quoted
+        f" AND (application_name = {literal(application)} OR usename IN ({roles}));\n"
+        f"BEGIN;\nALTER DATABASE {identifier(database.name)} RENAME TO {identifier(name)};\n"
+        f"{_unchanged(name, database.oid)}\nCOMMIT;\n"
+    )
 
 
 def _unchanged(name: str, oid: int) -> str:
