@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import standalone_kit
 from files_kit import *  # noqa: F403  fixtures
 from files_kit import busybox, exported, warned, write
 
@@ -90,6 +91,23 @@ def test_without_sqlite_the_backup_and_the_restore_say_so(streamed: Any, site: P
     assert rows(tmp_path / "copy" / NAME) == ["saved"]
     with pytest.raises(InvalidInput, match="nothing was restored"):
         streamed.restore(include_path=("*-wal",))
+
+
+@pytest.mark.usefixtures("app")
+def test_a_database_in_a_read_only_directory_comes_back(streamed: Any, site: Path) -> None:
+    for path in (site / NAME, site / "data"):
+        path.chmod(0o555)
+    streamed.backup()
+    (site / "data").chmod(0o755)
+    if os.getuid() == 0:
+        streamed.via = standalone_kit.HostRef(("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"))
+        os.chown(site.parent, 65534, 65534)
+
+    streamed.restore(into=str(copy := site.with_name("copy")), exclude_path=("other",))
+
+    assert [path.stat().st_mode & 0o777 for path in (copy / "data", *copy.glob("data/*"))] == [0o555] * 2
+    (copy / "data").chmod(0o755)
+    assert rows(copy / NAME) == ["saved"]
 
 
 #: ends without closing its databases; the small cache spills the open transaction into the file

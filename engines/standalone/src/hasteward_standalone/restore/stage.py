@@ -28,16 +28,25 @@ mkdir -- "$n" && cd -- "$n" && exec tar "$@" --numeric-owner -xpf -"""
 _TAKE = """if [ -d "$1/$2" ]; then mv -- "$1/$2" "$3"; else mkdir -- "$3"; fi || exit
 [ ! -e "$1" ] || rmdir -- "$1"
 """
+#: for scripts: runs a command while $1, which may have been saved read-only, can be written
+_OPENED = """opened() {
+  if [ -w "$1" ]; then shift; "$@"; else chmod u+w -- "$1" && (shift; "$@") && chmod u-w -- "$1"; fi
+}
+"""
 #: Replaces the content of the database $2 in the folder $1 with its copy; owner, mode and times stay. It is
 #: passed over if it was deleted or became a link before it was saved.
-_DATABASE = r"""cd -P -- "$1" && top=$PWD && f=./$2 && d=${f%/*} || exit
+_DATABASE = (
+    _OPENED
+    + r"""cd -P -- "$1" && top=$PWD && f=./$2 && d=${f%/*} || exit
 [ -f "$f" ] && [ ! -L "$f" ] && (cd -P -- "$d" && [ "$PWD" = "$top${d#.}" ]) || exec cat >/dev/null
-t=.hasteward-time closed=
-[ -w "$f" ] || { closed=1; chmod u+w -- "$f"; }
-touch -r "$d" $t.d && touch -r "$f" $t.f && cat >"$f" && rm -f -- "$f-wal" "$f-shm" "$f-journal" &&
-  touch -r $t.f "$f" && touch -r $t.d "$d" && rm $t.f $t.d && { [ -z "$closed" ] || chmod u-w -- "$f"; }
+t=.hasteward-time
+fill() { cat >"$f"; }
+touch -r "$d" $t.d && touch -r "$f" $t.f && opened "$f" fill &&
+  opened "$d" rm -f -- "$f-wal" "$f-shm" "$f-journal" && touch -r $t.f "$f" && touch -r $t.d "$d" &&
+  rm $t.f $t.d
 """
-_DROP = WIPE + NEXT_PATH + 'while next_path; do wipe "$1/$p" || exit; done'
+)
+_DROP = WIPE + NEXT_PATH + _OPENED + 'while next_path; do p=$1/$p; opened "${p%/*}" wipe "$p" || exit; done'
 
 
 @dataclass(frozen=True, slots=True)
