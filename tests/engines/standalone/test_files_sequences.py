@@ -337,3 +337,15 @@ def test_an_undo_follows_a_kill_at_every_rename(
 
         assert texts(site) == live, at
     assert at > len(live)
+
+
+def test_an_undo_notices_files_that_were_moved_back_by_hand(keeper: Any, site: Path) -> None:
+    keeper.restore()
+    next(site.glob(".hasteward-old-*/sub/two")).rename(site / "sub/two")
+
+    with pytest.raises(Refused, match="will lack 1 file taken out of") as caught:
+        keeper.undo()
+
+    assert texts(site) == {"one": "saved", "sub/two": "live"}
+    assert "except 1 file taken out of" in keeper.undo(caught.value.hint.split()[-1]).undone[-1]
+    assert texts(site) == {"one": "live"}

@@ -7,7 +7,7 @@ records what moves where, so that the next run can finish or revert an interrupt
 In the folder with the old entries, ``.hasteward-run`` names the run, and says that they are whole. If only
 some entries were replaced, ``.hasteward-paths`` lists them, and ``.hasteward-scope`` has the rest of their
 `Scope`. ``.hasteward-own`` carries the owner, mode and attributes of the directory itself if it is a folder,
-and else marks its parent as the one that does.
+and else marks its parent as the one that does. ``.hasteward-count`` tells whether files were taken out since.
 """
 
 from __future__ import annotations
@@ -53,6 +53,14 @@ for e in * .[!.]* ..?*; do
   if { [ -d "$e" ] && [ ! -w "$e" ]; } || { [ -k . ] && [ ! -O . ]; }; then printf '/%s' "$e"; break; fi
 done
 """
+#: the logs of a SQLite database go when somebody merely opens it
+_COUNT = r"""count() {
+  (cd -- "$1" && find . -xdev -name '.hasteward-*' -prune -o ! -type d \
+    ! -name '*-wal' ! -name '*-shm' ! -name '*-journal' -print 2>/dev/null | wc -l)
+}
+"""
+_MISSING = f"""{_COUNT}read -r kept 2>/dev/null <"$1/.hasteward-count"
+case $kept in '' | *[!0-9]*) echo 0 ;; *) echo $((kept - $(count "$1"))) ;; esac"""
 # The marker says "out" before the first old entry moves and "in" after the last one, so it tells where every
 # entry belongs. A move is a rename on one volume and is atomic. Prints what the user has to be told.
 _MOVES = r"""
@@ -128,7 +136,7 @@ line() { # as `next_path` reads it; a database with its sidecars
 blocked() { # FOLDER: whether entries could not leave it. They become its list, for an undo
   rest=$(each line "$1" . | LC_ALL=C sort -u)
   [ -n "$rest" ] || return
-  printf '%s\n' "$rest" >"$1/.hasteward-next" && rm -f -- "$1/.hasteward-scope" &&
+  printf '%s\n' "$rest" >"$1/.hasteward-next" && rm -f -- "$1/.hasteward-scope" "$1/.hasteward-count" &&
     mv -f -- "$1/.hasteward-next" "$1/.hasteward-paths" || exit 5
   printf 'made since the swap stopped, and not replaced: %s\n' \
     "$(head -n 5 "$1/.hasteward-paths" | tr '\n' ' ')"
@@ -161,6 +169,7 @@ finish() {
   case $from in .hasteward-new-*) wipe "$from" || exit 5 ;; esac
   ! folder "$old" || echo "$mark" >"$old/.hasteward-run" || exit 5
   conclude "$from"
+  ! folder "$old" || count "$old" >"$old/.hasteward-count" || :
 }
 """
 #: the arguments are the fields of `Swap`
@@ -324,7 +333,7 @@ def recover(context: EngineContext, where: Place, directories: Mapping[str, Trac
 def _run(context: EngineContext, where: Place, script: str, *words: str) -> Captured:
     """The script is too long for the URL of an exec. In braces, a part of it does not run."""
     context.check_lease()
-    feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{STORE}{_MOVES}{script}}}"
+    feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{STORE}{_COUNT}{_MOVES}{script}}}"
     return capture(context, where, ["sh", "-c", 'eval "$(cat)"; exit 9', "sh", *words], feed=feed)
 
 
@@ -355,6 +364,11 @@ def scope_of(context: EngineContext, where: Place, kept: str) -> Scope | None:
         return Scope(paths_in(lines), tuple(complete), tuple(exclude), below)
     except (ValueError, TypeError) as error:
         raise Unproven(f"{kept}/.hasteward-scope in {where} cannot be read") from error
+
+
+def missing_from(context: EngineContext, where: Place, kept: str) -> int:
+    """How many files the folder `kept` has lost since its swap, as far as that was recorded."""
+    return max(0, int(ask(context, where, _MISSING, kept)))
 
 
 def check_rights(context: EngineContext, where: Place, parts: Sequence[Part]) -> list[str]:

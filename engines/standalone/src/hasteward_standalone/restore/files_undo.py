@@ -18,6 +18,7 @@ from hasteward import (
     end_orphans,
     some_of,
 )
+from hasteward_sql.formatting import counted
 from hasteward_standalone.collect.files import require_readable, shown
 from hasteward_standalone.collect.listing import Finder
 from hasteward_standalone.collect.tar import find_tar
@@ -29,6 +30,7 @@ from hasteward_standalone.restore.files_swap import (
     Swap,
     check_rights,
     limit,
+    missing_from,
     recover,
     scope_of,
     swap_all,
@@ -56,15 +58,24 @@ def undo_restore(
     chosen = _kept_by(planned, wanted)
     if chosen or wanted != half:
         _check(planned, wanted, chosen)
+    missing = _missing(context, planned, wanted)
+    notes = [f"{path} will lack {files}" for path, files in missing.items()]
+    if missing and not run:
+        raise Refused(
+            f"run {wanted} cannot be undone completely: {notes[0]}",
+            hint=f"to put back the rest, and set the live files aside: hasteward undo {wanted}",
+            code="undo.incomplete",
+        )
     old = planned.free_name(context.run.job)
-    if not context.approve(_plan(context, cluster, planned, wanted, old)):
+    plan = _plan(context, cluster, planned, wanted, old)
+    if not context.approve(replace(plan, notes=(*notes, *plan.notes))):
         return PutBack(wanted, planned_only=True)
     with planned.locked(context) as (locked, site):
-        if _kept_by(site, wanted) != chosen:
+        if _kept_by(site, wanted) != chosen or _missing(locked, site, wanted) != missing:
             raise outdated(f"what run {wanted} has kept was changed")
         end_orphans(locked, where)
         recovered = recover(locked, where, site.traces)
-        result = _swap_back(locked, site.reread(locked) if recovered else site, wanted, old)
+        result = _swap_back(locked, site.reread(locked) if recovered else site, wanted, old, missing)
     return replace(result, undone=(*recovered, *result.undone))
 
 
@@ -72,7 +83,19 @@ def _kept_by(site: Site, run: str) -> dict[str, Folder]:
     return {path: folder for path, traces in site.traces.items() if (folder := traces.of(run))}
 
 
-def _swap_back(context: EngineContext, site: Site, wanted: str, old: str) -> PutBack:
+def _missing(context: EngineContext, site: Site, run: str) -> dict[str, str]:
+    """By directory, what somebody has taken out of the folder that `run` kept."""
+    return {
+        path: f"{counted(number, 'file')} taken out of {folder.name}"
+        for path, folder in _kept_by(site, run).items()
+        if not site.traces[path].half
+        and (number := missing_from(context, site.where, f"{path}/{folder.name}"))
+    }
+
+
+def _swap_back(
+    context: EngineContext, site: Site, wanted: str, old: str, missing: Mapping[str, str]
+) -> PutBack:
     run, where, chosen = context.run, site.where, _kept_by(site, wanted)
     store(context, where, site.records)  # by its new writer, a backup notices this run
     scopes = {path: _limit(context, site, path, folder) for path, folder in chosen.items()}
@@ -90,6 +113,7 @@ def _swap_back(context: EngineContext, site: Site, wanted: str, old: str) -> Put
         but += [
             f"what is still in {kept.name}" for kept in after[path].kept if kept.name == chosen[path].name
         ]
+        but += [missing[path]] if path in missing else []
         subject = f"{_named(path, scope)}:" if scope and scope.partial else f"{path} is"
         undone.append(f"{subject} as before the restore" + (f", except {some_of(but)}" if but else ""))
         context.reporter.emit(StepDone("undo", undone[-1]))
