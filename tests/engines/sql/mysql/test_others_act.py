@@ -120,6 +120,24 @@ def test_a_reverted_swap_keeps_what_was_written_meanwhile(server: Any, steward: 
     assert (server.content("tiny"), server.sql(f"SELECT n FROM {aside.name}.log")) == (before, "1\n2\n3\n")
 
 
+def test_a_failed_restore_frees_the_name_and_keeps_what_was_there(server: Any, steward: Any) -> None:
+    steward.backup()
+    server.sql("DROP DATABASE tiny")
+    failures = [RunFailed("the connection is lost")]
+
+    def fail() -> None:
+        if failures and server.sql(HAS.format("tiny", "log")):
+            server.sql("CREATE TABLE tiny.invoices AS SELECT 7 AS n")
+            raise failures.pop()
+
+    with watched(steward, fail), pytest.raises(RunFailed, match="connection is lost"):
+        steward.restore()
+
+    (aside,) = server.schemas()
+    assert aside.startswith("hasteward_old_")
+    assert (steward.undo().undone, server.sql(f"SELECT n FROM {aside}.invoices")) == ((), "7\n")
+
+
 def test_a_half_done_swap_is_finished_around_what_a_person_has_made(server: Any, steward: Any) -> None:
     steward.backup()
     server.sql(SPOILT)

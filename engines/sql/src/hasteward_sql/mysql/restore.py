@@ -35,6 +35,7 @@ from hasteward_sql.mysql.catalog import (
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.fresh import check_empty, make_live, publish
 from hasteward_sql.mysql.gates import (
+    check_movable,
     local_names,
 )
 from hasteward_sql.mysql.group import Group
@@ -44,7 +45,7 @@ from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.record import Recorder, read_survey
 from hasteward_sql.mysql.replicas import FILTERED
 from hasteward_sql.mysql.server_lock import locked
-from hasteward_sql.mysql.state import filled
+from hasteward_sql.mysql.state import FAILED, filled, incomplete
 from hasteward_sql.mysql.swap import Names, finish, finish_interrupted, swap
 from hasteward_sql.mysql.table import add_table
 from hasteward_sql.mysql.tablespaces import make_tablespaces
@@ -220,6 +221,8 @@ class _Restore:
         the new accounts, for the next run.
         """
         context, server = self.context, self.server
+        with contextlib.suppress(HastewardError):  # it then stays, marked and reported as incomplete
+            self._set_aside()
         try:
             half = {kept.name for kept in read_survey(context, server).kept if kept.half}
             remove_loaded(context, server, [item for item in self.target.items if item.names.old not in half])
@@ -228,6 +231,28 @@ class _Restore:
         except HastewardError as error:
             text = f"{error.message}; hasteward get kept lists what is left"
             context.reporter.emit(Warned("restore.left", text))
+
+    def _set_aside(self) -> None:
+        """Free the names that this run has begun to fill. Others may have written there, so all is kept."""
+        if not self.target.clearable:
+            return
+        context, server = self.context, self.server
+        survey = read_survey(context, server)
+        made = {kept.live: kept.made for kept in incomplete(survey.marks) if kept.run == context.run.id}
+        swaps = [
+            Names(names.live, "", names.old, vacate=made[names.live])
+            for names in self.target.clearable
+            if names.live in made and not survey.schemas[names.live].empty
+        ]
+        if not swaps:
+            return
+        check_movable(context, server, (survey.schemas[names.live] for names in swaps))
+        finish(
+            context, server, swaps, swap(context, server, swaps, announce=lambda: None, rows={FAILED: "1"})
+        )
+        for names in swaps:
+            text = f"the incomplete schema {names.live} is set aside as {names.old}"
+            context.reporter.emit(Warned("restore.set_aside", text))
 
     def _drop_old(self, item: Item, found: Mapping[str, Schema]) -> bool:
         """Only what the plan has seen is given up."""

@@ -37,6 +37,9 @@ from hasteward_sql.mysql.catalog import (
 )
 from hasteward_sql.mysql.quoting import literal, qualified, use
 
+#: row of an "old" schema that holds what a failed restore had loaded; no undo brings that back
+FAILED = "failed"
+
 
 class Stage(StrEnum):
     """Written before the step that it names; `KEPT` after the last one.
@@ -141,6 +144,7 @@ def kept_name(job: str, name: str, taken: Collection[str], *, lower_case: bool) 
 def kept_and_loading(marks: Mapping[str, Mapping[str, bytes]]) -> tuple[list[Kept], dict[str, str]]:
     """From the marker rows of all schemas: the kept ones, and the run of each that waits beside them."""
     kept = [_kept(name, rows) for name, rows in marks.items() if name.startswith(OLD_PREFIX) and begun(rows)]
+    kept = [entry for entry in kept if entry.half or FAILED not in marks[entry.name]]
     return kept, {name: text_of(rows, "run") for name, rows in marks.items() if name.startswith(NEW_PREFIX)}
 
 

@@ -55,7 +55,7 @@ from hasteward_sql.mysql.load import Item
 from hasteward_sql.mysql.needs import needed_accounts
 from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.record import Survey, may_record, read_survey
-from hasteward_sql.mysql.replicas import read_followers
+from hasteward_sql.mysql.replicas import Followers, read_followers
 from hasteward_sql.mysql.rewrite import User, definers_in
 from hasteward_sql.mysql.server_lock import require_idle
 from hasteward_sql.mysql.state import kept_name
@@ -78,6 +78,8 @@ class Target:
     tablespaces: Sequence[str]
     #: whether filters keep replicas from following
     filtered: bool
+    #: the missing or empty schemas that can be set aside if the restore fails
+    clearable: Sequence[Names]
 
 
 def prepare(
@@ -123,6 +125,10 @@ def prepare(
         )
     notes += [] if options.rename else _notes(manifest, found, wanted, swaps=len(replaced))
     notes += copy_notes(manifest, items, options, twins)
+    clearable = [item.names for item in items if _can_clear(server, item.names, followers)]
+    if clearable:
+        free = some_of([names.live for names in clearable])
+        notes.append(f"if the restore fails, all that is in {free} by then is set aside and kept")
     if not may_record(server):
         notes.append(
             f"{server.user} has no rights on {RECORD}, so hasteward undo will not know of this restore"
@@ -140,7 +146,14 @@ def prepare(
     ]
     plan = _plan(context, cluster, server, source, items=items, options=options)
     plan = replace(plan, steps=(*first, *plan.steps), notes=tuple(notes), after=survey.restores.last)
-    return Target(items, missing, plan, lacks, survey, servers, tablespaces, bool(followers.blocking(moved)))
+    return Target(
+        items, missing, plan, lacks, survey, servers, tablespaces, bool(followers.blocking(moved)), clearable
+    )
+
+
+def _can_clear(server: Server, names: Names, followers: Followers) -> bool:
+    hindered = server.privileges.lacks(FOR_TABLES, names.old) or followers.blocking([names.live, names.old])
+    return names.fresh and not (server.scratch or hindered)
 
 
 def _can_wait(

@@ -181,8 +181,8 @@ def _put_back(
     context: EngineContext, server: Server, run: str, planned: Mapping[Kept, Names], survey: Survey
 ) -> PutBack:
     # `finish_interrupted` may have done the work
-    left = {(kept.run, kept.live) for kept in survey.kept}
-    chosen = {kept: names for kept, names in planned.items() if (run, kept.live) in left}
+    left = {(kept.run, kept.live, kept.name) for kept in survey.kept}
+    chosen = {kept: names for kept, names in planned.items() if (run, kept.live, kept.name) in left}
     recorder = Recorder(context, server, survey)
     announce = partial(recorder.swapped, undo=True)
     swaps, views = [names for kept, names in chosen.items() if not kept.table], dict[str, bytes]()
