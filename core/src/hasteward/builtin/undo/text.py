@@ -17,7 +17,7 @@ def undo(data: UndoData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     elif not data.run:
-        yield "There is nothing to undo: no repair is unfinished, and no data that a restore replaced is kept."
+        yield "There is nothing to undo: no repair is unfinished, and no replaced data is kept."
     else:
         yield f"{paint.good('Undone')}: all changes of run {data.run}"
         yield from (f"  {text}" for text in data.undone)
