@@ -349,3 +349,11 @@ def test_an_undo_notices_files_that_were_moved_back_by_hand(keeper: Any, site: P
     assert texts(site) == {"one": "saved", "sub/two": "live"}
     assert "except 1 file taken out of" in keeper.undo(caught.value.hint.split()[-1]).undone[-1]
     assert texts(site) == {"one": "live"}
+
+
+def test_nothing_is_restored_into_the_folders_of_a_repository(keeper: Any, tmp_path: Path) -> None:
+    write(tmp_path, repository_at("backups", "live") | {"backups/snapshots/first": "live"})
+    keeper.options["into"] = str(tmp_path / "backups/data")
+
+    with pytest.raises(Refused, match="is a part of the repository"):
+        keeper.restore(force=True, keep_old=False)

@@ -48,6 +48,14 @@ else
   walk .
 fi
 [ $? -le 1 ]"""
+_ABOVE = rf"""cd -P -- "$1" 2>/dev/null || exit 0
+d=$PWD
+while [ -n "$d" ]; do
+  name=${{d##*/}} d=${{d%/*}}
+  case $name in {"|".join(_OF_RESTIC)}) ;; *) continue ;; esac
+  [ -f "$d/config" ] && [ -d "$d/keys" ] && [ -d "$d/snapshots" ] && printf %s "${{d:-/}}" && break
+done
+exit 0"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +96,11 @@ def search(context: EngineContext, where: Place, folder: str) -> Found:
         elif kind == "restored" and f"/{PREFIX}" not in path:
             nested.add(path[2:])
     return Found(tuple(sorted(needed)), tuple(sorted(nested)))
+
+
+def repository_above(context: EngineContext, where: Place, folder: str) -> str:
+    """The repository whose own files are in `folder`; "" if there is none."""
+    return ask(context, where, _ABOVE, folder)
 
 
 def _identified(paths: Iterable[str]) -> Iterator[tuple[str, str]]:

@@ -35,6 +35,7 @@ from hasteward_sql.formatting import human
 from hasteward_standalone.collect.files import RECORD, ask, measure, shown, wiping
 from hasteward_standalone.collect.listing import Finder, is_here
 from hasteward_standalone.collect.saved import Saved
+from hasteward_standalone.collect.search import repository_above
 from hasteward_standalone.collect.tar import GNU, Tar, check_readable, find_tar
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.plan import SIDECARS, Wanted
@@ -263,6 +264,12 @@ def _check_target(context: EngineContext, where: Place, saved: Saved, target: Ta
     if state == "absent" and not elsewhere:
         raise InvalidInput(
             f"there is no directory {path} in {where}", hint="create it, empty", code="files.absent"
+        )
+    if elsewhere and (repository := repository_above(context, where, path)):
+        raise Refused(
+            f"{path} in {where} is a part of the repository {repository}",
+            hint="name a new directory with --into",
+            code="restore.files",
         )
     if not state and _must_be_empty(target, force=force):
         raise Refused(
