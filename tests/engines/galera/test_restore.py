@@ -10,6 +10,7 @@ from galera_sql import Database
 
 from hasteward import Refused, RestoreOptions, testing
 from hasteward.domain.errors import HastewardError, Unproven
+from hasteward.pipelines.repair.undo import undo
 from hasteward.pipelines.restore import RestoreRequest, restore
 from hasteward.testing.faults import away
 
@@ -208,3 +209,17 @@ def test_a_table_that_the_plan_has_not_seen_is_kept_despite_no_keep_old(site: Si
     assert site.database.schemas[kept].tables["later"] == "a row"
     with pytest.raises(Refused, match="nothing kept of other, so only a part"):
         site.undo(ENGINE)
+
+
+@pytest.mark.wide
+def test_kept_data_that_has_lost_a_table_is_put_back_only_by_name(site: Site) -> None:
+    site.restore(ENGINE)
+    kept = next(name for name in site.restore(ENGINE).outcome.kept if name.endswith("shop"))
+    run = site.database.schemas[kept].own["hasteward_kept"]["run"].decode()
+    del site.database.schemas[kept].tables["item"]
+
+    with pytest.raises(Refused, match=r"nothing kept of shop\.item"):
+        site.undo(ENGINE)
+    assert undo(ENGINE, site.context(), CLUSTER, run).undone[-1] == "schema shop is put back without item"
+
+    assert site.database.schemas["shop"].picture[:2] == [{"log": "no row"}, {}]

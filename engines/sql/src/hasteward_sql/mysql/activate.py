@@ -112,10 +112,7 @@ def sparing(
         names = ", ".join(f"{kind} {name}" for kind, name in sorted(spared))
         text = f"made or changed in {live.name} since its swap began, and left as they are: {names}"
         context.reporter.emit(Warned("restore.spared", text))
-    tables = {name.lower() for name in live.tables}
-    triggers = trigger_tables(loadable(server, marks.get("programs", b"")))
-    homeless = {("trigger", name) for name, table in triggers.items() if table.lower() not in tables}
-    skipped = spared | homeless | {("view", name) for name in live.tables}
+    skipped = spared | {("view", name) for name in live.tables}
     return {part: without(marks.get(part, b""), skipped) for part in parts}, spared
 
 
@@ -154,6 +151,13 @@ def activate(
         spared = {(kind.lower(), name) for kind, name in live.unmovable}
         spared |= {("trigger", name) for name in live.triggers}
         stored, views = without(stored, spared), without(views, spared)
+    # somebody may have dropped a table since, or taken it out of a kept schema
+    tables = {name.lower() for name in (*live.tables, *live.unread)}
+    triggers = trigger_tables(loadable(server, stored))
+    if gone := [name for name, table in triggers.items() if table.isascii() and table.lower() not in tables]:
+        text = f"triggers of {schema} are not created, because their tables are gone: {', '.join(gone)}"
+        context.reporter.emit(Warned("restore.trigger", text))
+        stored = without(stored, {("trigger", name) for name in gone})
     clear = script([*_clear_sql(live, spared), *(alter_like_sql(live, found[like]) if like in found else ())])
     if nothing and not clear:
         return True

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from hasteward import EngineContext
+from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.client import Flavour, Row, Server, shown
 from hasteward_sql.mysql.compatibility import without_default_role
 from hasteward_sql.mysql.quoting import account, batches, literal, qualified, text_literal
@@ -227,6 +227,15 @@ def _catalog_sql(server: Server, only: Collection[str]) -> str:
     return f"{_schemas_sql(server)}; {tables}; {_PROGRAMS}"
 
 
+class _Schemas(dict[str, Schema]):
+    """Anybody can drop a schema between two of our commands. That fails the run, and is no bug."""
+
+    def __missing__(self, name: str) -> Schema:
+        raise RunFailed(
+            f"schema {name} was dropped meanwhile", hint="run the same command again", code="restore.failed"
+        )
+
+
 def _schemas(rows: Iterable[Row], only: Collection[str]) -> dict[str, Schema]:
     found: dict[str, dict[str, Any]] = {}
     for what, name, *row in rows:
@@ -242,7 +251,7 @@ def _schemas(rows: Iterable[Row], only: Collection[str]) -> dict[str, Schema]:
                 }
         elif (facts := found.get(str(name))) is not None:
             (_add_table if what == "table" else _add_program)(facts, row)
-    return {name: _schema(name, facts) for name, facts in found.items() if not only or name in only}
+    return _Schemas({name: _schema(name, facts) for name, facts in found.items() if not only or name in only})
 
 
 def _schema(name: str, facts: Mapping[str, Any]) -> Schema:

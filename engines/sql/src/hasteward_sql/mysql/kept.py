@@ -42,8 +42,8 @@ def discard(
     try:
         check_primary(context, server, force=False, grouped=grouped)
     except Refused as error:
-        hint = "discard on the primary; in a Galera cluster, with the engine galera"
-        raise Refused(error.message, hint=hint, code=error.code) from error
+        error.hint = "discard on the primary; in a Galera cluster, with the engine galera"
+        raise
     with locked(context, server) as held:
         survey = read_survey(held, server)
         require_listed(chosen, _listed(survey))

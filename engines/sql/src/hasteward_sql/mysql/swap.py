@@ -123,8 +123,6 @@ def _prepare_all(
     """
     schemas, crossings = read_all(context, server)
     for names in swaps:
-        if names.new and names.new not in schemas:
-            raise RunFailed(f"schema {names.new} was dropped meanwhile", code="restore.failed")
         if names.live not in schemas:
             schemas[names.live] = create_missing(context, server, names, schemas)
         _prepare(context, server, names, schemas[names.live], crossings, swaps=swaps, more=rows)
@@ -135,7 +133,7 @@ def create_missing(
     context: EngineContext, server: Server, names: Names, schemas: Mapping[str, Schema]
 ) -> Schema:
     """Create a live schema that was dropped since, so that tables can be moved into it."""
-    options = schema_options_sql(schemas[names.new]) if names.new in schemas else ""
+    options = schema_options_sql(schemas[names.new]) if names.new else ""
     context.check_lease()
     server.run(context, f"CREATE DATABASE {identifier(names.live)} {options}", what=f"creating {names.live}")
     return read_schemas(context, server, names.live)[names.live]
@@ -156,6 +154,7 @@ def _prepare(
     keys = read_keys(context, server, involving(crossings, names.live))
     programs, views = read_definitions(context, server, live)
     texts = {"new": names.new, "beside": json.dumps(swapped), _BACK: "", **more}
+    texts["tables"] = json.dumps(live.content)
     texts |= {"vacate": "1"} if names.vacate else {}
     rows = {"programs": programs, "views": views, RIGHTS: read_rights(context, server, live)}
     rows[OWN] = serialized(key for key in keys if key.schema == names.live)

@@ -6,6 +6,7 @@ with nothing. After a crash, the same command does the rest.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -78,7 +79,7 @@ def undo_restore(
         )
     (check_role if chosen else check_primary)(context, server, force=False, grouped=grouped)
     _check_order(survey, chosen)
-    notes = [] if wanted == died else _check_whole(chosen, named=bool(run))
+    notes = [] if wanted == died else _check_whole(survey, chosen, named=bool(run))
     notes += _check_server(context, server, survey, chosen, replicas) if chosen else []
     plan = _plan(context, server, survey, chosen)
     there = f" in {server.where}" if server.address else ""
@@ -121,9 +122,18 @@ def _check_order(survey: Survey, chosen: Iterable[Kept]) -> None:
             )
 
 
-def _check_whole(chosen: Collection[Kept], *, named: bool) -> list[str]:
+def _taken_out(survey: Survey, kept: Kept) -> list[str]:
+    """The tables that somebody has removed from a kept schema."""
+    if not kept.name:
+        return []
+    schema, tables = survey.schemas[kept.name], json.loads(survey.marks[kept.name].get("tables", b"[]"))
+    return sorted(set(tables) - {*schema.tables, *schema.unread})
+
+
+def _check_whole(survey: Survey, chosen: Collection[Kept], *, named: bool) -> list[str]:
     """Only a run that is `named` is undone in part. Returns notes for the plan."""
     gone = {live for kept in chosen for live in kept.beside} - {kept.live for kept in chosen}
+    gone |= {f"{kept.live}.{table}" for kept in chosen for table in _taken_out(survey, kept)}
     if not gone:
         return []
     run = next(iter(chosen)).run
@@ -207,6 +217,8 @@ def _put_back(
     for kept in chosen:
         what = f"table {kept.table} of {kept.live}" if kept.table else f"schema {kept.live}"
         undone.append(f"{what} is gone" if kept.made else f"{what} is as before the restore")
+        if lost := _taken_out(survey, kept):
+            undone[-1] = f"{what} is put back without {', '.join(lost)}"
         context.reporter.emit(StepDone("undo", undone[-1]))
     stayed = (names.old for kept, names in chosen.items() if kept.made or not kept.table)
     return PutBack(run, tuple(undone), tuple(stayed))
