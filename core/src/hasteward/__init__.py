@@ -135,9 +135,9 @@ if TYPE_CHECKING:
     from hasteward.kit.helperpod import is_helper as is_helper
     from hasteward.kit.helperpod import manifest as manifest
     from hasteward.kit.helperpod import start_helper as start_helper
-    from hasteward.kit.notes import noted as noted
     from hasteward.kit.lease import record_on_lease as record_on_lease
     from hasteward.kit.lease import restores_on_lease as restores_on_lease
+    from hasteward.kit.notes import noted as noted
     from hasteward.kit.orphans import end_orphans as end_orphans
     from hasteward.kit.programs import check_programs as check_programs
     from hasteward.kit.reading import attempt as attempt
