@@ -25,6 +25,6 @@ def test_it_is_saved_ends_with_5_and_names_the_ways_out(cli: Any, there: Sequenc
     done = cli("backup", *there)
 
     verbs = [line.split()[2] for line in done.out.splitlines() if "next: " in line]
-    assert (done.code, verbs) == (5, ["restore", "undo", "discard"])
+    assert (done.code, verbs) == (5, ["get", "discard"])
     assert "proven, incomplete: a,b" in cli("get", "backups", *there).out
     assert cli("backup", *there, "--output", "json").envelope["errors"][0]["code"] == "backup.incomplete"

@@ -55,6 +55,12 @@ def test_a_wrong_name_chooses_nothing(asked: dict[str, Any], code: str) -> None:
     assert caught.value.code == code
 
 
+def test_only_a_folder_is_also_named_by_its_last_component() -> None:
+    folder, database = replace(OLD, name="/srv/site/.old"), replace(OLD, name="old_a/.old")
+
+    assert Unwanted((".old",)).choose((folder, database), NOW) == (folder,)
+
+
 def test_an_age_is_unknown_without_a_plausible_time() -> None:
     assert [data.age(NOW) for data in (OLD, FUTURE, LEFT)] == [864000, None, None]
     assert replace(OLD, job="20260311T000000Z").age(NOW) == 0

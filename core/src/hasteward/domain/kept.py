@@ -83,19 +83,26 @@ class Unwanted:
         ours = [data for data in listed if data.name not in marked]
         for name in self.names:
             if name in marked:
+                run = marked[name].run
+                undo = f"to take that restore back: hasteward undo {shlex.quote(run)}; " if run else ""
                 raise InvalidInput(
                     f"{name} is live, and may have been written to since its restore; it is never discarded",
-                    hint="to set it aside: hasteward undo;"
-                    f" if it is whole: hasteward discard --mark {shlex.quote(name)}",
+                    hint=f"{undo}if it is whole: hasteward discard --mark {shlex.quote(name)}",
                     code="kept.live",
                 )
-            if not (name and any(name in {data.name, data.run} for data in ours)):
+            if not (name and any(name in _names_of(data) for data in ours)):
                 raise _unknown(f"no kept data has the name or the run {name!r}")
-        named = (data for data in ours if not self.names or data.name in self.names or data.run in self.names)
+        named = (data for data in ours if not self.names or _names_of(data) & set(self.names))
         return tuple(data for data in named if self._old_enough(data.age(now)))
 
     def _old_enough(self, age: int | None) -> bool:
         return self.older_than is None or (age is not None and age >= self.older_than * _DAY)
+
+
+def _names_of(data: KeptData) -> set[str]:
+    """Plans name a folder without its directory. The name of a database may have a slash too."""
+    short = data.name.rpartition("/")[2] if data.name.startswith("/") else data.name
+    return {data.name, short, data.run}
 
 
 def _unknown(message: str) -> InvalidInput:

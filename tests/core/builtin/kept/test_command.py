@@ -86,11 +86,14 @@ def test_the_list_names_the_next_commands(cli: Any) -> None:
         "NAME      OF                KIND        RUN  AGE     SIZE",
         "my shop   database my shop  incomplete  b2   ?          ?",
         "old_blog  database blog     replaced    a1   ?    2.0 KiB",
-        "The restore of my shop has not ended. Restore it again, or if it is whole:",
+        "The restore of my shop has not ended. Run it again, or if the data is whole:",
         "next: hasteward discard --mark 'my shop' -e toy -c box -n db",
+        "To take that restore back:",
+        "next: hasteward undo b2 -e toy -c box -n db",
         "To free the space:",
         "next: hasteward discard -e toy -c box -n db",
     ]
+    assert "next: hasteward undo b2 " in cli("discard", "my shop", *CLUSTER).err
 
 
 def test_an_engine_without_the_hook_is_not_said_to_keep_nothing(cli: Any) -> None:

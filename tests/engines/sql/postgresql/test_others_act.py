@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from subprocess import PIPE, Popen
 from typing import Any
 
 import pytest
@@ -108,9 +109,38 @@ def test_undo_sets_an_incomplete_database_aside(incomplete: Postgres, keeper: An
     assert (incomplete.names(), rows(incomplete, old)) == ([old], "1,2,3")
 
 
-def test_an_incomplete_database_is_backed_up_as_it_is_without_its_mark(
+def test_the_listed_run_sets_it_aside_after_a_comment_and_a_later_restore(
     incomplete: Postgres, keeper: Any
 ) -> None:
+    (listed,) = list_kept(engine(), keeper.context(), CLUSTER)
+    incomplete.psql("COMMENT ON DATABASE app IS 'ask Ann'")
+    keeper.restore("app", rename="copy")
+
+    (old,) = keeper.undo(listed.run).kept
+
+    assert (incomplete.names(), rows(incomplete, old)) == (["copy", old], "1,2,3")
+
+
+def test_a_kept_database_with_a_session_is_not_discarded(app: Postgres, keeper: Any) -> None:
+    keeper.backup()
+    (old,) = keeper.restore().outcome.kept
+    psql = [*app.prefix, "psql", "-XAt", "-U", app.superuser, "-d", old, "-c", "SELECT 1", "-f", "-"]
+
+    with Popen(psql, stdin=PIPE, stdout=PIPE, env={"PGPASSWORD": PASSWORD}) as session:
+        assert session.stdout is not None
+        assert session.stdout.readline() == b"1\n"
+        with pytest.raises(Refused, match=f"{old} is in use by psql") as caught:
+            discard(engine(), keeper.context(), CLUSTER, Unwanted())
+
+    assert (caught.value.code, app.names()) == ("discard.needed", ["app", old])
+
+
+@pytest.mark.parametrize("commented", [False, True])
+def test_an_incomplete_database_is_backed_up_as_it_is_without_its_mark(
+    incomplete: Postgres, keeper: Any, commented: bool
+) -> None:
+    if commented:
+        incomplete.psql("COMMENT ON DATABASE app IS 'ask Ann'")
     flagged = keeper.backup()
     assert (flagged.incomplete, kept(keeper)) == (("app",), [("database app", KeptKind.INCOMPLETE)])
 
@@ -118,6 +148,8 @@ def test_an_incomplete_database_is_backed_up_as_it_is_without_its_mark(
 
     whole = incomplete.content("app")
     assert "hasteward" not in str(whole)
+    comment = "SELECT shobj_description(oid, 'pg_database') FROM pg_database WHERE datname = 'app'"
+    assert (incomplete.psql(comment), incomplete.psql(ROLES)) == ("ask Ann" if commented else "", "app")
     assert incomplete.psql("SELECT has_database_privilege('app', 'app', 'CONNECT')") == "t"
     keeper.restore(snapshot=flagged.snapshot)
     assert (incomplete.content("app"), rows(incomplete)) == (whole, "1,2,3")

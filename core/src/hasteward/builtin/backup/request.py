@@ -80,8 +80,7 @@ class BackupData(Result):
         name = shlex.quote(database)
         error = RunFailed(
             f"{incomplete_in(self.snapshot, [database])}; the backup is saved, but is not `latest` for it",
-            hint=f"to load it again, unless it is a copy (--as): hasteward restore {flags} --database {name};"
-            f" to set it aside: hasteward undo {flags};"
+            hint=f"to see which restore to repeat or undo: hasteward get kept {flags};"
             f" if it is whole: hasteward discard {flags} --mark {name}",
             code="backup.incomplete",
         )

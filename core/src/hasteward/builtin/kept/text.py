@@ -22,10 +22,13 @@ def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Ite
         yield "No restore has kept anything."
         return
     yield from table(("NAME", "OF", "KIND", "RUN", "AGE", "SIZE"), [*map(_cells, data.kept)], right=("SIZE",))
-    incomplete = [row.name for row in data.kept if row.kind is KeptKind.INCOMPLETE]
-    for name in incomplete:
-        yield paint.warn(f"The restore of {name} has not ended. Restore it again, or if it is whole:")
-        yield f"next: {cluster.command('discard', '--mark', name)}"
+    incomplete = [row for row in data.kept if row.kind is KeptKind.INCOMPLETE]
+    for row in incomplete:
+        yield paint.warn(f"The restore of {row.name} has not ended. Run it again, or if the data is whole:")
+        yield f"next: {cluster.command('discard', '--mark', row.name)}"
+        if row.run:  # without it, an undo may take a later restore of other data
+            yield "To take that restore back:"
+            yield f"next: {cluster.command('undo', row.run)}"
     if len(incomplete) < len(data.kept):
         yield "To free the space:"
         yield f"next: {cluster.command('discard')}"

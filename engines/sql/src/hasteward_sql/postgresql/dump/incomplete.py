@@ -11,7 +11,7 @@ from typing import Any
 
 from hasteward_sql.postgresql.collect.catalog import Globals
 from hasteward_sql.postgresql.facts.encoding import encoded
-from hasteward_sql.postgresql.facts.marks import Record, marked_loading
+from hasteward_sql.postgresql.facts.marks import Record, loading_mark, marked_loading
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
 
@@ -23,21 +23,21 @@ _OF_THE_LOAD = re.compile(
 )
 
 
-def is_incomplete(row: Mapping[str, Any]) -> bool:
-    """Whether a database has traces of a load. A person may have removed only its mark."""
-    return marked_loading(row["comment"]) or str(row["owner"]).startswith(LOAD_ROLE_PREFIX)
+def mark_of(row: Mapping[str, Any]) -> str | None:
+    """The mark of a database, if it is incomplete."""
+    return loading_mark(row["datname"], row["comment"], row["owner"])
 
 
 def unmarked(row: Mapping[str, Any], record: Record, found: Globals) -> dict[str, Any]:
     """The `row` of such a database for the manifest."""
-    access, marked = record.access_to(row["comment"], found.superuser), marked_loading(row["comment"])
+    access = record.access_to(mark_of(row), found.superuser)
     roles = {role["rolname"] for role in found.roles}
     owner = next(role for role in (row["owner"], access.owner, found.superuser) if role in roles)
     grants = [
         {**grant, **{side: owner for side in ("grantor", "grantee") if grant[side] == row["owner"]}}
         for grant in row["grants"] or ()
     ]
-    if marked and access.public:
+    if access.public:
         public = {"grantor": owner, "grantee": None, "grantable": False}
         grants += [{**public, "privilege": privilege} for privilege in ("CONNECT", "TEMPORARY")]
     return {
@@ -45,7 +45,7 @@ def unmarked(row: Mapping[str, Any], record: Record, found: Globals) -> dict[str
         "incomplete": True,
         "owner": owner,
         "grants": grants,
-        "comment": None if marked else row["comment"],
+        "comment": None if marked_loading(row["comment"]) else row["comment"],
         "datconnlimit": row["datconnlimit"] or -1,
         "settings": [
             {

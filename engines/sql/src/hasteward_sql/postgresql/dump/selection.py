@@ -14,9 +14,9 @@ from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, Globals, read_databases
 from hasteward_sql.postgresql.collect.client import Login, json_queries, query
 from hasteward_sql.postgresql.collect.lock import HOLDERS, require_free
-from hasteward_sql.postgresql.dump.incomplete import is_incomplete, unmarked
+from hasteward_sql.postgresql.dump.incomplete import mark_of, unmarked
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RECORDS, Record, has_our_name, marked_loading
+from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RECORDS, Record, has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.without_rows import WithoutRows, check_pattern, shown, without_rows
 
@@ -119,11 +119,7 @@ def select(context: EngineContext, login: Login, major: int, found: Globals, sel
         raise InvalidInput(f"no database of {login} is left to dump", code="dump.no_such_database")
     if selection.exclude_table_data:
         choice = _without_rows(context, login, major, choice, selection.exclude_table_data)
-    return (
-        _with_incomplete(context, login, found, choice)
-        if any(map(is_incomplete, choice.databases))
-        else choice
-    )
+    return _with_incomplete(context, login, found, choice) if any(map(mark_of, choice.databases)) else choice
 
 
 def _with_incomplete(context: EngineContext, login: Login, found: Globals, choice: Choice) -> Choice:
@@ -133,10 +129,8 @@ def _with_incomplete(context: EngineContext, login: Login, found: Globals, choic
     record = Record.of(stored)
     return replace(
         choice,
-        databases=tuple(
-            unmarked(row, record, found) if is_incomplete(row) else row for row in choice.databases
-        ),
-        incomplete=tuple(row["datname"] for row in choice.databases if marked_loading(row["comment"])),
+        databases=tuple(unmarked(row, record, found) if mark_of(row) else row for row in choice.databases),
+        incomplete=tuple(row["datname"] for row in choice.databases if mark_of(row)),
     )
 
 
@@ -162,7 +156,7 @@ def _within_reach(context: EngineContext, login: Login, choice: Choice, selectio
     readable, unseen = [], ["the passwords of roles"]
     for row in choice.databases:
         name = str(row["datname"])
-        if marked_loading(row["comment"]) and row["datconnlimit"] == 0:
+        if mark_of(row) and row["datconnlimit"] == 0:
             unseen.append(f"database {name} (incomplete, and closed to all but superusers)")
             continue
         try:

@@ -27,7 +27,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX, TEST_DATABASE
+from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX, TEST_DATABASE
 
 #: the setting with the mark of a kept database
 KEPT = "hasteward.kept"
@@ -146,9 +146,9 @@ class Record:
         """Without a table that was dropped."""
         return replace(self, tables=tuple(table for table in self.tables if table != gone))
 
-    def access_to(self, comment: str | None, otherwise: str) -> Access:
+    def access_to(self, mark: str | None, otherwise: str) -> Access:
         """For the database with this mark. Older versions recorded none; then `otherwise` is its owner."""
-        return self.access.get(str(read_mark(comment).get("database")), Access(otherwise))
+        return self.access.get(str(read_mark(mark).get("database")), Access(otherwise))
 
 
 def new_mark(run: str, database: str) -> str:
@@ -160,6 +160,18 @@ def marked_loading(comment: str | None) -> bool:
     """Whether this comment marks a database that is being loaded, whatever its name is."""
     mark = read_mark(comment)
     return mark.get("role") == "new" and {"run", "database"} <= mark.keys()
+
+
+def loading_mark(name: str, comment: str | None, owner: str, owner_comment: str | None = None) -> str | None:
+    """The mark of a database whose load has not ended; None for any other.
+
+    A person's comment overwrites the mark. Then the loading role tells, for as long as it is the `owner`.
+    """
+    if marked_loading(comment):
+        return comment
+    if owner.startswith(LOAD_ROLE_PREFIX):
+        return new_mark(str(read_mark(owner_comment).get("run", "(not known)")), name)
+    return None
 
 
 def has_our_name(name: str, comment: str | None) -> bool:

@@ -13,7 +13,7 @@ from functools import partial
 from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
 from hasteward_sql.postgresql.collect.client import SETTINGS, Login, application_name, query
 from hasteward_sql.postgresql.facts.errors import sqlstate
-from hasteward_sql.postgresql.facts.marks import AddedTable, load_mark, marked_loading, read_mark
+from hasteward_sql.postgresql.facts.marks import AddedTable, load_mark, read_mark
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import NEW_PREFIX
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
@@ -79,7 +79,7 @@ def drop_loading_table(held: Exclusive, database: str, table: AddedTable) -> Non
 
 def drop_load_roles(held: Exclusive, databases: Iterable[LiveDatabase]) -> None:
     """Drop the roles that were loading `databases`, as far as nothing is theirs any more."""
-    runs = {database.loaded_by for database in databases if marked_loading(database.comment)}
+    runs = {database.loaded_by for database in databases if database.mark}
     if runs and held.destination.login.superuser:
         now = survey(held.context, held.destination.login)
         in_use = {role for database in now.databases.values() for role in database.load_roles}
@@ -121,7 +121,7 @@ def _free_name(context: EngineContext, target: Target, database: LiveDatabase) -
             text = f"the partly loaded {name} is kept as {item.old_name}; hasteward discard removes it"
             context.reporter.emit(Warned("restore.set_aside", text))
             return True
-    text = f"{name} stays, marked as incomplete ({why}); a restore replaces it, and undo sets it aside"
+    text = f"{name} stays, marked as incomplete ({why}); hasteward undo {context.run.id} sets it aside"
     context.reporter.emit(Warned("restore.incomplete", text))
     return False
 

@@ -60,9 +60,7 @@ class Exclusive:
 
     def begin(self, items: Iterable[Item] = ()) -> None:
         """Record that this run is about to load."""
-        marked = {
-            str(read_mark(database.comment).get("database")) for database in self.found.databases.values()
-        }
+        marked = {str(read_mark(database.mark).get("database")) for database in self.found.databases.values()}
         access = {name: access for name, access in self.record.access.items() if name in marked}
         for item in items:
             connect = [

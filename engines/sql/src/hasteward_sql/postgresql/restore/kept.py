@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from hasteward import EngineContext, KeptData, KeptKind, require_listed
+from hasteward import EngineContext, KeptData, KeptKind, Refused, require_listed
 from hasteward_sql.postgresql.facts.marks import read_kept, read_mark
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore.cleanup import drop_load_roles, drop_loading_table, drop_ours
@@ -31,11 +31,25 @@ def discard(context: EngineContext, destination: Destination, chosen: Sequence[K
     with exclusive(context, destination) as held:
         listed = dict(_kept(context, destination, held.found))
         require_listed(chosen, listed)
+        _check_unused(held.found, chosen)
         destination.check_unchanged(context)
         # a table may lie in a database that goes too
         for data in sorted(chosen, key=lambda data: data.name in held.found.databases):
             listed[data](held)
         drop_load_roles(held, filter(None, (held.found.databases.get(data.name) for data in chosen)))
+
+
+def _check_unused(found: Survey, chosen: Sequence[KeptData]) -> None:
+    """Not for leftovers, in which a statement of the killed load may still run."""
+    for data in chosen:
+        database = found.databases.get(data.name)
+        if data.kind is KeptKind.REPLACED and database and (database.sessions or database.strangers):
+            users = ", ".join((*database.applications, *database.strangers)) or "somebody"
+            raise Refused(
+                f"{data.name} is in use by {users}; nothing was discarded",
+                hint="end its sessions, or name only other kept data",
+                code="discard.needed",
+            )
 
 
 def _kept(

@@ -16,6 +16,7 @@ from hasteward_sql.postgresql.facts.marks import (
     RECORDS,
     Record,
     has_our_name,
+    loading_mark,
     read_kept,
     read_mark,
 )
@@ -28,6 +29,7 @@ SELECT json_build_object(
  'databases', (SELECT json_agg(json_build_object('oid', d.oid::bigint, 'name', d.datname,
     'bytes', $bytes, 'comment', shobj_description(d.oid, 'pg_database'),
     'kept', $kept, 'owned', pg_has_role(datdba, 'USAGE'),
+    'owner', pg_get_userbyid(datdba), 'owner_comment', shobj_description(datdba, 'pg_authid'),
     'strangers', (SELECT json_agg(DISTINCT usename) FROM pg_stat_activity a WHERE a.datid = d.oid
        AND usename IS NOT NULL AND NOT $endable),
     'invalid', d.datconnlimit = -2,
@@ -175,6 +177,7 @@ def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
         strangers=tuple(row["strangers"] or ()),
         invalid=bool(row["invalid"]),
         load_roles=tuple(row["load_roles"]),
+        mark=loading_mark(row["name"], row["comment"], row["owner"], row["owner_comment"]),
     )
 
 

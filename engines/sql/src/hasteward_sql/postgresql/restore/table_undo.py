@@ -73,7 +73,7 @@ def undo_table(
     added, run, schema = table.added, context.run, printable(table.schema)
     name = added.former if added.name.startswith(OLD_PREFIX) else f"{OLD_PREFIX}{run.job}"
     step = f"rename table {schema}.{added.name} of database {table.database} to {name}"
-    title = f"undo the restore of run {added.run} in {destination.texts.place}"
+    title = f"undo the restore of run {added.run} in {destination.texts.place.rstrip(',')}"
     steps = (*leftover_steps(left.names), Step(step, Reversal.REVERSIBLE))
     notes = tuple(
         f"subscribers of publication {publication} do not follow the rename"

@@ -13,7 +13,6 @@ from hasteward_sql.postgresql.facts.marks import (
     AddedTable,
     Record,
     has_our_name,
-    marked_loading,
     read_mark,
 )
 from hasteward_sql.postgresql.facts.release import Release
@@ -78,7 +77,7 @@ class LiveDatabase:
     `kept` is the mark of a replaced database. `switched_off` are the `subscriptions` that are disabled and
     have no slot, as in a copy. If our login is no superuser, the database may not be `owned` by it, and it
     cannot end the sessions of the roles in `strangers`. It is `invalid` if its drop was interrupted.
-    `load_roles` are the loading roles that own it, or have something in it.
+    `load_roles` are the loading roles that own it, or have something in it. `mark` is its `loading_mark`.
     """
 
     oid: int
@@ -99,16 +98,17 @@ class LiveDatabase:
     strangers: tuple[str, ...] = ()
     invalid: bool = False
     load_roles: tuple[str, ...] = ()
+    mark: str | None = None
 
     @property
     def incomplete(self) -> bool:
         """Whether it has a user's name, and is still marked as loading."""
-        return marked_loading(self.comment) and not has_our_name(self.name, self.comment)
+        return self.mark is not None and not has_our_name(self.name, self.comment)
 
     @property
     def loaded_by(self) -> str:
         """The run in its mark; "" if it has none."""
-        return str(read_mark(self.comment).get("run", ""))
+        return str(read_mark(self.mark or self.comment).get("run", ""))
 
 
 @dataclass(frozen=True, slots=True)

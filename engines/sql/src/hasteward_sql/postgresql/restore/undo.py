@@ -188,7 +188,7 @@ def _plan(
 ) -> Plan:
     leaving = [(move.exchange, live) for move in moves if (live := move.exchange.outgoing) is not None]
     return Plan(
-        title=f"undo the restore of run {run} in {destination.texts.place}",
+        title=f"undo the restore of run {run} in {destination.texts.place.rstrip(',')}",
         steps=(
             *leftover_steps(left.names),
             *(Step(_step(move), Reversal.REVERSIBLE) for move in moves),

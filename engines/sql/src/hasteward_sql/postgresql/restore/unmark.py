@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hasteward import StepDone
 from hasteward_sql.postgresql.collect.client import query
+from hasteward_sql.postgresql.facts.marks import marked_loading
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import AIDS_SCHEMA
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
@@ -28,25 +29,26 @@ SELECT format('ALTER DATABASE %I RESET timescaledb.restoring', datname) FROM pg_
 def unmark(held: Exclusive, database: LiveDatabase) -> None:
     """Remove what the load needed, give the owner what the loading role has, and open the database.
 
-    The mark goes last, so that this can be repeated after a kill.
+    In one transaction, because its owner may be all that marks it.
     """
     login, found, name = held.destination.login, held.found, identifier(database.name)
-    access = held.record.access_to(database.comment, login.user)
+    access = held.record.access_to(database.mark, login.user)
     owner = access.owner if access.owner in found.roles else login.user
     what = f"removing the mark of {database.name}"
+    lines = ["BEGIN;"]
     if login.superuser:
         aids = query(held.context, login, _AIDS, database=database.name)
-        lines = [unconverted(login), "BEGIN;"]
+        lines.insert(0, unconverted(login))
         if aids["there"]:
             lines += remove(found.superuser, lent=aids["lent"])
         for role in map(identifier, database.load_roles):
             lines += [f"REASSIGN OWNED BY {role} TO {identifier(owner)};", f"DROP OWNED BY {role};"]
-        held.script("\n".join([*lines, "COMMIT;", ""]), what, database=database.name)
-    lines = ["BEGIN;", _OPEN.format(database.oid), f"COMMENT ON DATABASE {name} IS NULL;"]
+    lines.append(_OPEN.format(database.oid))
+    lines += [f"COMMENT ON DATABASE {name} IS NULL;"] if marked_loading(database.comment) else []
     lines += [f"GRANT CONNECT, TEMPORARY ON DATABASE {name} TO PUBLIC;"] if access.public else []
     if not login.superuser and owner != login.user:
         lines.append(f"ALTER DATABASE {name} OWNER TO {identifier(owner)};")
-    held.script("\n".join([*lines, "COMMIT;", ""]), what)
+    held.script("\n".join([*lines, "COMMIT;", ""]), what, database=database.name if login.superuser else "")
     text = f"{database.name} accepts connections{' of all roles' if access.public else ''}"
     text += f"; what the loading role owned belongs to {owner}" if database.load_roles else ""
     held.context.reporter.emit(StepDone("discard", text))
