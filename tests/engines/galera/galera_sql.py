@@ -209,7 +209,7 @@ class Database:
             (r"@@max_connections", lambda _: [_hex("151", "0", "0", "1", "10.0.0.1:5", "/tmp", "16384")]),
             (r"^SHOW GLOBAL STATUS LIKE 'Threads_connected'", lambda _: ["Threads_connected\t1"]),
             (r"^SHOW GLOBAL STATUS LIKE '(Innodb_buffer_pool_pages_free)'", lambda found: [f"{found[1]}\t0"]),
-            (r"information_schema\.PROCESSLIST", lambda _: []),
+            (r"information_schema\.PROCESSLIST|VIEW_DEFINITION LIKE", lambda _: []),
             (r"@@datadir", lambda _: [_hex(self.datadir)]),
             (
                 r"^SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'",

@@ -53,13 +53,13 @@ def watched(steward: Any, act: Callable[[], None]) -> Iterator[None]:
         steward.host = alive
 
 
-def kill_restore(steward: Any, server: Any, *, when: str) -> None:
+def kill_restore(steward: Any, server: Any, *, when: str, **options: Any) -> None:
     def die() -> None:
         if server.sql(when):
             raise standalone_kit.Death
 
     with watched(steward, die), pytest.raises(standalone_kit.Death):
-        steward.restore("tiny")
+        steward.restore("tiny", **options)
 
 
 def reading(server: Any, table: str) -> Any:
@@ -190,6 +190,39 @@ def test_the_schema_and_accounts_of_a_killed_restore_are_the_users(server: Any, 
         ["tiny"],
         ["a", "invoices", "log"],
     )
+
+
+@pytest.mark.parametrize("keep_old", [pytest.param(True, marks=pytest.mark.long), False])
+def test_the_listed_run_sets_an_incomplete_schema_aside_between_other_restores(
+    server: Any, steward: Any, keep_old: bool
+) -> None:
+    steward.backup()
+    server.sql("DROP DATABASE tiny")
+    steward.restore("tiny")
+    server.sql("DROP DATABASE tiny; CREATE DATABASE tiny")
+    kill_restore(steward, server, when=HAS.format("tiny", "log"), keep_old=keep_old)
+    steward.restore("tiny", rename="copy")
+    (listed,) = mysql.list_kept(*connected(steward))
+
+    (aside,) = steward.undo(listed.run).kept
+
+    tables = [server.sql(f"SHOW TABLES FROM {name} LIKE 'log'") for name in ("tiny", aside, "copy")]
+    assert (tables, steward.backup().incomplete) == (["", "log\n", "log\n"], ())
+
+
+def test_a_kept_schema_is_not_discarded_while_a_live_view_uses_it(server: Any, steward: Any) -> None:
+    steward.backup()
+    (kept,) = steward.restore().outcome.kept
+    server.sql(f"USE {kept}; CREATE VIEW tiny.earlier AS SELECT n FROM a; CREATE VIEW own AS SELECT n FROM a")
+    context, client = connected(steward)
+    listed = mysql.list_kept(context, client)
+
+    with pytest.raises(Refused, match=f"view tiny.earlier uses {kept}") as caught:
+        mysql.discard(context, client, listed)
+    server.sql("SELECT n FROM tiny.earlier; DROP VIEW tiny.earlier")
+    mysql.discard(context, client, listed)
+
+    assert (caught.value.code, server.schemas()) == ("discard.needed", ["tiny"])
 
 
 def test_the_lock_is_seen_by_any_login_and_its_loss_is_noticed(

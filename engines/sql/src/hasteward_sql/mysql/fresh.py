@@ -89,9 +89,7 @@ def give_up(context: EngineContext, server: Server, schema: Schema) -> None:
     if text_of(marks, "run") not in {context.run.id, ""}:
         return
     if not schema.empty:
-        text = (
-            f"schema {name} is incomplete and stays: a restore replaces it, and hasteward undo sets it aside"
-        )
+        text = f"schema {name} is incomplete and stays; hasteward undo {context.run.id} sets it aside"
         context.reporter.emit(Warned("restore.incomplete", text))
         return
     drop = [f"DROP DATABASE {identifier(name)}"] if marks.get("made") == b"1" else unmark_sql(name)

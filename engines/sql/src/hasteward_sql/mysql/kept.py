@@ -6,12 +6,18 @@ from collections.abc import Sequence
 
 from hasteward import EngineContext, KeptData, KeptKind, Refused, end_orphans, require_listed
 from hasteward_sql.mysql.catalog import NEW_PREFIX, is_ours, read_crossings
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.gates import check_primary
 from hasteward_sql.mysql.leftovers import drop_ours
+from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.record import Recorder, Survey, read_survey
 from hasteward_sql.mysql.server_lock import locked
 from hasteward_sql.mysql.state import interrupted_run, text_of, unmark_sql
+
+_VIEWS = (
+    f"SELECT {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')}, {shown('VIEW_DEFINITION')}"  # noqa: S608 - constants
+    " FROM information_schema.VIEWS WHERE VIEW_DEFINITION LIKE '%hasteward%'"
+)
 
 
 def list_kept(context: EngineContext, server: Server) -> tuple[KeptData, ...]:
@@ -76,5 +82,14 @@ def _check_unneeded(
             raise Refused(
                 f"foreign key {key}; nothing was discarded",
                 hint="drop that key, or let it refer to a live table",
+                code="discard.needed",
+            )
+    # the server stores a view with every name quoted and qualified
+    for schema, view, query in server.rows(context, _VIEWS) if dropped else ():
+        used = sorted(name for name in dropped if f"{identifier(name)}." in str(query))
+        if used and not is_ours(str(schema)):
+            raise Refused(
+                f"view {schema}.{view} uses {', '.join(used)}; nothing was discarded",
+                hint="drop that view, or let it refer to a live table",
                 code="discard.needed",
             )

@@ -16,7 +16,16 @@ from hasteward_sql.mysql.catalog import MARK, RECORD, Schema, read_all_marks, re
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.quoting import identifier, qualified, use
-from hasteward_sql.mysql.state import Kept, filled, incomplete, kept_and_loading, mark, mark_table, obsolete
+from hasteward_sql.mysql.state import (
+    Kept,
+    filled,
+    incomplete,
+    kept_and_loading,
+    mark,
+    mark_table,
+    obsolete,
+    text_of,
+)
 
 _VERSION = "record_"
 
@@ -47,7 +56,11 @@ def read_survey(context: EngineContext, server: Server) -> Survey:
     }
     undone = {(entry.of, entry.live) for entry in kept if not entry.half}
     kept = [entry for entry in kept if not obsolete(marks[entry.name], schemas)]
-    new = {entry.live: entry for entry in (*incomplete(marks), *_filled(rows))}
+    # a schema may have been emptied, and another run have begun to load it
+    recorded = (
+        entry for entry in _filled(rows) if text_of(marks.get(entry.live, {}), "run") in {"", entry.run}
+    )
+    new = {entry.live: entry for entry in (*incomplete(marks), *recorded)}
     kept += [entry for live, entry in new.items() if live in schemas and (entry.run, live) not in undone]
     keepers = (KeptBy(entry.job, entry.run, entry.undo) for entry in kept)
     return Survey(schemas, marks, kept, loading, Restores.read(_text(rows), keepers))
