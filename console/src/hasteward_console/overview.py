@@ -215,7 +215,7 @@ def protection(rows: Sequence[hw.Json]) -> Protection:
 
     def freshness(row: hw.Json) -> tuple[datetime, bool]:
         # of two that are level, the original gets the next backup first
-        return when(row["lastProven"]) or datetime.min.replace(tzinfo=UTC), not row["copied"]
+        return when(row["lastProven"]) or datetime.min.replace(tzinfo=UTC), not row.get("copied")
 
     rows = sorted(rows, key=freshness, reverse=True)
     return Protection(

@@ -30,7 +30,8 @@ from hasteward.pipelines.catalog import encode
 from hasteward.testing.repository import FakeRepository
 
 DAY = timedelta(days=1)
-FIRST = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
+#: before the virtual clock begins, because a backup from the future is not the newest
+FIRST = datetime(2025, 1, 2, 3, 4, 5, tzinfo=UTC)
 #: A sample in Prometheus's text format: name, labels, value.
 SAMPLE = re.compile(r'hasteward_[a-z_]+\{([a-z]+="([^"\\\n]|\\.)*",?)+\} [0-9.e+-]+')
 
@@ -66,8 +67,8 @@ def test_diff_compares_the_last_two_and_names_what_grew(cli: Any, store: tuple[s
 
     assert done.code == 0, done.err
     assert done.out.splitlines() == [
-        f"{older[:8]}  2026-01-03 03:04:05 UTC  2.0 KiB  db/box/toy.txt",
-        f"{newer[:8]}  2026-01-04 03:04:05 UTC  5.0 KiB  db/box/toy.txt",
+        f"{older[:8]}  2025-01-03 03:04:05 UTC  2.0 KiB  db/box/toy.txt",
+        f"{newer[:8]}  2025-01-04 03:04:05 UTC  5.0 KiB  db/box/toy.txt",
         "",
         "SECTION        BEFORE    AFTER    CHANGE",
         "database:app  2.0 KiB  5.0 KiB  +3.0 KiB",
@@ -184,7 +185,7 @@ def test_stats_on_a_terminal_have_a_chart() -> None:
     plain, charted = list(stats(data, Paint())), list(stats(data, Paint(), chart=True))
 
     assert " ".join(plain[1].split()) == (
-        "db box toy 4 2026-01-02 03:04:05 UTC 3.0 KiB +2.0 KiB 8.0 KiB 4.0 KiB 50 %"
+        "db box toy 4 2025-01-02 03:04:05 UTC 3.0 KiB +2.0 KiB 8.0 KiB 4.0 KiB 50 %"
     )
     assert charted[1] == f"{plain[1]}  ▁▃▅█"
     assert plain[-1] == "/backups: 4 backups of 8.0 KiB in 4.0 KiB, 50 % saved"
@@ -208,7 +209,7 @@ def test_repositories_are_those_of_the_file_and_those_used_before(
 
     assert done.code == 5
     assert [" ".join(line.split()) for line in done.out.splitlines()][1:4] == [
-        "near fake ready 1 2.0 KiB 2026-01-03 03:04:05 UTC -",
+        "near fake ready 1 2.0 KiB 2025-01-03 03:04:05 UTC -",
         "far - failed - - - -",
         "- /old known - - - -",
     ]
