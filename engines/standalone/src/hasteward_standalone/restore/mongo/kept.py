@@ -47,9 +47,8 @@ def _listed(state: State) -> Iterator[KeptData]:
             kind = KeptKind.LEFTOVER if ours["prefix"] == NEW else KeptKind.REPLACED
             yield KeptData(str(collection.name), f"database {collection.name.database}", run, job, kind)
     for database, record in {name.database: record for name, record in state.incomplete.items()}.items():
-        yield KeptData(
-            database, f"time series in database {database}", record.run, record.job, KeptKind.INCOMPLETE
-        )
+        # without its run, so that no undo is offered: a time series cannot be set aside
+        yield KeptData(database, f"time series in database {database}", "", record.job, KeptKind.INCOMPLETE)
 
 
 def _size(context: EngineContext, client: Client, data: KeptData, deadline: float) -> int | None:
