@@ -17,7 +17,7 @@ from real_restic import PASSWORD
 
 from hasteward_lab.repository import write_repository
 
-from .model import KEEP_LAST, Attempt, Backup, Command, Model, require_content
+from .model import KEEP_LAST, Attempt, Backup, Command, Model, live, require_content
 from .runs import PROGRAM, Run, wait_until
 from .targets import Directory, Failed, PostgreSQL, Row, Server, State, Target, shell
 
@@ -69,6 +69,10 @@ class Game:
 
     def new_row(self, database: str, table: str) -> Row:
         return Row(database, table, f"row{next(self._numbers):04}")
+
+    def differs(self, state: State) -> bool:
+        """Whether live data has changed since the last look."""
+        return live(state) != live(self.model.state)
 
     def world(self, command: str, *written: Row) -> None:
         """Somebody else runs a shell command. If it succeeds, what it has written is acknowledged."""

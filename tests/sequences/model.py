@@ -292,7 +292,14 @@ def an_error_has_a_cause(_model: Model, attempt: Attempt) -> None:
         assert (attempt.command.verb, attempt.run.status) != ("verify", 22), "rule 4: it does not verify"
 
 
+def a_running_restore_is_not_called_interrupted(model: Model, attempt: Attempt) -> None:
+    others = [past for past in model.attempts if past.confirmed and past not in {attempt, attempt.beside}]
+    if attempt.beside and all(past.run.status == 0 for past in others if past.swaps or past.destroys):
+        assert "interrupted" not in str(attempt.run.lines), "it takes a running restore for interrupted"
+
+
 RULES_AT_THE_END = (
+    a_running_restore_is_not_called_interrupted,
     undo_gives_the_state_before,
     undo_finds_the_last_restore,
     a_restore_gives_what_was_saved,

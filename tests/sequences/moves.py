@@ -11,7 +11,7 @@ from typing import Protocol, TypeVar
 
 from .game import Game, Pause
 from .model import DATABASES, Attempt, Command, live
-from .targets import Directory, Row, Server, State
+from .targets import Directory, Row, Server
 
 T = TypeVar("T")
 
@@ -184,7 +184,7 @@ def restore(game: Game, pick: Pick) -> Command:
 def restore_copy(game: Game, pick: Pick) -> Command:
     if game.model.of_files:
         return Command(f"restore --into {game.folder}/copy{len(game.model.attempts)}", ())
-    if Row("spare") in game.model.state and not game.paused and pick([True, True, False]):
+    if Row("spare") in game.model.state and not game.paused and pick([True, True, True, False]):
         drop(game, "spare")
     return copy_of(pick(["shop", "blog"]))
 
@@ -272,9 +272,9 @@ def next_command(game: Game, pick: Pick) -> Command:
 
 
 #: about how many commands a run starts; a pause beyond its last one does not happen
-_COMMANDS = {"backup": 30, "verify": 40, "discard": 8, "prune": 5, "copy": 7}
+_COMMANDS = {"backup": 30, "verify": 80, "discard": 8, "prune": 5, "copy": 7}
 COMMANDS = {
-    "postgres": _COMMANDS | {"restore": 28, "undo": 12},
+    "postgres": _COMMANDS | {"restore": 24, "undo": 11},
     "mariadb": _COMMANDS | {"restore": 36, "undo": 36},
     "files": _COMMANDS | {"restore": 42, "undo": 35},
 }
@@ -292,24 +292,19 @@ def our_move(game: Game, pick: Pick) -> None:
     def world() -> None:
         world_move(game, pick)
 
-    def changed(state: State) -> bool:
-        return live(state) != live(game.model.state)
-
+    swaps = int(command.verb in {"restore", "undo"})
     pauses = {
-        None: 4,
+        None: 4 if swaps else 7,
         Pause(at, kill=True): 4,
-        Pause(when=changed, kill=True): 2,
-        Pause(when=changed, meanwhile=world): 1,
+        Pause(when=game.differs, kill=True): 2 * swaps,
+        Pause(when=game.differs, meanwhile=world): swaps,
         Pause(at, meanwhile=world): 3,
         Pause(0, meanwhile=world): 1,
         Pause(at, meanwhile=world, kill=True): 1,
         Pause(at, meanwhile=second): 2,
         Pause(0, meanwhile=second): 1,
     }
-    options = weighted(pauses)
-    if command.verb not in {"restore", "undo"}:  # it changes nothing to wait for
-        options = [None if pause and pause.when is changed else pause for pause in options]
-    game.play(command, pick(options), way=way)
+    game.play(command, pick(weighted(pauses)), way=way)
 
 
 def opening(game: Game) -> None:

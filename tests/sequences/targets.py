@@ -227,8 +227,8 @@ class Directory:
 
     kind = "files"
     rights = ("shop", "blog")
-    #: lets permissions apply to root too
-    launcher = ("setpriv", "--bounding-set=-dac_override") if os.getuid() == 0 else ()
+    #: runs hasteward as an ordinary user who owns the files, so that their permissions apply
+    launcher = ("unshare", "--map-user=65534", "--map-group=65534") if os.getuid() == 0 else ()
 
     def __init__(self, path: Path) -> None:
         self.path = path

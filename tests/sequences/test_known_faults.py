@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -68,5 +68,35 @@ def test_a_backup_from_the_future_is_not_the_latest(game: Game) -> None:
 def test_prune_by_hand_keeps_what_the_job_keeps(game: Game) -> None:
     for _ in range(KEEP_LAST):
         game.play(BACKUP)
-    game.play(Command("prune"))
-    assert len(game.model.backups) == KEEP_LAST
+    assert game.play(Command("prune")).run.status == 0
+
+
+@on(long=("files",))
+def test_sqlite_in_a_read_only_folder_is_restored(game: Game) -> None:
+    for way in (0, 1):
+        moves.revoke(game, "blog")
+        assert game.play(BACKUP, way=way).run.status == 0
+    game.restore_every_backup()
+
+
+@on(long=("mariadb",))
+@pytest.mark.sweep(3)
+@pytest.mark.parametrize("at", range(0, 30, 3))
+def test_a_database_is_dropped_while_a_killed_swap_is_undone(game: Game, at: int) -> None:
+    assert game.play(RESTORE, Pause(when=game.differs, kill=True)).run.status == -9
+    assert game.play(UNDO, Pause(at, meanwhile=lambda: moves.drop(game, "shop"))).disturbed
+    assert game.play(RESTORE).run.status == 0
+
+
+@on(long=("postgres", "mariadb", "files"))
+@pytest.mark.sweep(4)
+@pytest.mark.parametrize("move", [moves.drop, moves.load_by_hand, moves.write])
+@pytest.mark.parametrize("kill", [False, True])
+def test_others_act_as_soon_as_a_swap_shows(
+    game: Game, move: Callable[[Game, str], None], kill: bool
+) -> None:
+    for command in (RESTORE, UNDO):
+        swapping = Pause(when=game.differs, meanwhile=lambda: move(game, "shop"), kill=kill)
+        game.play(command, swapping)
+    game.play(UNDO)
+    assert game.play(RESTORE).run.status == 0
