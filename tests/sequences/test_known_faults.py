@@ -79,6 +79,14 @@ def test_sqlite_in_a_read_only_folder_is_restored(game: Game) -> None:
     game.restore_every_backup()
 
 
+@on(long=("mariadb", "postgres", "files"))
+def test_undoing_an_undo_leaves_no_empty_database(game: Game) -> None:
+    game.play(restore_of(game, "blog"))
+    moves.drop(game, "blog")
+    undo = game.play(UNDO)
+    assert game.play(Command(f"undo {undo.run.id} --yes")).changed == undo.changed != set()
+
+
 @on(long=("mariadb",))
 @pytest.mark.sweep(3)
 @pytest.mark.parametrize("at", range(0, 30, 3))

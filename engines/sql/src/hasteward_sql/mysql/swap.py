@@ -86,9 +86,10 @@ def swap(
     """
     incoming = {names: read_marks(context, server, names.new) for names in swaps}
     moves = [_forward(names, marks.get("programs", b"")) for names, marks in incoming.items()]
+    made: set[str] = set()
     try:
         for attempt in range(1, TRIES + 1):
-            before, crossings = _prepare_all(context, server, swaps, rows)
+            before, crossings = _prepare_all(context, server, swaps, rows, made)
             if attempt == 1:
                 announce()
             try:
@@ -116,16 +117,19 @@ def _forward(names: Names, programs: bytes = b"") -> Move:
 
 
 def _prepare_all(
-    context: EngineContext, server: Server, swaps: Sequence[Names], rows: Mapping[str, str]
+    context: EngineContext, server: Server, swaps: Sequence[Names], rows: Mapping[str, str], made: set[str]
 ) -> tuple[dict[str, Schema], list[Crossing]]:
     """Each attempt records the schemas anew, because others may have changed them while the last one
-    waited.
+    waited. `made` collects those that were missing, which an undo drops again.
     """
     schemas, crossings = read_all(context, server)
     for names in swaps:
         if names.live not in schemas:
             schemas[names.live] = create_missing(context, server, names, schemas)
-        _prepare(context, server, names, schemas[names.live], crossings, swaps=swaps, more=rows)
+            made.add(names.live)
+        live = schemas[names.live]
+        more = {**rows, "made": "1"} if names.live in made and live.bare else rows
+        _prepare(context, server, names, live, crossings, swaps=swaps, more=more)
     return schemas, crossings
 
 
