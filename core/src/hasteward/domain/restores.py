@@ -121,8 +121,10 @@ class Restores:
         A plan is made without the lock, so read the record again as soon as the lock is held.
         """
         if self.entries[-1:] != planned.entries[-1:]:
+            other = "".join(f" (run {entry.run})" for entry in self.entries[-1:])
             raise Refused(
-                "another restore or undo has run since this plan was made; this run has changed nothing",
+                f"another restore or undo has run since this plan was made{other}; this run has changed"
+                " nothing",
                 hint="run the same command again, and read its new plan",
                 code="plan.outdated",
             )

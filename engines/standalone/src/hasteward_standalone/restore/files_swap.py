@@ -290,7 +290,7 @@ def swap_all(
         reverted()
         if answer.exit_status == _CLOSED:
             raise Refused(
-                f"{doing} cannot begin: {answer.stderr.strip()}",
+                f"{doing} cannot begin, and nothing was moved: {answer.stderr.strip()}",
                 hint="make it one (chmod u+w), or run this as root; then run the same command again",
                 code="restore.files",
             )

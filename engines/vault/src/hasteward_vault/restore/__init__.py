@@ -65,7 +65,7 @@ def restore(
     target = prepare(context, cluster, source, options)
     if (target.leader, target.differences) != (planned.leader, planned.differences):
         raise Refused(
-            "the cluster's leader, id or seal has changed since this plan was made; nothing was restored",
+            f"leader, id or seal of {cluster} have changed since this plan was made; nothing was restored",
             hint="run the same command again, and read its new plan",
             code="plan.outdated",
         )
