@@ -73,8 +73,9 @@ def walk(target: Target, folder: Path, seed: int) -> None:
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize(("kind", "seed"), [("postgres", 1), ("mariadb", 1), ("files", 1)])
+@pytest.mark.parametrize(("kind", "seed"), [("postgres", 106), ("mariadb", 105), ("files", 105)])
 def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, folder: Path) -> None:
+    """Together these seeds play every command. Other weights need other seeds: see `pytest -s`."""
     walk(target, folder, seed)
 
 
