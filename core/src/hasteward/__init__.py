@@ -74,6 +74,7 @@ if TYPE_CHECKING:
     from hasteward.domain.plan import Plan as Plan
     from hasteward.domain.plan import Reversal as Reversal
     from hasteward.domain.plan import Step as Step
+    from hasteward.domain.plan import outdated as outdated
     from hasteward.domain.reading import Absent as Absent
     from hasteward.domain.reading import Forbidden as Forbidden
     from hasteward.domain.reading import Known as Known
@@ -262,7 +263,7 @@ _HOMES = {
     # the answer of triage
     "domain.report": "Assessment Authority Branch Diagnosis Health Remediation Severity TriageReport",
     # plans, and the execution of a repair
-    "domain.plan": "Plan Reversal Step",
+    "domain.plan": "Plan Reversal Step outdated",
     "domain.repair": (
         "Act ActState CAPTURE Entry HOLD MANIFEST RELEASE Record RepairPlan RepairRequest Target Treatment"
     ),

@@ -9,8 +9,8 @@ from datetime import datetime
 from enum import StrEnum
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.units import size, some_of
 
 _DAY = 86400
@@ -132,8 +132,4 @@ def require_listed(chosen: Iterable[KeptData], listed: Collection[KeptData]) -> 
     """Raise Refused unless all that a plan has `chosen` is still `listed` as it was."""
     for data in chosen:
         if data not in listed:
-            raise Refused(
-                f"{data.name} has changed since this plan was made; nothing was discarded",
-                hint="run the same command again, and read its new plan",
-                code="plan.outdated",
-            )
+            raise outdated(f"{data.name} has changed")

@@ -7,6 +7,8 @@ import json
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from hasteward.domain.errors import Refused
+
 
 class Reversal(StrEnum):
     """Whether a step can be undone."""
@@ -52,3 +54,12 @@ class Plan:
         """A digest of the work and of what it replaces, by which a later run can confirm this plan."""
         text = json.dumps([self.about or [self.title], sorted(self.replaced), *filter(None, [self.after])])
         return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def outdated(what: str) -> Refused:
+    """The refusal of a plan that no longer says what would happen, because of `what` others have done."""
+    return Refused(
+        f"{what} since this plan was made; this run has changed no data",
+        hint="run the same command again, and read its new plan",
+        code="plan.outdated",
+    )

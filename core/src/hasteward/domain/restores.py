@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import astuple, dataclass
 
 from hasteward.domain.errors import Refused
+from hasteward.domain.plan import outdated
 
 #: entries that are remembered although they have no kept data
 _REMEMBERED = 10
@@ -122,12 +123,7 @@ class Restores:
         """
         if self.entries[-1:] != planned.entries[-1:]:
             other = "".join(f" (run {entry.run})" for entry in self.entries[-1:])
-            raise Refused(
-                f"another restore or undo has run since this plan was made{other}; this run has changed"
-                " nothing",
-                hint="run the same command again, and read its new plan",
-                code="plan.outdated",
-            )
+            raise outdated(f"another restore or undo{other} has run")
 
 
 def last_restore(kept: Iterable[KeptBy]) -> str:

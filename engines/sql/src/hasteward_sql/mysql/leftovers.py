@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hasteward import EngineContext, Refused, Reversal, Step
+from hasteward import EngineContext, Reversal, Step, outdated
 from hasteward_sql.mysql.accounts import drop_sql, pending, untouched
 from hasteward_sql.mysql.catalog import MARK, NEW_PREFIX, OLD_PREFIX, Schema, is_ours, read_marks
 from hasteward_sql.mysql.client import Server
@@ -38,15 +38,6 @@ def survey_again(context: EngineContext, server: Server, planned: Survey) -> Sur
     if not set(leftover_steps(survey)) <= set(leftover_steps(planned)):
         raise outdated("another run has left something in the server")
     return survey
-
-
-def outdated(what: str) -> Refused:
-    """The refusal of a plan that no longer fits the server."""
-    return Refused(
-        f"{what} since this plan was made; this run has changed nothing",
-        hint="run the same command again, and read its new plan",
-        code="plan.outdated",
-    )
 
 
 def drop_ours(context: EngineContext, server: Server, name: str) -> None:

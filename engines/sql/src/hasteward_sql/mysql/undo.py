@@ -24,6 +24,7 @@ from hasteward import (
     Step,
     StepDone,
     end_orphans,
+    outdated,
 )
 from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.client import Server
@@ -36,7 +37,7 @@ from hasteward_sql.mysql.gates import (
     describe_live,
     sessions,
 )
-from hasteward_sql.mysql.leftovers import leftover_steps, outdated, survey_again
+from hasteward_sql.mysql.leftovers import leftover_steps, survey_again
 from hasteward_sql.mysql.limits import check_swap
 from hasteward_sql.mysql.record import Recorder, Survey, read_survey
 from hasteward_sql.mysql.replicas import FILTERED, read_followers

@@ -29,6 +29,7 @@ from hasteward import (
     Warned,
     capture,
     end_orphans,
+    outdated,
     some_of,
 )
 from hasteward_sql.formatting import human
@@ -41,7 +42,7 @@ from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.plan import SIDECARS, Wanted
 from hasteward_standalone.resources import folder as name_of
 from hasteward_standalone.restore.files_kept import delete, require_unneeded
-from hasteward_standalone.restore.files_site import Site, outdated, record_line, store
+from hasteward_standalone.restore.files_site import Site, record_line, store
 from hasteward_standalone.restore.files_swap import Swap, check_rights, recover, swap_all, with_recovery
 from hasteward_standalone.restore.stage import Arranged, Stage, Target
 

@@ -13,7 +13,17 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, HostRef, Place, Refused, Restores, RunFailed, capture, coprocess
+from hasteward import (
+    EngineContext,
+    HostRef,
+    Place,
+    Refused,
+    Restores,
+    RunFailed,
+    capture,
+    coprocess,
+    outdated,
+)
 from hasteward_standalone.collect.files import LOCK, OLD, RECORD, RECORD_FILE, shown
 from hasteward_standalone.collect.mounts import Part, Parts, find_parts
 from hasteward_standalone.collect.search import search
@@ -162,15 +172,6 @@ class Site:
             if now.overlap.last != self.overlap.last:
                 raise outdated("a directory above or below was restored")
             yield context, now
-
-
-def outdated(what: str) -> Refused:
-    """The refusal of a plan that no longer says what would happen."""
-    return Refused(
-        f"{what} since this plan was made; this run has changed nothing",
-        hint="run the same command again, and read its new plan",
-        code="plan.outdated",
-    )
 
 
 def record_line(context: EngineContext, record: Restores) -> str:

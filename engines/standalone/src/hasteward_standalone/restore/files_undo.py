@@ -16,6 +16,7 @@ from hasteward import (
     Step,
     StepDone,
     end_orphans,
+    outdated,
     some_of,
 )
 from hasteward_sql.formatting import counted
@@ -25,7 +26,7 @@ from hasteward_standalone.collect.tar import find_tar
 from hasteward_standalone.facts.traces import NOT_KNOWN, Folder
 from hasteward_standalone.plan import Scope
 from hasteward_standalone.plan.undo import interrupted, last_of, put_back
-from hasteward_standalone.restore.files_site import Site, outdated, store
+from hasteward_standalone.restore.files_site import Site, store
 from hasteward_standalone.restore.files_swap import (
     Swap,
     check_rights,

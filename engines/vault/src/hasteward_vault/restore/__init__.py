@@ -21,7 +21,6 @@ from hasteward import (
     EngineContext,
     HastewardError,
     PhaseStarted,
-    Refused,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
@@ -31,6 +30,7 @@ from hasteward import (
     Warned,
     capture,
     end_orphans,
+    outdated,
     record_on_lease,
     restores_on_lease,
     upload,
@@ -64,11 +64,7 @@ def restore(
     # the question may have been open for long
     target = prepare(context, cluster, source, options)
     if (target.leader, target.differences) != (planned.leader, planned.differences):
-        raise Refused(
-            f"leader, id or seal of {cluster} have changed since this plan was made; nothing was restored",
-            hint="run the same command again, and read its new plan",
-            code="plan.outdated",
-        )
+        raise outdated(f"leader, id or seal of {cluster} have changed")
     kept = _keep(context, target)
     record_on_lease(context, cluster, restores.swapped(context.run.id, context.run.job))
     context.check_lease()

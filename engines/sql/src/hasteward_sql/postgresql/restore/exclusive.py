@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, Refused, Restores, end_orphans
+from hasteward import EngineContext, Restores, end_orphans, outdated
 from hasteward_sql.postgresql.collect.lock import ServerLock, require_free
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES
 from hasteward_sql.postgresql.facts.marks import Access, Record, read_mark
@@ -35,12 +35,7 @@ class Exclusive:
         changed = [f"database {name}" for name in databases if _oid(now, name) != _oid(planned, name)]
         changed += [f"role {name}" for name in roles if name in now.roles ^ planned.roles]
         if changed:
-            raise Refused(
-                f"created, dropped or replaced since this plan was made: {', '.join(changed)}; this run has"
-                " changed nothing",
-                hint="run the same command again, and read its new plan",
-                code="plan.outdated",
-            )
+            raise outdated(f"somebody has created, dropped or replaced {', '.join(changed)}")
 
     def script(self, script: str, what: str, *, database: str = "") -> None:
         """Run a script that changes something, if the lock is still held."""

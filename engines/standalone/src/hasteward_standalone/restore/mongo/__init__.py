@@ -25,6 +25,7 @@ from hasteward import (
     Step,
     Warned,
     capture_each,
+    outdated,
 )
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.parallel import MIB, machine_question, read_machine
@@ -39,7 +40,7 @@ from hasteward_standalone.collect.mongo.journal import (
     refuse_unfinished,
 )
 from hasteward_standalone.collect.mongo.oplog import Renamer
-from hasteward_standalone.restore.mongo.session import Session, exclusive, outdated, read_idle
+from hasteward_standalone.restore.mongo.session import Session, exclusive, read_idle
 from hasteward_standalone.restore.mongo.staging import Staging
 from hasteward_standalone.restore.mongo.swap import SWAP_NOTE, kept_names, require_renamable, swap
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from hasteward import EngineContext, Refused, Warned, end_orphans
+from hasteward import EngineContext, Warned, end_orphans, outdated
 from hasteward_standalone.collect.mongo.archive import BUCKETS, Kind, Name
 from hasteward_standalone.collect.mongo.client import Client, drop
 from hasteward_standalone.collect.mongo.journal import OURS, Phase, Record, State, entries_for, read_state
@@ -67,15 +67,6 @@ def read_idle(context: EngineContext, client: Client) -> State:
         return state
     require_free(context, client, state.listing)
     return read_state(context, client)
-
-
-def outdated(what: str) -> Refused:
-    """The error for a plan that no longer says what would happen."""
-    return Refused(
-        f"{what} since this plan was made; no collection was swapped",
-        hint="run the same command again, and read its new plan",
-        code="plan.outdated",
-    )
 
 
 @contextlib.contextmanager

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import ClusterRef, EngineContext, Plan, PutBack, Refused, Reversal, Step
+from hasteward import ClusterRef, EngineContext, Plan, PutBack, Refused, Reversal, Step, outdated
 from hasteward_standalone.collect.mongo.client import Client
 from hasteward_standalone.collect.mongo.journal import OLD, Phase, Record, State, is_ours, refuse_unfinished
-from hasteward_standalone.restore.mongo.session import exclusive, outdated, read_idle
+from hasteward_standalone.restore.mongo.session import exclusive, read_idle
 from hasteward_standalone.restore.mongo.swap import SWAP_NOTE, bystanders, kept_names, require_renamable, swap
 
 
