@@ -42,7 +42,6 @@ else
 	@$(PYTEST) -m "not long and not wide" $(PYTEST_ARGS)
 endif
 
-test-wide: WORKERS = 6
 test-wide: setup  ## more real servers, faults, the packages; CI runs it after `test`
 	@$(PYTEST) -m "wide and not long" $(PYTEST_ARGS)
 

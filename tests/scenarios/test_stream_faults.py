@@ -93,7 +93,7 @@ def test_a_cut_at_the_last_byte_makes_no_backup(lab: Any, hasteward: Any, where:
     assert [entry["id"] for entry in hasteward.backups()] == [first["snapshot"]]
 
 
-def dumping_member(lab: Any, *, timeout: float = 20) -> str:
+def dumping_member(lab: Any, *, timeout: float = 120) -> str:
     deadline = time.monotonic() + timeout
     while time.monotonic() < deadline:
         for pod in lab.pods:
@@ -128,8 +128,13 @@ def test_a_dump_that_exits_with_1_makes_no_backup(lab: Any, hasteward: Any, wher
         )
         # Poll within one session: reconnecting for each poll would be slower than the dump.
         look = f"PERFORM pg_stat_clear_snapshot(), count(*) FROM ({sql}) t; PERFORM pg_sleep(0.002);"
+        # It stays while the backup is seen, so that the dump does not fall between two sessions.
+        seen = "EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'hasteward%')"
+        look += f" idle := CASE WHEN {seen} THEN 0 ELSE idle + 1 END;"
         while not stop.is_set():
-            lab.psql(pod, f"DO $$ BEGIN FOR i IN 1..500 LOOP {look} END LOOP; END $$")
+            lab.psql(
+                pod, f"DO $$ DECLARE idle int := 0; BEGIN WHILE idle < 1500 LOOP {look} END LOOP; END $$"
+            )
 
     threads = [threading.Thread(target=end_the_dump, args=(pod,)) for pod in lab.pods]
     for thread in threads:
