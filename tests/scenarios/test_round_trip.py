@@ -199,6 +199,7 @@ def round_trip(lab: Any, hasteward: Any, where: tuple[str, ...]) -> None:
     assert {pod: writable_files(lab, pod) for pod in lab.pods} == files
 
 
+@pytest.mark.long
 def test_everything_comes_back(filled: Any, hasteward: Any, where: tuple[str, ...]) -> None:
     round_trip(filled, hasteward, where)
 

@@ -72,6 +72,7 @@ def test_everything_comes_back(single: LocalKubernetes, filled: Server, full: St
     assert not filled.psql("SELECT datname FROM pg_database WHERE datname LIKE 'hasteward_new%'")
 
 
+@pytest.mark.long
 def test_a_dump_of_the_restored_is_the_same_dump(
     single: LocalKubernetes, filled: Server, full: Stored, dump: Dump
 ) -> None:
@@ -109,6 +110,7 @@ def test_a_replica_is_dumped_and_holds_the_same(
     assert dumps(filled) == before
 
 
+@pytest.mark.long
 def test_one_database_comes_back_and_the_others_stay(
     single: LocalKubernetes, filled: Server, full: Stored
 ) -> None:

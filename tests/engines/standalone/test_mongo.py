@@ -271,6 +271,7 @@ def test_a_time_series_is_replaced_only_by_force(server: Mongo, keeper: Steward,
     assert keeper.verify(programs=programs).result == "verified"
 
 
+@pytest.mark.long
 def test_tls_and_a_user_of_another_database_and_what_may_be_wrong_with_them(
     server: Mongo, keeper: Steward, folder: Path, tmp_path: Path
 ) -> None:

@@ -13,6 +13,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide]
 CRDS = Path(__file__).parents[3] / "deploy" / "crds"
 
 
+@pytest.mark.long
 def test_kubectl_applies_them_on_the_server_and_shows_them(kubectl: Any) -> None:
     apply = ("apply", "--server-side", "-f", "-")
     assert kubectl("apply", "--server-side", "-k", str(CRDS)).count("serverside-applied") == 5

@@ -154,6 +154,7 @@ def test_a_dry_run_and_a_refused_plan_touch_nothing(shop: Any, steward: Any) -> 
     assert plan.gives_up[0].startswith("schema shop (5 tables, ")
 
 
+@pytest.mark.long
 def test_a_new_session_keeps_the_swap_waiting_and_everything_is_as_it_was(shop: Any, steward: Any) -> None:
     """A session holds a table indefinitely: the swap is abandoned and the live schema is intact."""
     steward.backup()

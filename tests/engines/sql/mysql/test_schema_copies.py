@@ -132,6 +132,7 @@ def test_a_copy_works_on_its_own_tables_and_undo_takes_it_away(server: Any, stew
     assert server.content("c$o; `py") == copy
 
 
+@pytest.mark.long
 def test_views_on_views_keep_a_definer_that_has_no_rights_on_the_copy(server: Any, steward: Any) -> None:
     server.sql(
         "CREATE USER cron; GRANT SELECT ON s.* TO cron; USE s;"
@@ -337,6 +338,7 @@ def test_the_owner_of_a_schema_is_told_what_it_lacks_and_does_the_rest(server: A
     assert server.content("own") == spoilt
 
 
+@pytest.mark.long
 def test_the_admin_of_a_managed_server_takes_over_definers_only_if_forced(server: Any, steward: Any) -> None:
     root = replace(steward, options=dict(steward.options))
     grants = f"GRANT {NO_SUPER} ON *.* TO few@localhost WITH GRANT OPTION; CREATE USER cron;"

@@ -49,6 +49,7 @@ def test_settings_for_all_sessions_change_neither_a_backup_nor_a_restore(shop: A
     assert shop.sql("SELECT DISTINCT day FROM o", "shop") == "2026-03-02\n"
 
 
+@pytest.mark.long
 def test_a_row_that_the_server_takes_in_no_statement_is_what_the_failure_names(
     shop: Any, steward: Any
 ) -> None:
@@ -101,6 +102,7 @@ def test_a_user_who_could_not_create_the_programs_of_others_again_drops_none(
         mariadb.sql("DROP DATABASE s; DROP USER adm@localhost")
 
 
+@pytest.mark.long
 def test_a_failing_grant_is_reported_and_the_others_are_applied(shop: Any, steward: Any) -> None:
     """A grant on a table that is not restored cannot be recreated; the next run reports that too."""
     before = shop.sql("SHOW GRANTS FOR reader; SHOW GRANTS FOR 'clerk'@'%'").splitlines()
@@ -129,6 +131,7 @@ def test_a_replica_that_can_be_written_to_is_not_restored_into(shop: Any, stewar
     assert "--force" in caught.value.hint
 
 
+@pytest.mark.long
 def test_lost_and_found_and_lower_case_table_names_are_supported(tmp_path: Path) -> None:
     """Jira and migrated servers use lower_case_table_names; every new ext4 volume has `lost+found`."""
     server = standalone_kit.MariaDB(

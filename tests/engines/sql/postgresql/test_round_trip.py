@@ -143,6 +143,7 @@ def test_the_stored_file_replays_into_an_empty_server(app: Postgres, keeper: Any
         empty.stop()
 
 
+@pytest.mark.long
 def test_one_database_is_restored_by_name_and_what_it_replaces_is_kept(app: Postgres, keeper: Any) -> None:
     app.psql("CREATE DATABASE other STRATEGY file_copy")
     app.psql("CREATE TABLE mine AS SELECT 1 AS n", "other")

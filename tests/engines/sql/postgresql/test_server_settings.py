@@ -138,6 +138,7 @@ SET app.tenant = 'shop'; CREATE TABLE needs (a roomy, b tenant); INSERT INTO nee
 
 @pytest.mark.servers
 @pytest.mark.wide
+@pytest.mark.long
 def test_the_scratch_server_is_set_up_like_the_source_and_an_option_adds_the_rest(
     app: Any, keeper: Any
 ) -> None:

@@ -67,6 +67,7 @@ def test_undo_is_not_undone_by_a_second_one_but_by_its_own_run(spoilt: Postgres,
     assert (back.run, rows(spoilt), rows(spoilt, back.kept[0])) == (undo, NEW, OLD)
 
 
+@pytest.mark.long
 def test_restores_are_taken_back_in_the_order_they_came(spoilt: Postgres, keeper: Any) -> None:
     keeper.restore()
     first = keeper.last
