@@ -122,8 +122,8 @@ class Restores:
         A plan is made without the lock, so read the record again as soon as the lock is held.
         """
         if self.entries[-1:] != planned.entries[-1:]:
-            other = "".join(f" (run {entry.run})" for entry in self.entries[-1:])
-            raise outdated(f"another restore or undo{other} has run")
+            other = "".join(f" ({entry.run})" for entry in self.entries[-1:])
+            raise outdated(f"another restore or undo has run{other}")
 
 
 def last_restore(kept: Iterable[KeptBy]) -> str:
