@@ -137,6 +137,33 @@ def test_no_dump_is_taken_while_two_schemas_are_swapped(tiny: Any, steward: Any,
     assert between
 
 
+def spoil_the_second(server: Any, steward: Any, sql: str) -> None:
+    """Once the swap is being prepared, run `sql` in the second of the loaded schemas."""
+    waiting = [sql]
+
+    def spoil(_argv: Any) -> None:
+        names = server.schemas() if waiting else []
+        if any(name.startswith("hasteward_old_") for name in names):
+            server.sql(waiting.pop(), next(name for name in names if name.endswith("_2")))
+
+    steward.host = standalone_kit.Watched(steward.host, spoil)
+
+
+@pytest.mark.servers
+@pytest.mark.long
+def test_a_trigger_on_a_loaded_table_does_not_keep_it_out(tiny: Any, steward: Any) -> None:
+    tiny.sql(GOOD.replace("tiny", "twin"))
+    content = "SELECT * FROM twin.a; SELECT trigger_name FROM information_schema.triggers ORDER BY 1"
+    saved = tiny.sql(content)
+    steward.backup()
+    tiny.sql("DELETE FROM twin.a")
+    spoil_the_second(tiny, steward, "CREATE TRIGGER stray BEFORE INSERT ON a FOR EACH ROW SET NEW.n = 1")
+
+    steward.restore("tiny", "twin")
+
+    assert tiny.sql(content) == saved
+
+
 @pytest.mark.servers
 @pytest.mark.long
 def test_accounts_get_their_grants_from_the_run_after_a_failed_swap(tiny: Any, steward: Any) -> None:
@@ -145,20 +172,10 @@ def test_accounts_get_their_grants_from_the_run_after_a_failed_swap(tiny: Any, s
     granted = tiny.sql("SHOW GRANTS FOR clerk@localhost")
     steward.backup()
     tiny.sql("DROP USER clerk@localhost")
-    alive = steward.host
-
-    def spoil_the_second(_argv: Any) -> None:
-        """Once the first swap has begun, add a trigger: a table with one cannot move to another schema."""
-        names = tiny.schemas()
-        if any(name.startswith("hasteward_old_") for name in names):
-            for new in (name for name in names if name.endswith("_2")):
-                tiny.sql("CREATE TRIGGER IF NOT EXISTS t BEFORE INSERT ON a FOR EACH ROW SET NEW.n = 1", new)
-
     try:
-        steward.host = standalone_kit.Watched(alive, spoil_the_second)
+        spoil_the_second(tiny, steward, "DROP TABLE a")
         with pytest.raises(RunFailed, match="not restored: tiny, twin"):
             steward.restore("tiny", "twin")
-        steward.host = alive
         steward.restore("twin")
         assert tiny.sql("SHOW GRANTS FOR clerk@localhost") == granted
     finally:

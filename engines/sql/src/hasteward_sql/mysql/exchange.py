@@ -164,10 +164,13 @@ def _rest_sql(move: Move, marks: Mapping[str, bytes], schemas: Mapping[str, Sche
     live, parked = schemas[move.live], list(enumerate(json.loads(marks[PARKED])))
     out = {_OUT.format(number): name for number, name in parked if _OUT.format(number) in live.tables}
     parts = [_to(live.name, other, move.target, name) for other, name in out.items()]
+    source = schemas.get(move.source, _NOTHING)
     parts += [
         _to(schema.name, _IN.format(number), live.name, name)
-        for schema in (live, schemas.get(move.source, _NOTHING))
+        for schema in (live, source)
         for number, name in parked
         if _IN.format(number) in schema.tables
     ]
-    return [*_drop_triggers(live, out), *_rename(parts)]
+    # a trigger that was added in our schema at the last moment would keep its table out for good
+    strays = _drop_triggers(source, (_IN.format(number) for number, _ in parked))
+    return [*_drop_triggers(live, out), *strays, *_rename(parts)]
