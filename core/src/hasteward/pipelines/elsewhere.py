@@ -26,11 +26,11 @@ def features_of(options: RestoreOptions) -> dict[Feature, str]:
     return {feature: flag for feature, flag, given in asked if given}
 
 
-def require_consistent(options: RestoreOptions) -> None:
-    """Raise InvalidInput for options that do not go together."""
-    if options.table and not options.rename:
+def require_consistent(options: RestoreOptions, *, dropped_tables: bool = False) -> None:
+    """Raise InvalidInput for options that do not go together. `dropped_tables` is as in `EngineInfo`."""
+    if options.table and not (options.rename or dropped_tables):
         raise _conflict("--table needs --as: a table is restored beside the live one", "add --as NEW_NAME")
-    if options.rename:
+    if options.only_adds:
         require_one_database("--table" if options.table else "--as", options.databases)
     if options.from_cluster and options.instance is not None:
         raise _conflict("--from-cluster and -i exclude each other", "omit -i")
@@ -108,7 +108,7 @@ def require_held(manifest: Manifest, databases: Sequence[str], table: str) -> No
 
 def emptied(manifest: Manifest, options: RestoreOptions) -> list[str]:
     """The tables that the restore replaces by empty ones, because their rows are not in the backup."""
-    if options.rename:
+    if options.only_adds:
         return []
     without: dict[str, list[str]] = manifest.catalog.get("without_rows", {})
     restored = (name for name in without if name in (options.databases or without))

@@ -71,7 +71,7 @@ def restore(
     """
     spec = engine.require(Capability.RESTORE)
     engine.require_features(elsewhere.features_of(request.options), context.options)
-    elsewhere.require_consistent(request.options)
+    elsewhere.require_consistent(request.options, dropped_tables=engine.info.dropped_tables)
     request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
     repository.open()
     context = sharing_host(engine, context, cluster)
@@ -170,7 +170,7 @@ def _choose_snapshot(
         )
     if owner is None:
         return entry, context
-    if lineage and not options.rename:
+    if lineage and not options.only_adds:
         context = owner.recording_origin(context, entry.snapshot, lineage)
     if by_id:
         owner.tell(context, entry.snapshot)

@@ -229,9 +229,10 @@ class RestoreOptions:
     with only the rights that it needs, or refuse.
 
     With `rename`, the one database in `databases` is restored under this name. With `table` too, only that
-    table is restored, into the live database, and `rename` is its new name. Neither replaces anything: the
-    engine MUST refuse a name that exists. `from_cluster` is set if the data is another cluster's; the target
-    then MUST keep its passwords, and what its operator manages.
+    table is restored, into the live database, and `rename` is its new name. `table` alone brings a dropped
+    table back under its own name, with all that belongs to it (see `EngineInfo.dropped_tables`). None of
+    these replaces anything: the engine MUST refuse a name that exists. `from_cluster` is set if the data is
+    another cluster's; the target then MUST keep its passwords, and what its operator manages.
     """
 
     instance: int | None = None
@@ -242,6 +243,11 @@ class RestoreOptions:
     rename: str = ""
     table: str = ""
     from_cluster: ClusterRef | None = None
+
+    @property
+    def only_adds(self) -> bool:
+        """Whether one database or table is added to the live data, and nothing replaced."""
+        return bool(self.rename or self.table)
 
     @property
     def is_copy(self) -> bool:

@@ -124,6 +124,7 @@ class CnpgEngine(EngineSpec):
             },
             capture=DumpLayout("pgdata.tar", "physical"),
             features=frozenset(Feature),
+            dropped_tables=True,
         )
 
     @hookimpl

@@ -79,6 +79,7 @@ class GaleraEngine(EngineSpec):
             dump_file="mysqldump.sql",
             dump_format="mysql-sections-1",
             features=frozenset(Feature),
+            dropped_tables=True,
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
             rights={

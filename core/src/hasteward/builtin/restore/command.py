@@ -122,7 +122,8 @@ COMMAND = Command(
     exit_codes={**WORK_CODES, ExitCode.UNPROVEN: "the stored data does not match its checksums"},
     notes={
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
-        " first, in a temporary scratch server."
+        " first, in a temporary scratch server.",
+        "table": "Without --as it brings back a dropped table, with its keys, indexes, triggers and grants.",
     },
     needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.restore.request:RestoreData",
