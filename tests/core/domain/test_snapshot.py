@@ -256,6 +256,9 @@ def test_a_restore_will_take_as_long_as_the_newest_drill_took_by_the_size() -> N
             *made(3, 400),
             *made(4, None),
             *made(5, 100, "ns/pg/other.sql"),
+            *made(6, 401),
+            *made(7, 100),
+            *made(0, 99),
             drilled(1, 8, "5"),
             drilled(2, 9, "20"),
         ]
@@ -267,6 +270,9 @@ def test_a_restore_will_take_as_long_as_the_newest_drill_took_by_the_size() -> N
         "3": 40.0,
         "4": None,
         "5": None,
+        "6": None,
+        "7": 10.0,
+        "0": None,
     }
 
 

@@ -27,6 +27,8 @@ __all__ = [
 PROOF = "commit-1"
 #: the host of every snapshot: restic groups by host, and Job pods have a new name each time
 HOST = "hasteward"
+#: the factor up to which the time of a drill is scaled to another size
+_SIMILAR = 2
 
 
 #: types of snapshots that are about the repository
@@ -40,7 +42,7 @@ class SnapshotEntry:
     """A data snapshot, whether it is proven, and the result of its last drill.
 
     `manifest_id` and `manifest_tree` are empty if it is unproven. `forecast` is the expected duration of a
-    restore in seconds, from its own drill, or from the newest drill at the same path, scaled by size.
+    restore in seconds, from its own drill, or from the newest drill at the same path if the sizes are similar.
 
     `damaged` means that a check has found that it cannot be restored, `suspect` that it is newer than known
     damage and may need the damaged data too. If it is of an empty or much smaller successor of another
@@ -188,15 +190,15 @@ def _completed(found: Sequence[SnapshotEntry], damage: records.KnownDamage | Non
     predecessors = series.predecessors(
         (entry.snapshot for entry in sound.values()), lambda snapshot: sound[snapshot.id].position
     )
-    rates = {
-        one.snapshot.path: one.verdict.seconds / one.snapshot.size
-        for one in reversed(found)
-        if one.verdict and one.verdict.seconds and one.snapshot.size
+    drills = {
+        entry.snapshot.path: (entry.verdict.seconds, entry.snapshot.size)
+        for entry in reversed(found)
+        if entry.verdict and entry.verdict.seconds and entry.snapshot.size
     }
     return [
         replace(
             one,
-            forecast=_forecast(one, rates.get(one.snapshot.path)),
+            forecast=_forecast(one, drills.get(one.snapshot.path)),
             damaged=one.snapshot.id in damaged,
             predecessor=predecessors.get(one.snapshot.id),
             suspect=bool(damage and damage.packs and one.snapshot.time >= damage.found),
@@ -205,10 +207,17 @@ def _completed(found: Sequence[SnapshotEntry], damage: records.KnownDamage | Non
     ]
 
 
-def _forecast(one: SnapshotEntry, rate: float | None) -> float | None:
-    if one.verdict and one.verdict.seconds:
-        return one.verdict.seconds
-    return None if rate is None or one.snapshot.size is None else rate * one.snapshot.size
+def _forecast(entry: SnapshotEntry, drill: tuple[float, int] | None) -> float | None:
+    """`drill` is the time and the size of another backup. A small one takes little but the fixed cost, so it
+    says nothing about one of a very different size.
+    """
+    if entry.verdict and entry.verdict.seconds:
+        return entry.verdict.seconds
+    if drill is None or entry.snapshot.size is None:
+        return None
+    seconds, size = drill
+    factor = entry.snapshot.size / size
+    return seconds * factor if 1 / _SIMILAR <= factor <= _SIMILAR else None
 
 
 def _verdicts(snapshots: Iterable[Snapshot]) -> dict[str, Verdict]:

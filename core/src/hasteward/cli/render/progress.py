@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from hasteward.cli.render.console import Console
 
 _EVERY_SECONDS = 10.0
+#: before so much time and work, a phase has mostly waited for its start, and its speed predicts nothing
+_BASIS_SECONDS, _BASIS_SHARE = 5.0, 0.05
 
 
 class Meter(Protocol):
@@ -34,14 +36,19 @@ def so_far(event: Progress, taken: float) -> str:
     If the estimate was exceeded, it is left out, together with the remaining time.
     """
     if event.share:
-        left = seconds(taken * (1 - event.share) / event.share)
-        return f"{size(event.done)}, {int(event.share * 100)} % of the work, {left} left"
+        return f"{size(event.done)}, {int(event.share * 100)} % of the work{_left(event.share, taken)}"
     rate = event.done / taken if taken > 0 else 0.0
     speed = f"{size(int(rate))}/s" if rate else "?/s"
     if event.about is None or not 0 < event.done <= event.about:
         return f"{size(event.done)}, {speed}, {seconds(taken)}"
     whole = f"{size(event.done)} of about {size(event.about)}, {event.done * 100 // event.about} %"
-    return f"{whole}, {speed}" + (f", {seconds((event.about - event.done) / rate)} left" if rate else "")
+    return f"{whole}, {speed}{_left(event.done / event.about, taken)}"
+
+
+def _left(share: float, taken: float) -> str:
+    if share < _BASIS_SHARE or taken < _BASIS_SECONDS:
+        return ""
+    return f", {seconds(taken * (1 - share) / share)} left"
 
 
 class LineMeter:
