@@ -64,10 +64,15 @@ def location(template: Path, tmp_path: Path) -> Path:
 @pytest.fixture(scope="session")
 def open_at(program: Program, environment: dict[str, str]) -> Callable[..., ResticRepository]:
     def make(
-        location: object, *, password: str = PASSWORD, patience: float = 20, program: Program = program
+        location: object,
+        *,
+        password: str = PASSWORD,
+        patience: float = 20,
+        program: Program = program,
+        needed: tuple[str, ...] = (),
     ) -> ResticRepository:
         secret = Password(lambda: password, "the tests")
-        return ResticRepository(str(location), secret, program, environment, patience=patience)
+        return ResticRepository(str(location), secret, program, environment, patience=patience, needed=needed)
 
     return make
 

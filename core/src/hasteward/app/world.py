@@ -139,6 +139,7 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         options=request.options,
         files=request.files,
         witness=known.witness(request.location),
+        needed=request.needed,
     )
     check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))
     return cast("Repository", PinnedRepository(repository, request.location, check, require_new))

@@ -50,12 +50,13 @@ class RestoreRequest:
 
 @dataclass(frozen=True, slots=True)
 class RestoreResult:
-    """The result of a restore, and the snapshot that was used."""
+    """The result of a restore, and the ids of the snapshot that was used and of its manifest."""
 
     snapshot: str
     outcome: RestoreOutcome
     seconds: float
     dry_run: bool = False
+    manifest: str = ""
 
 
 def restore(
@@ -95,7 +96,7 @@ def restore(
                 error.hint += _earlier_backup(repository, entry, request.command)
             raise
     seconds = round(context.clock.monotonic() - begun, 3)
-    return RestoreResult(entry.snapshot.id, outcome, seconds, dry_run=outcome.planned_only)
+    return RestoreResult(entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id)
 
 
 def _earlier_backup(repository: Repository, taken: SnapshotEntry, command: str) -> str:
@@ -202,7 +203,8 @@ def _approve_after_proof(
             plan = replace(plan, gives_up=(*plan.gives_up, f"{lost}, which are not in the backup"))
         notes = [*plan.notes, *elsewhere.notes(entry.snapshot, cluster, request.options)]
         if entry.forecast is not None and not request.options.table:
-            notes.append(f"expected duration: {duration(entry.forecast)}, as measured by hasteward verify")
+            expected = f"{duration(entry.forecast)} for the whole backup"
+            notes.append(f"expected duration: {expected}, estimated from hasteward verify")
         # the identifiers tell the cluster from a successor of the same name
         identifiers = describe(identity.identifiers) if identity else ""
         about = (str(cluster), identifiers, entry.snapshot.id, repr(request.options))

@@ -94,7 +94,8 @@ class RepositoryRequest:
     `access` leads to the Secret that holds the password, if one does. `name` is the value of
     ``--backups-path`` if that is not the location (``kubernetes:NAME``). `table` is its name in the
     configuration file, and `flags` are the other flags that lead to it; suggested commands use them. `claim`
-    is the PersistentVolumeClaim that holds it.
+    is the PersistentVolumeClaim that holds it. If the snapshots with the full ids in `needed` all exist,
+    the others need not be listed.
     """
 
     location: str
@@ -110,6 +111,7 @@ class RepositoryRequest:
     options: ResticOptions = field(default_factory=ResticOptions)
     #: the contents of certificates and keys, by the keys of a BackupRepository's ``filesSecretRef``
     files: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
+    needed: tuple[str, ...] = ()
 
     @property
     def words(self) -> tuple[str, ...]:

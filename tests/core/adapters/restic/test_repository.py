@@ -42,6 +42,22 @@ def test_only_init_creates_and_it_never_does_so_twice(
     assert told.value.code == "repository.exists"
 
 
+def test_only_the_needed_snapshots_are_listed_unless_one_of_them_is_gone(
+    open_at: Callable[..., ResticRepository], location: Path, tags: SnapshotTags
+) -> None:
+    def save() -> str:
+        with open_at(location).save("shop/pg/dump.sql", tags, NOW, stall_seconds=20) as stream:
+            stream.write(b"data")
+            return stream.commit().snapshot_id
+
+    def listed(*needed: str) -> set[str]:
+        return {snapshot.id for snapshot in open_at(location, needed=needed).snapshots()}
+
+    first, second = save(), save()
+    assert listed(first) == {first}
+    assert listed(first, "0" * 64) == {first, second}
+
+
 def test_a_wrong_password_does_not_open(open_at: Callable[..., ResticRepository], location: Path) -> None:
     with pytest.raises(WrongPassword):
         open_at(location, password="not the one").open()

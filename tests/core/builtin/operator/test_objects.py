@@ -22,7 +22,7 @@ from hasteward.app.world import World
 from hasteward.builtin.operator.jobs import JOBS
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec
 from hasteward.builtin.operator.tasks import Kind
-from hasteward.builtin.policies.kinds import BACKUPS, RESTORES
+from hasteward.builtin.policies.kinds import BACKUPS, REPOSITORIES, RESTORES, status_of
 from hasteward.builtin.policies.rules import PREFIX
 from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
@@ -43,6 +43,8 @@ class Site(FastOperator):
     def __init__(self, summary: Path, **spec: Any) -> None:
         self.summary = summary
         self.swaps, self._where = 0, ""
+        #: of each pod, the snapshots that it has asked for instead of all
+        self.needed: list[tuple[str, ...]] = []
         #: called before each request and program of a Job's pod, and before each request of the operator
         self.in_pod: Callable[[], None] = lambda: None
         self.in_operator: Callable[[], None] = lambda: None
@@ -106,7 +108,7 @@ class Site(FastOperator):
         world = World(
             entry_points=lambda: self.entries,
             kubernetes=lambda _: self.api,
-            repository=lambda *_: self.toy.repository,
+            repository=lambda request, _: self.needed.append(request.needed) or self.toy.repository,
             server_version=lambda _: "v1.31.4",
             clock=lambda: clock,
         )
@@ -243,6 +245,16 @@ def test_an_object_waits_for_its_cluster_its_policy_and_a_new_repository(site: S
 
 
 # -- restores --------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("damage", ["", "a pack is damaged"])
+def test_a_confirmed_restore_lists_all_snapshots_only_while_damage_is_known(site: Site, damage: str) -> None:
+    ids = {snapshot.tags.type: snapshot.id for snapshot in site.toy.repository.snapshots()}
+    site.done(RESTORES, "back")
+    site.api.patch(status_of(REPOSITORIES), "", "near", {"status": {"damage": damage}})
+
+    assert (site.confirm("back")["phase"], site.servers.live) == ("Succeeded", GOOD)
+    assert site.needed[-2:] == [(), () if damage else (ids["backup"], ids["manifest"])]
 
 
 def test_a_restore_shows_its_plan_runs_by_the_printed_command_and_can_be_undone(site: Site) -> None:

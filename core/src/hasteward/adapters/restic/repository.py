@@ -63,7 +63,8 @@ class ResticRepository:
     `environment` is added to our own environment. If `credentials` (the variables of the backend) are given,
     none are taken from there. `patience` is the stall timeout in seconds of calls that have no parameter for
     it. `named` are the flags that lead to it, for suggested commands. `files` are certificates and keys.
-    With a `witness`, a listing that is under way can take the place of opening it.
+    With a `witness`, a listing that is under way can take the place of opening it. `needed` is as in
+    `RepositoryRequest`: with an empty cache, each listed snapshot takes a request.
 
     Reads take no lock, because a read-only or append-only repository cannot store one, and because they must
     not wait for a prune or for the lock of a dead process. `hold` takes one beside them, where it can.
@@ -82,6 +83,7 @@ class ResticRepository:
         options: ResticOptions | None = None,
         files: Mapping[str, str] | None = None,
         witness: Witness | None = None,
+        needed: Sequence[str] = (),
     ) -> None:
         if not location:
             raise InvalidInput("no repository was given", hint="set --backups-path or HASTEWARD_BACKUPS_PATH")
@@ -98,7 +100,8 @@ class ResticRepository:
             files=opened.descriptors,
         )
         self._pending: dict[tuple[str, ...], Pending] = {}
-        self._witness = witness
+        self._witness = None if needed else witness
+        self._needed = needed
         self._id = ""
 
     def __repr__(self) -> str:
@@ -142,7 +145,7 @@ class ResticRepository:
         if question == "read_small":
             return SmallFile(self._for_small_files, *arguments)
         if question == "snapshots":
-            command = ["snapshots", "--json", "--no-lock"]
+            command = ["snapshots", "--json", "--no-lock", *self._needed]
             return Query(self._for_small_files, command, doing=f"listing the snapshots of {self._where}")
         command = ["cat", "config", "--json", "--no-lock"]
         return Query(self.launcher, command, doing=f"opening {self._where}")
@@ -208,7 +211,14 @@ class ResticRepository:
         return RepositoryInfo(repository_id, self._where, self.launcher.program.version)
 
     def snapshots(self) -> list[Snapshot]:
-        """Every snapshot with our tags, in no particular order."""
+        """Every snapshot with our tags, or only the needed ones, in no particular order."""
+        found = self._listed()
+        if not {snapshot.id for snapshot in found}.issuperset(self._needed):
+            self._needed = ()
+            return self._listed()
+        return found
+
+    def _listed(self) -> list[Snapshot]:
         from hasteward.adapters.restic.messages import parse_snapshots
 
         answer = self._answer("snapshots")

@@ -53,7 +53,7 @@ class JobRunner:
 
     def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
         """Create the Job of a task; False if it exists. Raises the Api* errors."""
-        command = self._requests.command(self._with_usual_size(task, cluster), cluster, policy)
+        command = self._requests.command(self._sparing_the_listing(task, cluster), cluster, policy)
         claims = {one.repository: one.volume_claim for _, one in self._repositories(task) if one.volume_claim}
         zone = policy.time_zone if policy else ""
         body = job_body(self._settings, task.kind, command, claims, labels_of(task), zone=zone)
@@ -74,19 +74,24 @@ class JobRunner:
         """Remove the Job of a task. Raises the Api* errors."""
         self._records.remove(task)
 
-    def _with_usual_size(self, task: Task, cluster: FoundCluster | None) -> Task:
-        """A Job has no cache, and would fetch every snapshot of the repository to compare its backup. It
-        still does while damage is known, so that it warns of that.
+    def _sparing_the_listing(self, task: Task, cluster: FoundCluster | None) -> Task:
+        """A Job has no cache, and would fetch every snapshot of the repository to compare its backup, or to
+        find a manifest. It still does while damage is known, so that it warns of that.
         """
+        if task.values.get("manifest") and self._is_damaged(task.repository):
+            return replace(task, values={**task.values, "manifest": None})
         if task.kind is not Kind.BACKUP or cluster is None or cluster.declared_by is None:
             return task
         usual = largest_backup(cluster.declared_by.annotations.get(PREFIX + RECENT, ""))
-        if usual is None or any(
-            body["metadata"]["name"] == task.repository and (body.get("status") or {}).get("damage")
-            for body in self._api.list(REPOSITORIES, "")
-        ):
+        if usual is None or self._is_damaged(task.repository):
             return task
         return replace(task, values={"usual_size": usual})
+
+    def _is_damaged(self, name: str) -> bool:
+        return any(
+            body["metadata"]["name"] == name and (body.get("status") or {}).get("damage")
+            for body in self._api.list(REPOSITORIES, "")
+        )
 
     def _repositories(self, task: Task) -> Iterator[tuple[str, Restic]]:
         """The task's BackupRepositories. An invalid one is ignored here; the run itself will report it."""

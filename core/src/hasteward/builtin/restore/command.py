@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,6 +15,8 @@ from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
+
+_FULL_ID = "[0-9a-f]{64}"
 
 FROM_CLUSTER = Setting(
     "from_cluster",
@@ -59,6 +63,15 @@ OBJECT = Setting(
     form="[a-z0-9.-]+/[0-9a-f-]+",
     in_file=False,
 )
+MANIFEST = Setting(
+    "manifest",
+    Kind.TEXT,
+    "The full id of the snapshot's manifest. If --snapshot is a full id too, no other snapshot is listed, and"
+    " so there is no warning of known damage. The operator gives it to its Jobs.",
+    metavar="ID",
+    form=_FULL_ID,
+    in_file=False,
+)
 #: settings that a command to repeat this restore needs, in addition to those that lead to the cluster
 _REPEATED = (*REPOSITORY, INSTANCE, FROM_CLUSTER, TABLE, AS, KEEP_OLD, AS_SUPERUSER, PARALLEL)
 
@@ -87,9 +100,12 @@ def _work(inputs: Inputs) -> Work:
     again = inputs.flags(*(one.name for one in _REPEATED), *([DATABASE.name] if options.databases else []))
     # the selection in this cluster's table says nothing about the backups of another
     selection = WHOLE if source else inputs.selection()
+    repository, ids = inputs.repository(), (settings.text("snapshot"), settings.text(MANIFEST.name))
+    if all(re.fullmatch(_FULL_ID, text) for text in ids):
+        repository = replace(repository, needed=ids)
     request = RestoreRequest(
         cluster,
-        inputs.repository(),
+        repository,
         settings.text("snapshot"),
         options,
         again,
@@ -116,6 +132,7 @@ COMMAND = Command(
         YES,
         CONFIRM,
         OBJECT,
+        MANIFEST,
         *CLUSTER,
         *REPOSITORY,
     ),
@@ -123,7 +140,8 @@ COMMAND = Command(
     notes={
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
         " first, in a temporary scratch server.",
-        "table": "Without --as it brings back a dropped table, with its keys, indexes, triggers and grants.",
+        "table": f"{TABLE.help} Without --as, a dropped table comes back with its keys, indexes, triggers"
+        " and grants.",
     },
     needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.restore.request:RestoreData",

@@ -32,7 +32,7 @@ class RestoreData(Result):
 
     `undo` is the command that undoes the restore, empty if that is not possible. `switched_off` names what
     a copy does not run, each with the statement that switches it on. `untriaged` means that the engine
-    triages other clusters, but not this one.
+    triages other clusters, but not this one. `manifest` is the id of the snapshot's manifest.
     """
 
     cluster: ClusterData
@@ -46,11 +46,12 @@ class RestoreData(Result):
     plan: PlanData | None
     switched_off: tuple[str, ...] = ()
     untriaged: bool = False
+    manifest: str = ""
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
         if self.dry_run and self.plan:
-            return {"snapshot": self.snapshot, **self.plan.summarize()}
+            return {"snapshot": self.snapshot, "manifest": self.manifest, **self.plan.summarize()}
         return {
             "snapshot": self.snapshot,
             "restored": self.restored,
@@ -108,6 +109,7 @@ class RestoreRequest:
             plan=run.recorder.plan,
             switched_off=result.outcome.switched_off,
             untriaged=result.outcome.untriaged,
+            manifest=result.manifest,
         )
 
     def _allowed_to_extract(self, run: Execution, engine: Engine, repository: Repository) -> None:

@@ -136,6 +136,8 @@ class PlanStatus(Part):
     replaces: tuple[str, ...] = Field((), description="The live data that goes out of service.")
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
+    snapshot: str | None = Field(None, description="The full id of the snapshot.")
+    manifest: str | None = Field(None, description="The full id of its manifest.")
 
 
 class DatabaseRestoreStatus(Status):

@@ -33,6 +33,7 @@ _FINAL = (Phase.SUCCEEDED, Phase.FAILED)
 #: the fields of the status that a plan sets
 _PLANNED = ("plan", "token", "snapshot", "repository", "job")
 _MAX_MESSAGE = 2000
+_ID_LENGTH = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,9 +73,8 @@ def state_of(
     task = Task(Kind.BACKUP, created, found.cluster, found.repository, owner=owner)
     if isinstance(spec, DatabaseBackupSpec):
         return _backup(task, repositories(task.repository))
-    return _restore(
-        body, spec, replace(task, kind=Kind.RESTORE, values=spec.values() | {"object": owner}), tasks
-    )
+    run = replace(task, kind=Kind.RESTORE, values=spec.values() | {"object": owner})
+    return _restore(body, spec, run, tasks)
 
 
 def status_of(resource: Resource, body: Json, state: State, now: datetime) -> Json:
@@ -134,6 +134,9 @@ def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> 
     values = {**run.values, "confirm": planned["token"]}
     if spec.snapshot in {"", "latest", "latest-verified"}:
         values["snapshot"] = planned.get("snapshot")  # a backup that was made since does not change the plan
+    ids = _full_ids(planned["plan"])
+    if ids and ids["snapshot"].startswith(str(values["snapshot"])):
+        values |= ids
     state = _queued(replace(run, values=values), planned)
     # the status shows the plan before the run starts
     return state if token == planned["token"] else replace(state, task=None)
@@ -147,9 +150,15 @@ def _plan_of(task: Task, outcome: Outcome) -> Json:
     facts = outcome.facts
     lists = {name: list(facts.get(name) or ()) for name in ("steps", "replaces", "notes", "warnings")}
     return _named(task, outcome) | {
-        "plan": {"title": facts.get("title", "")} | lists,
+        "plan": {"title": facts.get("title", "")} | lists | _full_ids(facts),
         "token": facts["token"],
     }
+
+
+def _full_ids(plan: Mapping[str, object]) -> dict[str, str]:
+    """With these, the run need not list the repository again. A summary may have shortened them."""
+    ids = {name: str(plan.get(name)) for name in ("snapshot", "manifest")}
+    return ids if all(len(text) == _ID_LENGTH for text in ids.values()) else {}
 
 
 def _request(body: Json, spec: DatabaseRestoreSpec, planned: Json) -> str:
