@@ -19,7 +19,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from fleet import BACKUPS, REPOSITORIES, fill
-from measure import against, keep, machine
+from measure import keep, machine
 
 CLUSTERS, ROUNDS, READINGS = 1000, 30, 3
 _IMPORT = """
@@ -49,10 +49,10 @@ def _rows(console: subprocess.Popen[str]) -> Iterator[tuple[str, str, str]]:
         seen.add((overview := json.loads(get("/api/v1/overview")[1]))["time"])
     assert len(overview["clusters"]) == CLUSTERS
     for title, path in (("the overview, median", "/"), ("the same in the API", "/api/v1/overview")):
-        yield title, *against(statistics.median(get(path)[0] for _ in range(ROUNDS)), 300, "ms", 0)
+        yield title, f"{statistics.median(get(path)[0] for _ in range(ROUNDS)):.0f} ms"
     get("/api/v1/openapi.json")
     peak = Path(f"/proc/{console.pid}/status").read_text(encoding="utf-8").split("VmHWM:")[1].split()[0]
-    yield "its memory, at most", *against(int(peak) * 1024 / 1e6, 150, "MB", 0)
+    yield "its memory, at most", f"{int(peak) * 1024 / 1e6:.0f} MB"
 
 
 def measured() -> Iterator[str]:
@@ -73,10 +73,10 @@ def measured() -> Iterator[str]:
             finally:
                 console.terminate()
     seconds = float(subprocess.check_output([sys.executable, "-c", _IMPORT]))
-    rows.append(("added to the start of other commands, processor time", f"{1000 * seconds:.1f} ms", ""))
+    rows.append(("added to the start of other commands, processor time", f"{1000 * seconds:.1f} ms"))
     yield f"Measured {datetime.now(UTC):%Y-%m-%d} on {machine()}; load average {os.getloadavg()[0]:.0f}."
     yield f"{CLUSTERS:,} clusters with {BACKUPS:,} backups in {REPOSITORIES} repositories."
-    yield from ("", "|  | measured | goal, at most |", "| --- | --- | --- |")
+    yield from ("", "|  | measured |", "| --- | --- |")
     yield from (f"| {' | '.join(row)} |" for row in rows)
 
 

@@ -19,7 +19,7 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
-from measure import against, hasteward, machine, page_of, run
+from measure import hasteward, machine, page_of, run
 
 FILES, CHANGED = 50_000, 100
 WHERE = ("-e", "standalone", "-n", "bench", "-c", "site", "--db-type", "files", "--via", "")
@@ -70,22 +70,16 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
     yield f"{FILES:,} files of {megabytes} MB on this machine; {rounds} times, {CHANGED} of them change."
     yield ""
     for row in (
-        ("", "restic", "hasteward", "ratio (lower is better)", "goal"),
-        ("---",) * 5,
+        ("", "restic", "hasteward", "ratio (lower is better)"),
+        ("---",) * 4,
         (
             "first backup",
             f"{first[raw]:.2f} s",
             f"{first[ours]:.2f} s",
             f"{first[ours] / first[raw]:.2f} times",
-            "",
         ),
-        ("later backup", f"{quick:.2f} s", f"{slow:.2f} s", *against(slow / quick, 1.3, "times")),
-        (
-            "it adds",
-            f"{small / 1024:.0f} KiB",
-            f"{large / 1024:.0f} KiB",
-            *against(large / small, 1.2, "times"),
-        ),
+        ("later backup", f"{quick:.2f} s", f"{slow:.2f} s", f"{slow / quick:.2f} times"),
+        ("it adds", f"{small / 1024:.0f} KiB", f"{large / 1024:.0f} KiB", f"{large / small:.2f} times"),
     ):
         line = f"| {' | '.join(row)} |"
         print(line, flush=True)

@@ -25,7 +25,6 @@ from hasteward import __version__
 from hasteward.domain.snapshot import PROOF, SnapshotTags, manifest_path
 
 REPOSITORIES, CLUSTERS, BACKUPS = 20, 100, 5_000
-GOAL = 5
 
 
 def fill(folder: Path, environment: dict[str, str], clusters: int = CLUSTERS) -> None:
@@ -92,7 +91,7 @@ def measured() -> Iterator[str]:
         yield "| `get status --fleet` | time | processor time | of that hasteward's | its memory |"
         yield "| --- | --- | --- | --- | --- |"
         yield row("the first time", own)
-        yield row(f"the second time (goal: {GOAL} s)", own)
+        yield row("the second time", own)
         for config in folder.glob("host-*/config"):
             config.chmod(0o400)  # counts as a change
         yield row("after all have changed; as for repositories on servers", own)

@@ -124,7 +124,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         yield f"Measured {datetime.now(UTC).date()} on {machine()}; {versions(bench)}."
         yield f"{rounds} runs; load of the machine before them: {load:.1f}."
         yield from table(("", "raw", "hasteward", RATIO), chain(backups(bench), restores(bench)))
-        yield from table(("hasteward itself", "", "goal, at most"), ourselves(bench))
+        yield from table(("hasteward itself", ""), ourselves(bench))
 
 
 if __name__ == "__main__":

@@ -23,7 +23,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 import galera
-from measure import against, machine, page_of, versions
+from measure import machine, page_of, versions
 from run import FILL, ROW_BYTES, table
 
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
@@ -32,8 +32,6 @@ from hasteward_lab.mariadb import hand
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.run import reach, start
 
-#: the goal for our own share: so many seconds, and this part of the data movement
-SECONDS, PART = 3.0, 0.05
 #: at most so much at a time, for some scenarios allow a slot little log
 STEP_MEGABYTES = 8
 #: the steps that move data, and those that wait, by their words; any other step counts as ours
@@ -75,11 +73,6 @@ class Split:
     def ours(self) -> float:
         """What neither moves data nor waits."""
         return self.total - self.data - self.waits
-
-    @property
-    def goal(self) -> float:
-        """The most that ours may be."""
-        return SECONDS + PART * self.data
 
 
 def repaired(lab: Lab, flags: tuple[str, ...], meanwhile: Callable[[], None]) -> Split:
@@ -181,8 +174,7 @@ def row(way: str, splits: list[Split]) -> tuple[str, ...]:
     middle = sorted(splits, key=lambda one: one.ours)[len(splits) // 2]
     for text, seconds in middle.acts:
         print(f"    {seconds:6.2f} s  {text}", file=sys.stderr)
-    ours = against(middle.ours, middle.goal, "s")
-    return way, f"{middle.total:.2f} s", *ours, f"{middle.data:.2f} s", f"{middle.waits:.2f} s"
+    return way, *(f"{seconds:.2f} s" for seconds in (middle.total, middle.ours, middle.data, middle.waits))
 
 
 def page(megabytes: int, rounds: int) -> Iterator[str]:
@@ -197,7 +189,7 @@ def page(megabytes: int, rounds: int) -> Iterator[str]:
             splits[name].append(split)
     yield f"Measured {datetime.now(UTC).date()} on {machine()}; {programs}, MariaDB {mariadb}."
     yield f"{megabytes} MB of rows; runs of each way: {rounds}."
-    heads = ("repair by", "until healthy", "ours", "goal, at most", "data movement", "waits")
+    heads = ("repair by", "until healthy", "ours", "data movement", "waits")
     yield from table(heads, (row(name, found) for name, found in splits.items()))
 
 

@@ -79,12 +79,6 @@ def hasteward(*argv: str, **environment: str) -> Taken:
     return Taken(wall, noted["cpu"], noted["kib"] / 1024, json.loads(done.stdout)["data"])
 
 
-def against(figure: float, goal: float, unit: str, digits: int = 2) -> tuple[str, str]:
-    """A figure, and the most that we aim at; it says so where that is missed."""
-    missed = ": missed" if figure > goal else ""
-    return f"{figure:.{digits}f} {unit}", f"{goal:.{digits}f} {unit}{missed}"
-
-
 def median_of(rounds: int, once: Callable[[], float]) -> float:
     """The median of several runs."""
     return statistics.median(once() for _ in range(rounds))

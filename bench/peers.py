@@ -17,7 +17,8 @@ from measure import RATIO, hasteward, keep, machine, run
 
 #: one large table with five indexes, a few middling ones, foreign keys; then the others, as they are named
 SHAPES = ("large", "50 databases", "2,000 tables", "3 MB")
-PLACES = ("host", "lab")
+#: the shapes that are measured in each place by default; run.py, galera.py and small.py have the others
+PLACES = {"host": ("large", "50 databases", "2,000 tables"), "lab": ("50 databases",)}
 OURS = "hasteward"
 CORES = (4, 16)
 HEADS = ("", "against", "its time", OURS, RATIO)
@@ -30,8 +31,8 @@ class Asked:
 
     megabytes: int
     rounds: int
-    shapes: Sequence[str]
-    places: Sequence[str]
+    #: by place
+    shapes: Mapping[str, Sequence[str]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,9 +112,11 @@ def main(what: str, script: str, measured: Callable[[Asked], Iterable[str]], *, 
     parser.add_argument("--place", action="append", choices=PLACES, help="only there")
     parser.add_argument("--write", action="store_true", help="update the page of performance")
     chosen = parser.parse_args()
-    asked = Asked(chosen.megabytes, chosen.rounds, chosen.shape or SHAPES, chosen.place or PLACES)
+    shapes = {place: chosen.shape or PLACES[place] for place in chosen.place or PLACES}
+    asked = Asked(chosen.megabytes, chosen.rounds, shapes)
     head = (
         f"Measured {datetime.now(UTC).date()} on {machine()}; runs of each way: {asked.rounds};"
+        f" restic's compression in all: {os.environ.get('RESTIC_COMPRESSION', 'auto')};"
         f" load average before them: {os.getloadavg()[0]:.1f}."
     )
     print(head, flush=True)

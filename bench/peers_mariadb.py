@@ -102,8 +102,8 @@ class Server:
 
 
 @contextmanager
-def started(place: str, megabytes: int) -> Iterator[Server]:
-    """A server on this host, or a Galera cluster of three in the lab."""
+def started(place: str, megabytes: int, *options: str) -> Iterator[Server]:
+    """A server on this host with these `options`, or a Galera cluster of three in the lab."""
     with repositories() as stored:
         if place == "lab":
             with hand.well(volume_size=f"{max(3072, megabytes * 12)}Mi") as lab:
@@ -115,7 +115,7 @@ def started(place: str, megabytes: int) -> Iterator[Server]:
         data = ["--no-defaults", f"--datadir={home}/data", f"--user={pwd.getpwuid(os.getuid()).pw_name}"]
         data.append(f"--tmpdir={home}")
         run(["mariadb-install-db", *data, "--skip-test-db", "--auth-root-authentication-method=normal"])
-        words = ["/usr/sbin/mariadbd", *data, f"--socket={socket}", "--skip-networking"]
+        words = ["/usr/sbin/mariadbd", *data, f"--socket={socket}", "--skip-networking", *options]
         with subprocess.Popen(words, stderr=subprocess.DEVNULL) as server:
             try:
                 while not socket.exists() and server.poll() is None:
@@ -176,18 +176,22 @@ def critical_path(on: Server) -> Iterator[Row]:
 
 def measured(asked: Asked) -> Iterator[str]:
     """The lines of its part of the page."""
-    if "host" in asked.places and not shutil.which("mydumper"):
+    if "host" in asked.shapes and not shutil.which("mydumper"):
         sys.exit("mydumper is missing: apt-get install mydumper")
     path: list[Row] = []
 
     def rows(place: str) -> Iterator[Row]:
         with started(place, asked.megabytes) as on:
-            for shape in asked.shapes:
+            for shape in asked.shapes[place]:
                 yield from compared(on, on.fill(shape, asked.megabytes), asked.rounds)
                 if (place, shape) == ("host", "large"):
                     path.extend(critical_path(on))
+        if place == "host" and "large" in asked.shapes[place]:
+            with started(place, asked.megabytes, "--innodb-buffer-pool-size=1G") as on:
+                what = f"{on.fill('large', asked.megabytes)}, buffer pool of 1 GiB"
+                yield from compared(on, what, asked.rounds)
 
-    for place in asked.places:
+    for place in asked.shapes:
         yield from table(("in the lab" if place == "lab" else "on one host", *HEADS[1:]), rows(place))
     if path:
         yield from table(("restore of the large database, by pieces", OURS), iter(path))

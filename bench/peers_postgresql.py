@@ -220,16 +220,16 @@ def measured(asked: Asked) -> Iterator[str]:
 
     def rows(place: str) -> Iterator[Row]:
         with started(place, asked.megabytes) as on:
-            for shape in asked.shapes:
+            for shape in asked.shapes[place]:
                 yield from compared(on, on.fill(shape, asked.megabytes), asked.rounds)
                 if (place, shape) == ("host", "large"):
                     path.extend(critical_path(on))
 
-    for place in asked.places:
+    for place in asked.shapes:
         yield from table(("in the lab" if place == "lab" else "on one host", *HEADS[1:]), rows(place))
     if path:
         yield from table(("restore of the large database, by pieces", OURS, "pg_restore -j"), iter(path))
 
 
 if __name__ == "__main__":
-    main("hasteward against PostgreSQL's own tools", __file__, measured, megabytes=420)
+    main("hasteward against PostgreSQL's own tools", __file__, measured, megabytes=1900)

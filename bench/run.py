@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from itertools import chain
 from pathlib import Path
 
-from measure import RATIO, Taken, against, hasteward, machine, median_of, page_of, pipe, run, versions
+from measure import RATIO, Taken, hasteward, machine, median_of, page_of, pipe, run, versions
 
 from hasteward_lab.lab import Lab
 
@@ -153,10 +153,10 @@ def ourselves(bench: Bench) -> Iterator[Row]:
     triage = [hasteward("triage", *bench.where, **bench.environment) for _ in range(bench.rounds * 3)]
     idle = statistics.median(taken.cpu for taken in triage)
     cpu = (statistics.median(taken.cpu for taken in bench.ours) - idle) / size * 1e9
-    yield "own processor time of a backup", *against(cpu, 2.5, "s/GB")
-    yield "memory of a backup, at most", *against(max(taken.mib for taken in bench.ours), 100, "MiB", 0)
-    yield "triage of three members, wall", *against(statistics.median(one.wall for one in triage), 1.5, "s")
-    yield "triage, own processor time", f"{idle:.2f} s", ""
+    yield "own processor time of a backup", f"{cpu:.2f} s/GB"
+    yield "memory of a backup, at most", f"{max(taken.mib for taken in bench.ours):.0f} MiB"
+    yield "triage of three members, wall", f"{statistics.median(taken.wall for taken in triage):.2f} s"
+    yield "triage, own processor time", f"{idle:.2f} s"
 
 
 def startup() -> Iterator[Row]:
@@ -196,7 +196,7 @@ def measured(megabytes: int, rounds: int) -> Iterator[str]:
         yield f"{rounds} runs with {megabytes} MB of rows."
         yield from table(("", "raw", "hasteward", RATIO), chain(backups(bench), restores(bench)))
         settled(lab)
-        yield from table(("hasteward itself", "", "goal, at most"), ourselves(bench))
+        yield from table(("hasteward itself", ""), ourselves(bench))
         yield from table(("start-up", "", "times bare Python"), startup())
 
 

@@ -102,13 +102,15 @@ def against_pipe(folder: Path, client: str, via: tuple[str, ...], rounds: int) -
 
 def on_s3(folder: Path, via: tuple[str, ...], megabytes: int) -> Iterator[tuple[str, str]]:
     """Each command, with an empty cache and then with the one that it has left."""
-    commands = {
-        "backup": via,
-        "backup --usual-size": (str(megabytes * 10**6), *via),
-        "restore": (*via, "--yes"),
-        "get backups": (),
-    }
     with bucket(folder, DELAY) as served:
+        saved = hasteward("backup", *via, HASTEWARD_BACKUPS_PATH=served.location, **CREDENTIALS).data
+        commands = {
+            "backup": via,
+            "backup --usual-size": (str(megabytes * 10**6), *via),
+            "restore": (*via, "--yes"),
+            "restore --manifest": (saved["manifest"], "--snapshot", saved["snapshot"], *via, "--yes"),
+            "get backups": (),
+        }
         for command, words in commands.items():
             cache = tempfile.mkdtemp(dir=folder.parent)
             own = CREDENTIALS | {"HASTEWARD_BACKUPS_PATH": served.location, "RESTIC_CACHE_DIR": cache}
