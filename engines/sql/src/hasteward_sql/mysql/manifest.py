@@ -1,0 +1,97 @@
+"""The engine's part of a manifest: names and counts, no passwords. Pure.
+
+A key that is not required is missing in the manifests of earlier versions, or where it has nothing to say.
+"""
+
+from typing import NotRequired, TypedDict, cast
+
+from hasteward import Manifest
+
+
+class SpansEntry(TypedDict, total=False):
+    """Where the tables of a schema can be cut: the bytes of settings at the beginning, and each `Span`."""
+
+    head: int
+    spans: list[list[int]]
+
+
+class SchemaEntry(SpansEntry):
+    """One schema; see `Schema`."""
+
+    charset: str
+    collation: str
+    bytes: int
+    #: the storage engine of each table and sequence
+    tables: dict[str, str]
+    #: objects by kind; None if they changed during the dump
+    counts: dict[str, int] | None
+    #: bytes on disk of the largest tables
+    sizes: NotRequired[dict[str, int]]
+    comment: NotRequired[str]
+    encrypted: NotRequired[bool | None]
+    #: whether all tables are known to lie in the data directory
+    movable: NotRequired[bool]
+    sequences: NotRequired[list[str]]
+    versioned: NotRequired[list[str]]
+    #: tables whose rows an option file has left out
+    without_rows: NotRequired[list[str]]
+    #: FLOAT columns, as TABLE.COLUMN
+    rounded: NotRequired[list[str]]
+
+
+class CrossingEntry(TypedDict):
+    """See `Crossing`."""
+
+    schema: str
+    table: str
+    key: str
+    target: str
+
+
+class Setup(TypedDict, total=False):
+    """The server's variables and plugins that loading depends on."""
+
+    variables: dict[str, str]
+    plugins: list[str]
+
+
+class BinlogPosition(TypedDict):
+    """The dump has every transaction before `offset` in `file`, and none after it.
+
+    `server_id` and `hostname` say whose log it is: each replica and each Galera member has its own.
+    """
+
+    file: str
+    offset: int
+    gtid: str
+    server_id: int
+    hostname: str
+
+
+class Catalog(TypedDict):
+    """What `dump` records."""
+
+    flavour: str
+    schemas: dict[str, SchemaEntry]
+    accounts: list[str]
+    #: the schemas of earlier restores, which were not dumped
+    excluded: list[str]
+    galera: bool
+    lower_case_table_names: NotRequired[int]
+    time_zone: NotRequired[str]
+    crossings: NotRequired[list[CrossingEntry]]
+    #: the grants of each account
+    rights: NotRequired[dict[str, list[str]]]
+    servers: NotRequired[list[str]]
+    tablespaces: NotRequired[list[str]]
+    setup: NotRequired[Setup]
+    #: by schema, the tables whose rows the selection has left out
+    without_rows: NotRequired[dict[str, list[str]]]
+    #: whether the InnoDB rows of all schemas were read in one transaction
+    one_moment: NotRequired[bool]
+    binlog: NotRequired[BinlogPosition]
+
+
+def catalog_of(manifest: Manifest) -> Catalog:
+    """The catalog of a manifest in this engine's format."""
+    return cast("Catalog", manifest.catalog)
