@@ -95,6 +95,12 @@ spec:
                 caFile:
                   description: File in that pod with the CA of the server's certificate.
                   type: string
+                certFile:
+                  description: File in that pod with the client's certificate.
+                  type: string
+                keyFile:
+                  description: File in that pod with its key, if that is not in certFile.
+                  type: string
                 paths:
                   description: Directories to save, for files.
                   type: array

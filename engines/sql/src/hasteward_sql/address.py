@@ -22,14 +22,16 @@ class Tls(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """What is empty is left to the client programs. `host` is a socket if it is a path. `ca` is a file where
-    the client programs run.
+    """What is empty is left to the client programs. `host` is a socket if it is a path. `ca`, and the client's
+    `cert` and `key`, are files where the client programs run; without `key`, it is in `cert`.
     """
 
     host: str = ""
     port: int = 0
     tls: Tls | None = None
     ca: str = ""
+    cert: str = ""
+    key: str = ""
 
     def __bool__(self) -> bool:
         return bool(self.host or self.port)

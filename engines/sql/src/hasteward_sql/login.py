@@ -10,6 +10,9 @@ from hasteward import HostRef, Place
 _NO_LOGIN = re.compile(
     r"ERROR (?:1045|1698) |[Aa]uthentication ?[Ff]ailed|no password supplied|requires authentication"
 )
+_NO_CERTIFICATE = re.compile(
+    r"client certificate|certificate (?:required|authentication)|private key|alert unknown ca|bad certificate"
+)
 _NO_TLS = re.compile(r"ERROR (?:2026|3159) |certificate|x509|support SSL|no encryption|can't load CA")
 _NO_SERVER = re.compile(
     r"ERROR 200[235] |translate host name|[Cc]onnection refused|timeout expired|Is the server running"
@@ -26,6 +29,8 @@ def login_hint(place: Place, *, given: bool) -> str:
 
 def connection_hint(said: str, place: Place, *, given: bool) -> str:
     """The options to check after a client program has `said` this; "" if it is not about the connection."""
+    if _NO_CERTIFICATE.search(said):
+        return f"check --db-cert and --db-key (files in {place}; the key has mode 600 and no passphrase)"
     if _NO_LOGIN.search(said):
         return login_hint(place, given=given)
     if _NO_TLS.search(said):

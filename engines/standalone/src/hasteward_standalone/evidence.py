@@ -54,6 +54,12 @@ class StandaloneDatabaseSpec(BaseModel):
     ca_file: str = Field(
         default="", alias="caFile", description="File in that pod with the CA of the server's certificate."
     )
+    cert_file: str = Field(
+        default="", alias="certFile", description="File in that pod with the client's certificate."
+    )
+    key_file: str = Field(
+        default="", alias="keyFile", description="File in that pod with its key, if that is not in certFile."
+    )
     paths: tuple[str, ...] = Field((), description="Directories to save, for files.")
     exclude_paths: tuple[str, ...] = Field(
         default=(), alias="excludePaths", description="Patterns of the files in them that are left out."
@@ -76,6 +82,8 @@ class StandaloneDatabaseSpec(BaseModel):
             "db_port": self.port,
             "db_tls": self.tls.value if self.tls else None,
             "db_ca": self.ca_file or None,
+            "db_cert": self.cert_file or None,
+            "db_key": self.key_file or None,
             "path": self.paths,
             "exclude_path": self.exclude_paths,
         }

@@ -126,6 +126,8 @@ OPTIONS = (
         "CA of the server's certificate, a file where the client programs run; implies --db-tls verify.",
         metavar="FILE",
     ),
+    OptionSpec("db_cert", "Client certificate, a file where the client programs run.", metavar="FILE"),
+    OptionSpec("db_key", "Key of the client certificate, if it is not in the same file.", metavar="FILE"),
     OptionSpec("path", "Directory to save, for files; may be given several times.", Kind.LIST, metavar="DIR"),
     OptionSpec(
         "exclude_path",

@@ -35,11 +35,26 @@ from hasteward_sql.mysql.settings import ADMINS, FIRST, FOUND, LIMIT, NAMES, RES
 #: to save round trips. If both kinds are installed, a MySQL server (no "MariaDB" in its version, here in
 #: hexadecimal) is dumped with the MySQL programs. The help lacks the tables that option files leave out, so
 #: these follow it, one a line; the other options are not printed, because a password may be among them.
+#: The client reads ~/.my.cnf after our option file, so a password in it would win. Where there are both, the
+#: script only prints "@files" and the option files that the client reads, for `Server.option_files`.
 FIND_PROGRAMS = """have() { command -v "$1" >/dev/null 2>&1; }
 c= d=
 for n in mariadb mysql; do have "$n" && { c=$n; break; }; done
 for n in mariadb-dump mysqldump; do have "$n" && { d=$n; break; }; done
 [ -n "$c" ] && [ -n "$d" ] || { echo "${c:--} ${d:--}"; exit 0; }
+case $1 in --defaults-extra-file=*) if [ -r ~/.my.cnf ]; then
+  echo @files
+  "$c" --help </dev/null | while read -r l; do
+    case $l in 'Default options are read'*) read -r l ;; *) continue ;; esac
+    while case $l in *.cnf*) ;; *) false ;; esac; do
+      f=${l%%.cnf*}.cnf l=${l#*.cnf}
+      f=${f# }
+      [ "$f" != '~/.my.cnf' ] || f=~/.my.cnf
+      [ ! -r "$f" ] || printf '%s\\n' "$f"
+    done
+  done
+  exit 0
+fi ;; esac
 a=$("$c" "$@")
 r=$?
 case $r$a in
@@ -157,6 +172,8 @@ class Server:
     address: Address = field(default_factory=Address)
     #: the server of a drill, which nobody else uses
     scratch: bool = False
+    #: if known, the client's option files: ours then includes them, so that its password comes last
+    option_files: tuple[str, ...] = ()
 
     @property
     def where(self) -> str:
@@ -183,7 +200,8 @@ class Server:
     @property
     def feed(self) -> str:
         """The option file with the password, as text; "" without a password."""
-        return option_file(self.password) if self.password else ""
+        included = "".join(f"!include {file}\n" for file in self.option_files)
+        return included + option_file(self.password) if self.password else ""
 
     @property
     def release(self) -> tuple[int, ...]:
@@ -192,7 +210,8 @@ class Server:
 
     def words(self, program: str, options: Sequence[str], *, password_file: str) -> list[str]:
         """A command line for one of the client programs. The option file must be the first option."""
-        first = [f"--defaults-extra-file={password_file}"] if self.password else []
+        option = "--defaults-file" if self.option_files else "--defaults-extra-file"
+        first = [f"{option}={password_file}"] if self.password else []
         common = [f"--user={self.user}", "--default-character-set=utf8mb4", _PACKET]
         return [program, *first, *common, *self._reaching(), *self._tls(), *options]
 
@@ -207,14 +226,16 @@ class Server:
 
     def _tls(self) -> list[str]:
         """MariaDB's and MySQL's options differ. The first query gets both: its client is not known yet."""
-        tls, ca = self.address.tls, self.address.ca
+        address, tls = self.address, self.address.tls
+        given = {"ca": address.ca, "cert": address.cert, "key": address.key or address.cert}
+        files = [f"--ssl-{name}={file}" for name, file in given.items() if file]
         if tls is None:
-            return []
+            return files
         if not self.dumper_help:
             names = [f"loose-{one}" for one in (*_TLS_OF_MARIADB[tls], *_TLS_OF_MYSQL[tls])]
         else:
             names = [*(_TLS_OF_MYSQL if b"--ssl-mode" in self.dumper_help else _TLS_OF_MARIADB)[tls]]
-        return [*([f"--ssl-ca={ca}"] if ca else []), *(f"--{one}" for one in names)]
+        return [*files, *(f"--{one}" for one in names)]
 
     def asking(self, purpose: For = For.ASKING) -> list[str]:
         """The options that give the client the behaviour and the session variables for `purpose`."""
@@ -399,10 +420,7 @@ def connect(
     asked = _SERVER_FACTS.format(*map(shown, about), wanted)
     if encrypted := blank.address.tls in {Tls.REQUIRE, Tls.VERIFY}:
         asked += "; SHOW SESSION STATUS LIKE 'Ssl_cipher'"
-    question = blank._question(asked)  # noqa: SLF001  its own
-    # a host that drops packets would otherwise be waited for for minutes
-    argv = [*question.argv, *(["--connect-timeout=10"] if address else [])]
-    answer = capture(context, place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=question.feed)
+    blank, answer = _find_programs(context, blank, asked)
     names, _, rest = answer.stdout.partition(b"\n")
     client, _, dumper = names.decode().partition(" ")
     if "-" in {client, dumper}:
@@ -441,6 +459,22 @@ def connect(
     if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
         return replace(server, found={name: now for name, now in variables.items() if name not in RESTRICTED})
     return server
+
+
+def _find_programs(context: EngineContext, blank: Server, sql: str) -> tuple[Server, Captured]:
+    """`blank` with its option files, if they matter, and the output of `FIND_PROGRAMS`."""
+    question = blank._question(sql)  # noqa: SLF001  its own
+    # a host that drops packets would otherwise be waited for for minutes
+    argv = [*question.argv, *(["--connect-timeout=10"] if blank.address else [])]
+    answer = capture(context, blank.place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=question.feed)
+    if not answer.stdout.startswith(b"@files\n"):
+        return blank, answer
+    if files := tuple(answer.stdout.decode(errors="surrogateescape").splitlines()[1:]):
+        return _find_programs(context, replace(blank, option_files=files), sql)
+    raise RunFailed(
+        f"the client in {blank.place} cannot read its option files: {one_line(answer.stderr)}",
+        code="sql.failed",
+    )
 
 
 def _grants(context: EngineContext, server: Server) -> tuple[str, ...]:

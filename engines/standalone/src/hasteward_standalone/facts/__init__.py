@@ -38,6 +38,8 @@ class Choice(BaseModel):
     db_port: int | None = None
     db_tls: Tls | None = None
     db_ca: str = ""
+    db_cert: str = ""
+    db_key: str = ""
     path: tuple[str, ...] = ()
     exclude_path: tuple[str, ...] = ()
     include_path: tuple[str, ...] = ()
@@ -57,6 +59,7 @@ class Choice(BaseModel):
         if self.auth_database and self.db_type is not DbType.MONGO:
             raise ValueError("--auth-database is for --db-type mongo")
         self._check_address()
+        self._check_tls()
         if self.db_type is DbType.FILES:
             self._check_paths()
         elif given := [name for name in _OF_FILES if getattr(self, name)]:
@@ -66,7 +69,7 @@ class Choice(BaseModel):
     def _check_address(self) -> None:
         address = self.address
         if self.db_type is DbType.FILES and address != Address():
-            raise ValueError("--db-host, --db-port, --db-tls and --db-ca are not for --db-type files")
+            raise ValueError("--db-host, --db-port and the options of TLS are not for --db-type files")
         if self.db_host and not _HOST.fullmatch(self.db_host):
             # the value is not repeated: a URL may hold a password
             raise ValueError("--db-host takes a name, an IP address or a socket's path: no URL, user or port")
@@ -74,10 +77,17 @@ class Choice(BaseModel):
             raise ValueError(f"--db-port {self.db_port} is not between 1 and 65535")
         if address.socket and self.db_port and self.db_type is not DbType.POSTGRES:
             raise ValueError("--db-port does not apply to a socket")
+
+    def _check_tls(self) -> None:
+        address = self.address
+        if self.db_key and not self.db_cert:
+            raise ValueError("--db-key needs --db-cert")
+        if self.db_cert and address.tls is Tls.DISABLE:
+            raise ValueError("--db-cert and --db-tls disable exclude each other")
         if self.db_ca and address.tls is not Tls.VERIFY:
             raise ValueError(f"--db-ca and --db-tls {self.db_tls} exclude each other")
-        if address.tls and (not address.host or address.socket):
-            raise ValueError("--db-tls and --db-ca need a --db-host that is not a socket")
+        if (address.tls or address.cert) and (not address.host or address.socket):
+            raise ValueError("--db-tls, --db-ca and --db-cert need a --db-host that is not a socket")
 
     def _check_paths(self) -> None:
         if not self.path:
@@ -106,7 +116,7 @@ class Choice(BaseModel):
     def address(self) -> Address:
         """Where the client programs find the server."""
         tls = self.db_tls or (Tls.VERIFY if self.db_ca else None)
-        return Address(self.db_host, self.db_port or 0, tls, self.db_ca)
+        return Address(self.db_host, self.db_port or 0, tls, self.db_ca, self.db_cert, self.db_key)
 
     @property
     def user(self) -> str:

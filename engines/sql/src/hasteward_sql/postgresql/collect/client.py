@@ -117,9 +117,14 @@ class Login:
     @property
     def connection_variables(self) -> list[str]:
         """`variables`, overridden by those for the TLS of `address`."""
-        tls, ca = self.address.tls, self.address.ca
-        mode = [f"PGSSLMODE={_SSL_MODES[tls]}"] if tls else []
-        return [*self.variables, *mode, *([f"PGSSLROOTCERT={ca}"] if ca else [])]
+        address = self.address
+        given = {
+            "PGSSLMODE": _SSL_MODES[address.tls] if address.tls else "",
+            "PGSSLROOTCERT": address.ca,
+            "PGSSLCERT": address.cert,
+            "PGSSLKEY": address.key or address.cert,
+        }
+        return [*self.variables, *(f"{name}={value}" for name, value in given.items() if value)]
 
     def shell_command(self, *more: str, terminal: bool = False) -> str:
         """A psql command to paste into a shell; psql asks for the password if it needs one."""
