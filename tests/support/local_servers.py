@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
 
+import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -15,6 +19,17 @@ from cryptography.x509.oid import NameOID
 
 #: the system schemas of MariaDB and MySQL
 _OWN_SCHEMAS = {"information_schema", "performance_schema", "mysql", "sys", "hasteward_schema"}
+
+
+@contextmanager
+def mariadb_11_8() -> Iterator[None]:
+    """Servers, clients and labs that are started in the block are of the version that the operator ships."""
+    programs = Path(__file__).resolve().parents[2] / ".tools" / "mariadb-11.8" / "bin"
+    if not programs.exists():
+        pytest.skip("needs MariaDB 11.8, which tools/setup fetches on Debian")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", str(programs), prepend=os.pathsep)
+        yield
 
 
 def free_port() -> int:

@@ -25,8 +25,7 @@ from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
 from hasteward_galera.resources import DATA
-
-PROVIDER = "/usr/lib/galera/libgalera_smm.so"
+from hasteward_lab.programs import galera_library
 
 
 @dataclass
@@ -66,7 +65,7 @@ class Node:
         words += ["--innodb-buffer-pool-size=24M", "--innodb-log-file-size=8M", "--performance-schema=OFF"]
         words += ["--innodb-flush-log-at-trx-commit=2", "--binlog-format=ROW", "--wsrep-on=ON"]
         words += ["--innodb-autoinc-lock-mode=2", "--wsrep-cluster-address=gcomm://", "--wsrep-new-cluster"]
-        words += [f"--wsrep-provider={PROVIDER}", "--wsrep-node-name=db-0"]
+        words += [f"--wsrep-provider={galera_library()}", "--wsrep-node-name=db-0"]
         words += ["--wsrep-node-address=127.0.0.1", *self.options]
         # At startup a server removes all temporary tables in its tmpdir, including other servers'.
         words += [f"--tmpdir={self.folder}"]

@@ -77,11 +77,22 @@ def openbao_bin() -> str:
     return str(folder.resolve())
 
 
+def unpacked_mariadb() -> str:
+    """The folder of the MariaDB that is first on PATH, if `tools/fetch-mariadb` has made it; else ""."""
+    root = Path(shutil.which("mariadbd") or "/").parent.parent
+    return str(root) if root.name and (root / "usr/sbin/mariadbd").exists() else ""
+
+
+def galera_library() -> str:
+    """The one that belongs to the MariaDB on PATH."""
+    return f"{unpacked_mariadb()}/usr/lib/galera/libgalera_smm.so"
+
+
 def galera_scripts() -> str:
     """The directory of Galera's SST scripts; MissingError if one of their dependencies is missing."""
     for program in ("mariadbd", "mariadb-backup", "rsync", "socat"):
         find(program)
-    if not Path("/usr/lib/galera/libgalera_smm.so").exists():
+    if not Path(galera_library()).exists():
         raise MissingError("the lab needs the Galera library: install the package galera-4")
     return str(Path(find("wsrep_sst_rsync")).resolve().parent)
 

@@ -194,12 +194,13 @@ def picture(name: str) -> Image:
     """The image of a database pod: this machine's MariaDB, Galera, and the scripts of its state transfers."""
     scripts = programs.galera_scripts()
     own = () if scripts.startswith("/usr/") else (scripts,)
+    root = programs.unpacked_mariadb()
     return Image(
         name,
         "mysql",
         999,
-        own,
-        own,
+        (f"{root}/bin",) if root else own,
+        (root,) if root else own,
         writable=True,
         hidden=_NOT_IN_IMAGE,
         entrypoint=("sh", "-c", config.ENTRYPOINT, "docker-entrypoint.sh"),
@@ -222,6 +223,7 @@ def default_spec(lab: LabConfig, image: str) -> Object:
         "myCnf": config.MY_CNF,
         "galera": {
             "enabled": True,
+            "galeraLibPath": programs.galera_library(),
             "providerOptions": config.provider_options(lab.time_scale),
             "recovery": {"enabled": True},
         },

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from hasteward_lab.mariadb import files
-from hasteward_lab.programs import find
+from hasteward_lab.programs import find, galera_library
 
 Object = dict[str, Any]
 
@@ -20,7 +20,7 @@ _PATIENCE = 60.0
 _SMALL = ("--innodb-buffer-pool-size=24M", "--innodb-log-file-size=8M", "--innodb-flush-log-at-trx-commit=0")
 _GALERA = (
     "--wsrep-on=ON",
-    "--wsrep-provider=/usr/lib/galera/libgalera_smm.so",
+    f"--wsrep-provider={galera_library()}",
     "--wsrep-cluster-address=gcomm://127.0.0.1",
     "--binlog-format=ROW",
     "--default-storage-engine=InnoDB",
