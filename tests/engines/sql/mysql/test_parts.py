@@ -12,7 +12,7 @@ from hasteward_sql.mysql.rights import missing_rights
 
 HEAD, END = (
     b"-- dump\nSET NAMES utf8mb4;\n",
-    b"\n/*!40103 SET TIME_ZONE=@OLD_TIME_ZONE */;\n\n-- Dump completed\n",
+    b"/*!40103 SET TIME_ZONE=@OLD_TIME_ZONE */;\n\n-- Dump completed\n",
 )
 
 
@@ -38,8 +38,8 @@ def test_a_table_is_found_however_the_dump_is_cut(size: int) -> None:
 
 
 def test_rows_pass_in_pieces_that_do_not_grow_with_the_table() -> None:
-    chunks = [HEAD, table(b"a", 1), *[b"x" * 4096] * 1000, END]
-    assert max(map(len, only_table(chunks, "a"))) <= 4096 + 1024
+    chunks = [HEAD, table(b"a", 1), b"INSERT INTO x VALUES (0x", *[b"0" * 4096] * 1000, b");\n", END]
+    assert max(map(len, only_table(chunks, "a"))) == 4096
 
 
 def test_a_definition_loses_what_ties_it_to_other_tables_and_texts_stay() -> None:

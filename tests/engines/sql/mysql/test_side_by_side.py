@@ -15,6 +15,8 @@ import standalone_kit
 from hasteward import Progress, RunFailed, StepDone, Unproven
 from hasteward_sql import mysql
 from hasteward_sql.mysql import spans
+from hasteward_sql.mysql.manifest import SpansEntry
+from hasteward_sql.mysql.scanner import scan
 from hasteward_sql.mysql.spans import Cutter, Span, SpanRecorder, Table
 
 HEAD = b"-- a dump\n\n/*!40101 SET NAMES utf8mb4 */;\n/*!40103 SET TIME_ZONE='+00:00' */;\n"
@@ -59,10 +61,10 @@ def chunked(data: bytes, size: int) -> list[bytes]:
     return [data[at : at + size] for at in range(0, len(data), size)]
 
 
-def recorded(data: bytes, size: int = 7) -> dict[str, Any]:
+def recorded(data: bytes, size: int = 7) -> SpansEntry:
     recorder = SpanRecorder()
-    for chunk in chunked(data, size):
-        recorder.write(chunk)
+    for unit in scan(chunked(data, size)):
+        recorder.take(unit)
     return recorder.entry()
 
 

@@ -28,12 +28,13 @@ from hasteward_sql.mysql.compatibility import without_default_role
 from hasteward_sql.mysql.quoting import account as account_sql
 from hasteward_sql.mysql.quoting import encoded, identifier, use
 from hasteward_sql.mysql.rights import lacking, shown_rights
+from hasteward_sql.mysql.scanner import NAME_STR
 from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 
 #: row of the marker table that lists the accounts
 PART = "accounts"
 _PRINTS = "fingerprints"
-_TO_ROLE = re.compile(r" TO (`(?:[^`]|``)+`)(?: WITH \w+ OPTION)?$")
+_TO_ROLE = re.compile(rf" TO ({NAME_STR})(?: WITH \w+ OPTION)?$")
 
 
 def journal_name(context: EngineContext) -> str:

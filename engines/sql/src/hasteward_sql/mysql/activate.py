@@ -17,8 +17,9 @@ from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped
 from hasteward_sql.mysql.definitions import Title, made_by_others, replacing_triggers, trigger_tables, without
 from hasteward_sql.mysql.dump import NO_PROGRAMS, NO_VIEWS, read_definitions, schema_options_sql
 from hasteward_sql.mysql.invalid_views import revive
-from hasteward_sql.mysql.quoting import identifier, qualified, script
+from hasteward_sql.mysql.quoting import account, identifier, qualified, script
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
+from hasteward_sql.mysql.scanner import Kind, scan
 from hasteward_sql.mysql.views import invalid_in, names_in, replacing, statements_in
 
 #: no such table, column, schema or routine; invalid view; missing definer
@@ -33,8 +34,6 @@ _MISSING_OBJECT = (
 )
 #: a server keeps a trigger whose column was dropped, and refuses to create it
 _NO_COLUMN = re.compile(r"ERROR 1054 \(\w+\) at line (\d+): (Unknown column .* in '(?:OLD|NEW)')")
-_PROGRAM = re.compile(rb"^(?:/\*!50003 )?CREATE\b.*?;;$", re.MULTILINE | re.DOTALL)
-_DEFINER = re.compile(rb"^CREATE (?:OR REPLACE )?(?:ALGORITHM=\w+ )?DEFINER=((?:@?`[^`]*`)+)", re.MULTILINE)
 
 
 def try_definers_sql(scratch: str, programs: bytes, views: bytes) -> list[str]:
@@ -42,12 +41,14 @@ def try_definers_sql(scratch: str, programs: bytes, views: bytes) -> list[str]:
     definers. They leave nothing in the schema `scratch`.
     """
     view = qualified(scratch, "hasteward_definer")
-    definers = sorted(set(_DEFINER.findall(b"\n".join([unwrapped(programs), views]))))
+    # a view that is only a comment is not created
+    valid = b"".join(unit.data for unit in scan([programs, views]) if unit.kind is not Kind.COMMENT)
+    definers = sorted(account(*definer) for definer in definers_in(valid))
     return [
         statement
         for definer in definers
         for statement in (
-            f"CREATE DEFINER={definer.decode(errors='surrogateescape')} VIEW {view} AS SELECT 1",
+            f"CREATE DEFINER={definer} VIEW {view} AS SELECT 1",
             f"DROP VIEW {view}",
         )
     ]
@@ -187,12 +188,14 @@ def _without_stale_trigger(
     failed = _NO_COLUMN.search(error.message)
     if failed is None:
         return b""
-    for found in _PROGRAM.finditer(programs):
-        if after + programs.count(b"\n", 0, found.end()) + 1 >= int(failed[1]):
-            statement = " ".join(found[0].decode(errors="replace").split())
+    units, line = [unit.data for unit in scan([programs])], after
+    for at, data in enumerate(units):
+        line += data.count(b"\n")
+        if line >= int(failed[1]) and data.startswith((b"CREATE", b"/*!50003 CREATE")):
+            statement = " ".join(data.decode(errors="replace").split())
             text = f"a trigger of {schema} cannot be created again ({failed[2]}): {statement}"
             context.reporter.emit(Warned("restore.trigger", text))
-            return programs[: found.start()] + programs[found.end() :]
+            return b"".join(units[:at] + units[at + 1 :])
     return b""
 
 

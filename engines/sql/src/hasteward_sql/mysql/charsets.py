@@ -6,9 +6,10 @@ what it has parsed (names, the comment, the type of a result) in UTF-8, so loadi
 
 from __future__ import annotations
 
+import contextlib
 import re
 
-from hasteward_sql.mysql.rows import NAME, TEXT
+from hasteward_sql.mysql.scanner import ANY_NAME, TEXT, Unit, scan, tokens
 
 #: Python's codecs for a server's character sets
 CODECS = {
@@ -27,18 +28,12 @@ CODECS = {
     "utf8mb3": "utf-8",
     "utf8mb4": "utf-8",
 }
-_PROGRAM = re.compile(
-    rb"^/\*!\d+ SET character_set_client += (\w+) \*/.*\n(?:(?:/\*!\d+ SET |DELIMITER ).*\n)*"
-    rb'(CREATE DEFINER=(?:%b|"[^"]*"|@)+ )' % NAME,
-    re.MULTILINE,
-)
-_QUOTED = rb'%b|%b|"[^"]*"' % (NAME, TEXT)
-_EVENT = re.compile(rb"EVENT (?:%b|[^`'\"])*? DO " % _QUOTED)
-_TRIGGER = re.compile(rb"TRIGGER (?:%b|[^`'\"])*? FOR EACH ROW " % _QUOTED)
-_ROUTINE = re.compile(rb'(?:AGGREGATE )?(?:PROCEDURE|FUNCTION) (?:%b|"[^"]*"|[^(]+)(?=\()' % NAME)
-_BRACKET = re.compile(rb"%b|/\*.*?\*/|(?:-- |#)[^\n]*|[()]" % _QUOTED, re.DOTALL)
+_DEFINER = re.compile(rb"CREATE DEFINER=(?:%b|@)+ " % ANY_NAME)
+_EVENT = re.compile(rb"EVENT (?>%b|%b|.)*? DO " % (ANY_NAME, TEXT), re.DOTALL)
+_TRIGGER = re.compile(rb"TRIGGER (?>%b|.)*? FOR EACH ROW " % ANY_NAME, re.DOTALL)
+_ROUTINE = re.compile(rb"(?:AGGREGATE )?(?:PROCEDURE|FUNCTION) %b(?=\()" % ANY_NAME)
 _AFTER_PARAMETERS = re.compile(
-    rb"(?: RETURNS? [^\n]*)?\n(?:    (?:[A-Z ]*SQL[A-Z ]*|DETERMINISTIC)\n)*(?:    COMMENT (?:%b)+\n)?" % TEXT
+    rb"(?: RETURNS? [^\n]*)?\n(?:    (?:[A-Z ]*SQL[A-Z ]*|DETERMINISTIC)\n)*(?:    COMMENT %b\n)?" % TEXT
 )
 
 
@@ -47,32 +42,32 @@ def in_own_charsets(programs: bytes, *, names_parsed: bool) -> bytes:
 
     `names_parsed` is for MySQL; MariaDB prints the names of routines and triggers as they were written.
     """
-    parts, done = [], 0
-    for found in () if programs.isascii() else _PROGRAM.finditer(programs):
-        codec = CODECS.get(found[1].decode(), "utf-8")
-        if codec == "utf-8":
-            continue
-        for begin, end in [found.span(2), *_parsed(programs, found.end(), names=names_parsed)]:
-            try:
-                recoded = programs[begin:end].decode().encode(codec)
-            except UnicodeError:
-                continue
-            parts += [programs[done:begin], recoded]
-            done = end
-    return b"".join([*parts, programs[done:]])
+    if programs.isascii():
+        return programs
+    return b"".join(_recoded(unit, names=names_parsed) for unit in scan([programs]))
 
 
-def _parsed(programs: bytes, at: int, *, names: bool) -> list[tuple[int, int]]:
+def _recoded(unit: Unit, *, names: bool) -> bytes:
+    data, codec = unit.data, CODECS.get(unit.dialect.charset, "utf-8")
+    if codec != "utf-8" and (definer := _DEFINER.match(data)):
+        for begin, end in reversed([definer.span(), *_parsed(unit, definer.end(), names=names)]):
+            with contextlib.suppress(UnicodeError):
+                data = data[:begin] + data[begin:end].decode().encode(codec) + data[end:]
+    return data
+
+
+def _parsed(program: Unit, at: int, *, names: bool) -> list[tuple[int, int]]:
     """The parts in UTF-8 of the program whose kind stands at `at`."""
-    if head := _EVENT.match(programs, at) or (names and _TRIGGER.match(programs, at)):
+    data = program.data
+    if head := _EVENT.match(data, at) or (names and _TRIGGER.match(data, at)):
         return [head.span()]
-    head = _ROUTINE.match(programs, at)
+    head = _ROUTINE.match(data, at)
     if head is None:
         return []
-    spans, depth = [head.span()] if names else [], 0
-    for sign in _BRACKET.finditer(programs, head.end()):
-        depth += (sign[0] == b"(") - (sign[0] == b")")
+    spans, depth, at = [head.span()] if names else [], 0, head.end()
+    for token in tokens(data[at:], program.dialect):
+        depth, at = depth + (token == b"(") - (token == b")"), at + len(token)
         if not depth:
-            after = _AFTER_PARAMETERS.match(programs, sign.end())
+            after = _AFTER_PARAMETERS.match(data, at)
             return [*spans, after.span()] if after else spans
     return spans

@@ -15,23 +15,12 @@ from hasteward_sql.mysql.views import names_in
 Title = tuple[str, str]
 
 
-def _end(statement: Statement) -> int:
-    """The position of the token that ends it."""
-    tokens = statement.tokens
-    if _is_invalid(statement):
-        ends = (at for at, token in enumerate(tokens) if token.isspace() and b"\n" in token)
-    else:
-        delimiter = [b";"] * (1 if statement.title()[0] == "view" else 2)
-        ends = (at for at in range(len(tokens)) if tokens[at : at + len(delimiter)] == delimiter)
-    return next(ends, len(tokens))
-
-
 def _is_invalid(statement: Statement) -> bool:
     return statement.tokens[0].startswith(b"--")
 
 
 def _omit(statement: Statement) -> None:
-    end = _end(statement)
+    end = statement.end
     lines = b"\n" * b"".join(statement.tokens[:end]).count(b"\n")
     statement.tokens[:end] = [lines if _is_invalid(statement) else b"DO 0" + lines]
 
@@ -104,7 +93,7 @@ def _worded(texts: Iterable[bytes]) -> set[tuple[Title, bytes | None]]:
     worded: set[tuple[Title, bytes | None]] = set()
     for text in texts:
         for statement in list(statements(text))[1:]:
-            end = _end(statement)
+            end = statement.end
             code = (statement.tokens[at] for at in statement.code() if 1 < at < end)
             words = b" ".join(word if word[:1] == b"'" else word.strip(b'`"').lower() for word in code)
             worded.add((statement.title(), words if statement.tokens[0].startswith(b"CREATE") else None))

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 from hasteward import DumpSink, ExportOptions, RestoreSource
 from hasteward_sql.mysql.gates import check_source, check_table
-from hasteward_sql.mysql.parts import Chunks, only_table
+from hasteward_sql.mysql.parts import only_table
 from hasteward_sql.mysql.preamble import checked_head
+from hasteward_sql.mysql.scanner import Chunks
 
 
 def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:

@@ -18,37 +18,29 @@ from hasteward_sql.inventory import LineInventory, Take, ignored
 from hasteward_sql.mysql.catalog import SYSTEM
 from hasteward_sql.mysql.compatibility import unwrapped
 from hasteward_sql.mysql.quoting import identifier
-from hasteward_sql.mysql.rows import NAME, TEXT, Columns, Rows
+from hasteward_sql.mysql.rows import Columns, Rows
+from hasteward_sql.mysql.scanner import ANY_NAME, NAME, Kind, Scanner, Unit, created, inserted, scan, unquoted
 from hasteward_sql.mysql.views import invalid_in, statements_in
 
 _TITLE = re.compile(
-    rb"(Table structure for table|Dumping data for table|Sequence structure for) `((?:[^`]|``)+)`$"
+    rb"(Table structure for table|Dumping data for table|Sequence structure for) (%b)$" % NAME
 )
 _WORDS: Final = {b"T": "table", b"D": "rows of table", b"S": "sequence"}
 
-_BEGINS = re.compile(rb"(CREATE) (?:TABLE|SEQUENCE) |(?:INSERT|REPLACE) ")
-_CREATE = re.compile(
-    rb"CREATE (TABLE|SEQUENCE) (?:IF NOT EXISTS )?(%b)[^`';]*(?:(?:%b|%b)[^`';]*)*;\n" % (NAME, NAME, TEXT),
-    re.DOTALL,
-)
-_INSERT = re.compile(rb"[A-Z ]+INTO (%b) +(?:\(([^`)]*(?:%b[^`)]*)*)\) )?VALUES" % (NAME, NAME))
 _SETVAL = re.compile(rb"(?:DO|SELECT) SETVAL\((%b)(.*)" % NAME)
 _HISTORY = b"system_versioning_insert_history=1"
 
-#: a setting that a stored program keeps, or the program
-_PROGRAM = re.compile(
-    rb"^/\*!\d+ SET (character_set_client|collation_connection|sql_mode|time_zone) += ([^@\n]*?) \*/"
-    rb"|^(CREATE\b.*?);;\n(?=DELIMITER ;|/\*!\d+ SET )",
-    re.MULTILINE | re.DOTALL,
+#: a setting that a stored program keeps
+_SETTING = re.compile(
+    rb"/\*!\d+ SET (character_set_client|collation_connection|sql_mode|time_zone) += ([^@\n]*?) \*/"
 )
-_WORD = rb'(?:%b|"(?:[^"]|"")*"|[^\s`"(.]+)' % NAME
 _KIND = re.compile(
     rb"(?:%b|[^`])*?\b(TRIGGER|EVENT|PROCEDURE|FUNCTION|PACKAGE BODY|PACKAGE)\b\s*(?:IF\s+NOT\s+EXISTS\s*)?"
-    rb"(?:%b\.)?(%b)" % (NAME, _WORD, _WORD),
+    rb"(?:%b\.)?(%b)" % (NAME, ANY_NAME, ANY_NAME),
     re.IGNORECASE,
 )
 _FIRES = re.compile(
-    rb"\b(BEFORE|AFTER)\s+(INSERT|UPDATE|DELETE)\s+ON\s*(?:%b\.)?(%b)" % (_WORD, _WORD), re.IGNORECASE
+    rb"\b(BEFORE|AFTER)\s+(INSERT|UPDATE|DELETE)\s+ON\s*(?:%b\.)?(%b)" % (ANY_NAME, ANY_NAME), re.IGNORECASE
 )
 _LAST_RUN = re.compile(rb" (?:AT|ENDS) '(\d{4}-\d\d-\d\d)[^']*' ON COMPLETION (?:NOT )?PRESERVE (\w+)")
 #: more than any time zone is ahead
@@ -101,6 +93,7 @@ class DumpInventory(LineInventory):
         self._schemas = set(SYSTEM)
         self._judged = False
         self._definitions: dict[str, Definition] = {}
+        self._scanner = Scanner()
         self._columns = Columns()
         self._history = False
         self._rows: Rows | None = None
@@ -146,6 +139,9 @@ class DumpInventory(LineInventory):
 
     def _finish(self) -> None:
         super()._finish()
+        for unit in self._scanner.end():
+            self._follow(unit)
+        self._scanner = Scanner()
         self._read(bytes(self._kept))
         self._kept, self._read = bytearray(), ignored
 
@@ -158,36 +154,23 @@ class DumpInventory(LineInventory):
         self._definitions[label] = Definition(kind, self._schema, name, sql)
 
     def _tables(self, data: bytes) -> bytes:
-        at, end = 0, data.rfind(b"\n") + 1
-        while at < end and (after := self._statement(data, at, end)) > at:
-            at = after
-        return data[at:]
+        for unit in self._scanner.feed(data):
+            self._follow(unit)
+        return b""
 
-    def _statement(self, data: bytes, at: int, end: int) -> int:
-        """Read what begins at `at`, and return where it ends; `at` if it is incomplete."""
-        if self._rows is not None and data.startswith(b"(", at):
-            # a line break in a value is escaped
-            last = data.find(b";\n", at, end)
-            stop = end if last < 0 else last + 2
-            self._rows.add_lines(data[at : stop - 2])
-            return stop
-        stop = data.index(b"\n", at) + 1
-        begins = _BEGINS.match(data, at)
-        if begins is None:
-            self._history |= _HISTORY in data[at:stop]
-            if found := _SETVAL.match(data, at):
-                self._named(self._label("sequence", _plain(found[1]))).digest += hash(found[2])
-            return stop
-        found = (_CREATE if begins[1] else _INSERT).match(data, at, end)
-        if found is None:
-            # no dump has a statement that is not understood until its end; a damaged one must not pile up
-            return stop if data.find(b"\n\n--\n-- ", at, end) >= 0 else at
-        if begins[1]:
-            self._created(found[1].decode(), _plain(found[2]), found[0])
-            return found.end()
-        stop = data.index(b"\n", found.end()) + 1
-        self._inserting(found).add_line(data[found.end() : stop])
-        return stop
+    def _follow(self, unit: Unit) -> None:
+        if unit.kind is Kind.ROWS and self._rows is not None:
+            self._rows.add(unit.data)
+        elif unit.kind is Kind.INSERT and unit.data != self._head:
+            table, listed = inserted(unit)
+            thing = self._named(self._label("rows of table", table))
+            self._rows, self._head = Rows(thing, self._columns, listed, history=self._history), unit.data
+        elif made := created(unit):
+            self._created(*made, unit.data)
+        elif unit.kind is Kind.STATEMENT:
+            self._history |= _HISTORY in unit.data
+            if found := _SETVAL.match(unit.data):
+                self._named(self._label("sequence", unquoted(found[1]))).digest += hash(found[2])
 
     def _created(self, kind: str, name: str, sql: bytes) -> None:
         if kind == "SEQUENCE":
@@ -197,18 +180,11 @@ class DumpInventory(LineInventory):
         self._named(self._label("rows of table", name)).rows = 0
         self._columns, self._history, self._head = Columns.of(sql, zone_known=self._zone_known), False, b""
 
-    def _inserting(self, head: re.Match[bytes]) -> Rows:
-        if self._rows is None or head[0] != self._head:
-            thing = self._named(self._label("rows of table", _plain(head[1])))
-            self._rows = Rows(thing, self._columns, re.findall(NAME, head[2] or b""), history=self._history)
-            self._head = head[0]
-        return self._rows
-
     def _programs(self, text: bytes) -> None:
         before = Counter[tuple[bytes, ...]]()
         for settings, sql in _programs_in(text):
             found = _KIND.match(sql)
-            kind, name = (found[1].decode().lower(), _plain(found[2])) if found else ("stored", "programs")
+            kind, name = (found[1].decode().lower(), unquoted(found[2])) if found else ("stored", "programs")
             thing, meaning, place = self._named(self._label(kind, name)), sql, 0
             if kind == "trigger" and (fires := _FIRES.search(sql)):
                 when = (fires[1].upper(), fires[2].upper(), fires[3].strip(b'`"'))
@@ -233,7 +209,7 @@ class DumpInventory(LineInventory):
         lost = [
             label
             for label, one in views.items()
-            if any(_plain(a or b) not in self._schemas for a, b in _SCHEMA_IN_VIEW.findall(one.sql))
+            if any(unquoted(a or b) not in self._schemas for a, b in _SCHEMA_IN_VIEW.findall(one.sql))
         ]
         for label in lost:  # it grows meanwhile
             self._named(label).sure = False
@@ -250,9 +226,9 @@ class DumpInventory(LineInventory):
             if found is None:
                 self._thing.digest += hash(line)
                 continue
-            if (on := _ON_TABLE.match(found[3])) and not self._holds(_plain(on[1]), _plain(on[2])):
+            if (on := _ON_TABLE.match(found[3])) and not self._holds(unquoted(on[1]), unquoted(on[2])):
                 continue
-            if (on := _ON_ROUTINE.match(found[3])) and _plain(on[1]) not in self._schemas:
+            if (on := _ON_ROUTINE.match(found[3])) and unquoted(on[1]) not in self._schemas:
                 continue
             for right, columns in _GRANTED.findall(found[2]):
                 self._thing.digest += hash((found[1], right.strip(), *sorted(columns.split(b", ")), found[3]))
@@ -265,23 +241,15 @@ class DumpInventory(LineInventory):
 def _programs_in(text: bytes) -> Iterator[tuple[frozenset[tuple[bytes, bytes]], bytes]]:
     """Each trigger, routine and event, with the settings under which it was created."""
     settings: dict[bytes, bytes] = {}
-    for name, value, sql in _PROGRAM.findall(unwrapped(text)):
-        if not sql:
-            settings[name] = value
-            continue
-        yield frozenset(settings.items()), sql.rstrip(b"; \t\r\n")
-        settings = {}
-
-
-def _plain(name: bytes) -> str:
-    quote = name[:1]
-    bare = name[1:-1].replace(quote * 2, quote) if quote in b'`"' else name
-    return bare.decode("utf-8", "replace")
+    for unit in scan([unwrapped(text)]):
+        if setting := _SETTING.match(unit.data):
+            settings[setting[1]] = setting[2]
+        elif unit.data.startswith(b"CREATE"):
+            yield frozenset(settings.items()), unit.data.rstrip(b"; \t\r\n")
+            settings = {}
 
 
 def title(line: bytes) -> str:
     """The object that a heading in the dump program's output announces; "" for any other line."""
     found = _TITLE.match(line)
-    return (
-        f"{_WORDS[found[1][:1]]} {found[2].replace(b'``', b'`').decode('utf-8', 'replace')}" if found else ""
-    )
+    return f"{_WORDS[found[1][:1]]} {unquoted(found[2])}" if found else ""

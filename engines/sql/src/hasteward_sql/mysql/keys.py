@@ -16,13 +16,14 @@ from typing import Any
 from hasteward import EngineContext, Manifest, RunFailed, Warned
 from hasteward_sql.mysql.catalog import NEW_PREFIX, Crossing, is_ours, read_crossings
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.parts import FOREIGN_KEY, with_definitions
+from hasteward_sql.mysql.quoting import encoded, identifier, qualified
+from hasteward_sql.mysql.scanner import NAME_STR, Chunks, clauses, unquoted, with_clauses
 
 #: rows of the marker table: keys of the schema's own tables, and keys of other schemas that refer to it
 OWN, INCOMING = "keys", "incoming"
 #: keys refer to this schema, which never exists, while their table waits beside the live schemas
 _NOWHERE = f"{NEW_PREFIX}nowhere"
-_LINE = rb"(?<=\n)  CONSTRAINT `(?:[^`\n]|``)+` FOREIGN KEY \([^\n]*?\) REFERENCES "
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,12 +75,12 @@ def read_keys(context: EngineContext, server: Server, crossings: Sequence[Crossi
 
 def _lines(context: EngineContext, server: Server, schema: str, table: str) -> list[str]:
     create = server.table(context, f"SHOW CREATE TABLE {qualified(schema, table)}")[0][1]
-    return [line.strip().rstrip(",") for line in create.split("\n")]
+    return [clause.decode(errors="surrogateescape") for clause in clauses(encoded(create))[1]]
 
 
 def _indexes(lines: Iterable[str]) -> list[str]:
-    found = (re.match(r"KEY `((?:[^`]|``)+)`", line) for line in lines)
-    return [match[1].replace("``", "`") for match in found if match]
+    found = (re.match(f"KEY ({NAME_STR})", line) for line in lines)
+    return [unquoted(match[1]) for match in found if match]
 
 
 def serialized(keys: Iterable[Key]) -> bytes:
@@ -123,25 +124,18 @@ def _name_index(context: EngineContext, server: Server, key: Key) -> None:
         server.run(context, f"ALTER TABLE {table} {rename}", what=f"naming the index of {key.name}")
 
 
-def redirect_keys(
-    chunks: Iterable[bytes | memoryview], targets: Collection[str]
-) -> Iterator[bytes | memoryview]:
+def redirect_keys(chunks: Chunks, targets: Collection[str]) -> Iterator[bytes]:
     """Make keys of a dump that refer to the schemas `targets` refer to no schema, so they do not affect live
     rows.
-
-    A line that starts like a key is one: mysqldump escapes line breaks inside values.
     """
-    names = b"|".join(re.escape(identifier(name).encode()) for name in targets)
-    pattern, nowhere = re.compile(rb"(" + _LINE + rb")(?:" + names + rb")\."), identifier(_NOWHERE).encode()
-    held = b""
-    for chunk in chunks:
-        data = held + bytes(chunk)
-        last = data.rfind(b"\n")
-        begins = b"\n  CONSTRAINT ".startswith(data[last : last + 14]) if last >= 0 else False
-        held = data[last:] if begins else b""
-        whole = data[:last] if begins else data
-        yield pattern.sub(rb"\1" + nowhere.replace(b"\\", b"\\\\") + b".", whole)
-    yield held
+
+    def redirected(clause: bytes) -> bytes:
+        key = FOREIGN_KEY.match(clause)
+        if key is None or unquoted(key[1] or b"") not in targets:
+            return clause
+        return clause[: key.start(1)] + identifier(_NOWHERE).encode() + clause[key.end(1) :]
+
+    return with_definitions(chunks, lambda create: with_clauses(create, map(redirected, clauses(create)[1])))
 
 
 def drop_waiting_keys(

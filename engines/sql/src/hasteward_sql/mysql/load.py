@@ -35,7 +35,7 @@ from hasteward_sql.mysql.fresh import give_up, is_linked, marked_sql, stands_alo
 from hasteward_sql.mysql.gates import check_movable, local_names
 from hasteward_sql.mysql.keys import OWN, crossings_of, drop_waiting_keys, redirect_keys
 from hasteward_sql.mysql.leftovers import drop_ours
-from hasteward_sql.mysql.parts import Chunks, detached, in_schema, only_table, with_definitions
+from hasteward_sql.mysql.parts import detached, in_schema, only_table, with_definitions
 from hasteward_sql.mysql.pieces import Pieces, index_work
 from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.preamble import SelectsSchemaError, checked_head
@@ -43,6 +43,7 @@ from hasteward_sql.mysql.quoting import account, identifier, qualified
 from hasteward_sql.mysql.recompute import recompute
 from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.room import Room, end_statements, read_room
+from hasteward_sql.mysql.scanner import Chunks
 from hasteward_sql.mysql.spans import Span
 from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 from hasteward_sql.mysql.swap import Names

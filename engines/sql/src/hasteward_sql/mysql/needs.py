@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping, Sequence
 
 from hasteward_sql.mysql.catalog import account_name
 from hasteward_sql.mysql.privileges import matches
+from hasteward_sql.mysql.scanner import NAME_STR, unquoted
 
-_NAME = r"`((?:[^`]|``)*)`"
-_ON = re.compile(rf"GRANT .*? ON (?:[A-Z ]+ )?{_NAME}\.(\*)?")
+_ON = re.compile(rf"GRANT .*? ON (?:[A-Z ]+ )?({NAME_STR})\.(\*)?")
 _ROLES = re.compile(r"GRANT (`.*`) TO ")
 
 
@@ -33,7 +33,7 @@ def needed_accounts(
 def _is_on(grant: str, schemas: Collection[str]) -> bool:
     if not (on := _ON.match(grant)):
         return False
-    name = on[1].replace("``", "`")
+    name = unquoted(on[1])
     return any(matches(name, schema) for schema in schemas) if on[2] else name in schemas
 
 
@@ -41,5 +41,5 @@ def _roles(grant: str) -> list[str]:
     """Whoever creates a role of MariaDB becomes its admin, and need not use it."""
     if not (granted := _ROLES.match(grant)) or grant.endswith(" WITH ADMIN OPTION"):
         return []
-    names = re.finditer(rf"{_NAME}(?:@{_NAME})?", granted[1])
-    return [account_name(name[1], name[2]).replace("``", "`") for name in names]
+    names = re.finditer(rf"({NAME_STR})(?:@({NAME_STR}))?", granted[1])
+    return [account_name(unquoted(name[1]), name[2] and unquoted(name[2])) for name in names]

@@ -15,8 +15,8 @@ from itertools import chain
 
 from hasteward import EngineContext, Feed, Piece, RunFailed, Workers
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.parts import Chunks
 from hasteward_sql.mysql.room import TAGGED
+from hasteward_sql.mysql.scanner import Chunks, unquoted
 from hasteward_sql.mysql.spans import Cutter, Span, Table
 
 #: Without unique_checks, MariaDB locks a table that is empty, and two sessions that try it deadlock.
@@ -81,7 +81,7 @@ class Pieces:
         self.last = [self.workers.start(work, after=self.last, name=name)]
 
     def _of(self, table: Table) -> str:
-        return f"{self.name}.{table.name[1:-1].replace(b'``', b'`').decode(errors='replace')}"
+        return f"{self.name}.{unquoted(table.name)}"
 
     @contextlib.contextmanager
     def _feed(self, work: Callable[[Feed], None], name: str, count: int = 1) -> Iterator[Feed]:

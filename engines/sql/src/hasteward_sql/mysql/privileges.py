@@ -6,20 +6,17 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from hasteward_sql.mysql.scanner import NAME_STR, unquoted
+
 ALL = "ALL PRIVILEGES"
 #: to load tables, keep our marker table, and move both
 FOR_TABLES = ("SELECT", "INSERT", "DELETE", "CREATE", "ALTER", "DROP")
-_NAME = r"`(?:[^`]|``)*`"
 _LINE = re.compile(
-    rf"(GRANT|REVOKE) ([^`(]*?) ON (\*|{_NAME})\.\* (?:TO|FROM) ((?:{_NAME}|[^\s`])+)", re.DOTALL
+    rf"(GRANT|REVOKE) ([^`(]*?) ON (\*|{NAME_STR})\.\* (?:TO|FROM) ((?:{NAME_STR}|[^\s`])+)", re.DOTALL
 )
-_GRANTEE = re.compile(rf" TO ({_NAME})@({_NAME})")
+_GRANTEE = re.compile(rf" TO ({NAME_STR})@({NAME_STR})")
 _SIGN = re.compile(r"\\.|.", re.DOTALL)
 _WILDCARDS = {"%": ".*", "_": "."}
-
-
-def _plain(name: str) -> str:
-    return name[1:-1].replace("``", "`")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +34,7 @@ class Privileges:
     def account(self) -> tuple[str, str] | None:
         """User and host; the user's own grants come before those of its roles."""
         found = _GRANTEE.search("\n".join(self.grants))
-        return (_plain(found[1]), _plain(found[2])) if found else None
+        return (unquoted(found[1]), unquoted(found[2])) if found else None
 
     def lacks(self, wanted: Iterable[str], schema: str | None = None) -> list[str]:
         """Those of `wanted` that the user does not have on `schema`, or on all schemas."""
@@ -51,7 +48,7 @@ class Privileges:
 
     def revoked(self) -> dict[str, list[str]]:
         """MySQL's partial revokes, by schema."""
-        return {_plain(on): rights.split(", ") for verb, rights, on, _ in self._lines() if verb == "REVOKE"}
+        return {unquoted(on): rights.split(", ") for verb, rights, on, _ in self._lines() if verb == "REVOKE"}
 
     def _lines(self) -> list[tuple[str, ...]]:
         return [found.groups() for line in self.grants if (found := _LINE.match(line))]
@@ -63,7 +60,7 @@ class Privileges:
         for verb, rights, on, grantee in self._lines():
             if verb == "GRANT" and on == "*":
                 have.update(re.split(", ?", rights))
-            elif verb == "GRANT" and schema is not None and (fixed := _fixed(_plain(on), schema)):
+            elif verb == "GRANT" and schema is not None and (fixed := _fixed(unquoted(on), schema)):
                 matches.setdefault(grantee, []).append((fixed, rights.split(", ")))
         return have.union(*(max(each)[1] for each in matches.values()))
 

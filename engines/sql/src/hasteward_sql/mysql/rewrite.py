@@ -1,56 +1,35 @@
-"""Changes the stored programs and views of a dump for another place than they came from. Pure.
-
-The text is read as the client reads it, so nothing inside a string or a comment is taken for a statement.
-"""
+"""Changes the stored programs and views of a dump for another place than they came from. Pure."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import cache
 
 from hasteward import InvalidInput
 from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.compatibility import unwrapped
 from hasteward_sql.mysql.quoting import account, encoded, identifier
-from hasteward_sql.mysql.rows import NAME
+from hasteward_sql.mysql.scanner import ANY_NAME, NAME, Dialect, Kind, Unit, is_code, scan, tokens, unquoted
 from hasteward_sql.mysql.views import LOST
 
 #: user and host; a role of MariaDB has no host
 User = tuple[str, str | None]
 
-_QUOTED = rb'(?:%b|"(?:[^"]|"")*")' % NAME
-#: these begin a line, and the dump program or `views` has written them
-_OF_DUMP = (
-    rb"^(?P<head>(?:%b)?(?:CREATE (?:OR REPLACE )?(?:ALGORITHM=\w+ )?|/\*!50013 )(?:DEFINER=|(?=SQL SEC)))"
-    rb"(?P<user>%b)?(?:@(?P<host>%b))?"
-    rb"|^(?:/\*!\d+ )?SET character_set_client += (?P<charset>@?\w+)"
-    rb"|^/\*!\d+ SET sql_mode += (?P<mode>'[\w,]*'|@\w+)"
-    rb"|^ALTER DATABASE (?P<altered>%b )(?=CHARACTER SET \w+ COLLATE \w+ ;)"
-) % (re.escape(LOST.encode()), _QUOTED, _QUOTED, NAME)
-#: first bytes of characters whose second byte may be that of a backslash
-_FIRST_BYTES = {
-    **dict.fromkeys(("sjis", "cp932"), rb"[\x81-\x9f\xe0-\xfc]"),
-    **dict.fromkeys(("big5", "gbk", "gb18030"), rb"[\x81-\xfe]"),
-}
-_SKIPPED = re.compile(rb"\s|--|#|/\*")
+#: as the dump program or `views` writes it; mysqldump has a line `before` the definer of a view
+_HEAD = re.compile(
+    rb"(?P<before>/\*!50001 CREATE ALGORITHM=\w+ \*/\n)?"
+    rb"(?P<head>(?:%b)?(?:CREATE (?:OR REPLACE )?(?:ALGORITHM=\w+ )?|/\*!50013 )(?:DEFINER=|(?=SQL SEC)))"
+    rb"(?P<definer>(?<==)(?P<user>%b)(?:@(?P<host>%b))?|)" % (re.escape(LOST.encode()), ANY_NAME, ANY_NAME)
+)
+#: around a program whose schema had another collation; without a name it means the current schema
+_ALTERED = re.compile(rb"\A(ALTER DATABASE )%b (?=CHARACTER SET \w+ COLLATE \w+ ;)" % NAME)
 _KINDS = {b"VIEW", b"TRIGGER", b"EVENT", b"PROCEDURE", b"FUNCTION", b"PACKAGE"}
 #: after these, ``a.b`` is an object of schema ``a``, and not a column of table ``a``
 _BEFORE_OBJECT = re.compile(
     rb"FROM|JOIN|STRAIGHT_JOIN|INTO|INSERT|REPLACE|UPDATE|IGNORE|TABLE|TRUNCATE|EXISTS|CALL|TRIGGER|FOR"
     rb"|NEXTVAL|LASTVAL|SETVAL"
 )
-
-
-@cache
-def _token(charset: str, *, escapes: bool, ansi: bool) -> re.Pattern[bytes]:
-    pair = _FIRST_BYTES[charset] + rb"[\x40-\xfe]|" if charset in _FIRST_BYTES else b""
-    inner = pair + (rb"\\.|" if escapes else b"")
-    double = rb'"(?:%b""|[^"])*+"' % (b"" if ansi else inner)
-    comment = rb"/\*(?!M?!).*?\*/|(?:--(?=\s)|#)[^\n]*"
-    words = rb"'(?:%b[^'])*+'|%b|%b|@[\w.$]*|[\w$\x80-\xff]+|\s+|." % (inner, double, NAME)
-    return re.compile(b"|".join([_OF_DUMP, comment, words]), re.MULTILINE | re.DOTALL)
 
 
 @dataclass(slots=True)
@@ -61,15 +40,17 @@ class Statement:
     ansi: bool = False
     definer: User | None = None
     tokens: list[bytes] = field(default_factory=list)
+    #: the position of its delimiter
+    end: int = 0
 
     def code(self) -> list[int]:
         """The positions of the tokens that are neither space nor comment."""
-        return [at for at, token in enumerate(self.tokens) if token and not _SKIPPED.match(token)]
+        return [at for at, token in enumerate(self.tokens) if is_code(token)]
 
     def name(self, token: bytes) -> str:
         """What a token names; a string stays in its quotes."""
         quoted = token[:1] == b"`" or (self.ansi and token[:1] == b'"')
-        return (_unquoted(token) if quoted else token).decode(self.codec, "replace")
+        return unquoted(token, self.codec) if quoted else token.decode(self.codec, "replace")
 
     def title(self) -> tuple[str, str]:
         """Its kind and its name."""
@@ -80,37 +61,37 @@ class Statement:
                 rest = [part for part in words[at + 1 : at + 8] if part.upper() not in fillers]
                 name = rest[2] if rest[1:2] == [b"."] else rest[0]
                 # the server prints these names in UTF-8, whatever the program was written in
-                return word.decode().lower(), _unquoted(name).decode(errors="replace")
+                return word.decode().lower(), unquoted(name)
         return "", ""
-
-
-def _unquoted(name: bytes) -> bytes:
-    quote = name[:1]
-    return name[1:-1].replace(quote * 2, quote) if quote in {b"`", b'"'} else name
 
 
 def statements(text: bytes) -> Iterator[Statement]:
     """What precedes the first program or view, then each of them."""
-    text, at, charset, mode, one = unwrapped(text), 0, "", b"", Statement()
-    while found := _token(charset, escapes=b"NO_BACKSLASH" not in mode, ansi=b"ANSI" in mode).match(text, at):
-        at = found.end()
-        charset = found["charset"].decode() if found["charset"] else charset
-        mode = found["mode"] or mode
-        if head := found["head"]:
-            yield one
-            codec = "utf-8" if head.startswith(b"--") else CODECS.get(charset, "utf-8")
-            one = Statement(codec, b"ANSI" in mode, _definer(found), [head, found[0][len(head) :]])
-        elif found["altered"]:
-            # around a program whose schema had another collation; without a name it means the current schema
-            one.tokens.append(b"ALTER DATABASE ")
-        else:
-            one.tokens.append(found[0])
+    one = Statement()
+    for unit in scan([unwrapped(text)]):
+        for data in re.findall(rb".*\n", unit.data) if unit.kind is Kind.COMMENT else [unit.data]:
+            if head := _HEAD.match(data):
+                one.tokens += tokens(head["before"] or b"")
+                yield one
+                one = _begun(head, unit)
+            else:
+                one.tokens += tokens(_ALTERED.sub(rb"\1", data), unit.dialect)
     yield one
 
 
-def _definer(head: re.Match[bytes]) -> User | None:
-    user, host = (part and _unquoted(part).decode(errors="replace") for part in head.group("user", "host"))
-    return None if user is None else (str(user), None if host is None else str(host))
+def _begun(head: re.Match[bytes], unit: Unit) -> Statement:
+    dialect = Dialect() if unit.kind is Kind.COMMENT else unit.dialect
+    user, host = head.group("user", "host")
+    rest = head.string[head.end() :]
+    body = rest.removesuffix(b"\n").rstrip(b";")
+    own = [head["head"], head["definer"], *tokens(body, dialect)]
+    return Statement(
+        CODECS.get(dialect.charset, "utf-8"),
+        dialect.ansi,
+        (unquoted(user), unquoted(host) if host else None) if user else None,
+        own + tokens(rest[len(body) :]),
+        len(own),
+    )
 
 
 def definers_in(text: bytes) -> set[User]:

@@ -15,6 +15,7 @@ from hasteward_sql.mysql.catalog import SYSTEM, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server, shown
 from hasteward_sql.mysql.privileges import Privileges, literally
 from hasteward_sql.mysql.quoting import account, identifier
+from hasteward_sql.mysql.scanner import TEXT
 
 _SEES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT")
 
@@ -101,7 +102,7 @@ def check_routines(context: EngineContext, server: Server, schemas: Iterable[Sch
 
 _GRANTABLE = " WITH GRANT OPTION"
 _PASSWORD = re.compile(r" IDENTIFIED (?:BY|VIA|WITH) .*")
-_TEXT = re.compile(r"'(?:[^'\\]|\\.|'')*'")
+_TEXT = re.compile(TEXT.decode())
 
 
 def shown_rights(grants: Iterable[str]) -> list[str]:

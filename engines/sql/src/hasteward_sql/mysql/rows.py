@@ -11,10 +11,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from hasteward import DumpObject
+from hasteward_sql.mysql.scanner import NAME, ROWS_END, TEXT, clauses, unquoted
 
-NAME = rb"`(?:[^`]|``)*`"
-TEXT = rb"'[^'\\]*(?:\\.[^'\\]*)*'"
-_COLUMN = re.compile(rb"\n  (%b) ([^\n]*)" % NAME)
+_COLUMN = re.compile(rb"(%b) (.*)" % NAME, re.DOTALL)
 _BINARY = re.compile(
     rb"(?:\w*blob|\w*binary|bit|vector|geom\w+|\w*point|\w*linestring|\w*polygon)\b|.* CHARACTER SET binary\b"
 )
@@ -33,28 +32,31 @@ _OTHER_ESCAPE = re.compile(rb"\\(?!s)")
 
 @dataclass(frozen=True, slots=True)
 class Columns:
-    """The columns of a table, by their names in backticks.
+    """The columns of a table.
 
     `computed` are those whose values no dump determines: the server computes them when they are read, or in
     a time zone that is unknown. `period` are those of system versioning.
     """
 
-    names: tuple[bytes, ...] = ()
-    binary: frozenset[bytes] = frozenset()
-    computed: frozenset[bytes] = frozenset()
-    period: frozenset[bytes] = frozenset()
+    names: tuple[str, ...] = ()
+    binary: frozenset[str] = frozenset()
+    computed: frozenset[str] = frozenset()
+    period: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, create: bytes, *, zone_known: bool) -> Columns:
         """Read them from CREATE TABLE."""
-        kinds = {name: re.sub(TEXT, b"''", rest) for name, rest in _COLUMN.findall(create)}
+        columns = filter(None, map(_COLUMN.match, clauses(create)[1]))
+        kinds = {unquoted(column[1]): re.sub(TEXT, b"''", column[2]) for column in columns}
         stamps = {name for name, kind in kinds.items() if kind.startswith(b"timestamp")}
 
         def computed(kind: bytes) -> bool:
             found = _COMPUTED.search(kind)
             if found is None:
                 return False
-            zoned = _OF_ZONE.search(found[1]) or stamps.intersection(re.findall(NAME, found[1]))
+            zoned = _OF_ZONE.search(found[1]) or stamps.intersection(
+                map(unquoted, re.findall(NAME, found[1]))
+            )
             return found[2] == b"VIRTUAL" or bool(zoned and not zone_known)
 
         return cls(
@@ -72,23 +74,27 @@ class Rows:
     each row a new period.
     """
 
-    def __init__(
-        self, thing: DumpObject, columns: Columns, listed: Sequence[bytes], *, history: bool
-    ) -> None:
+    def __init__(self, thing: DumpObject, columns: Columns, listed: Sequence[str], *, history: bool) -> None:
         self._thing = thing
         names = listed or columns.names
         left_out = columns.computed if history else columns.computed | columns.period
         self._left_out = [at for at, name in enumerate(names) if name in left_out]
         self._binary = [at for at, name in enumerate(names) if name in columns.binary]
         self._count = len(names)
+        #: the line that has not ended yet, and whether it is the first of its statement
+        self._held, self._first = list[bytes](), True
 
-    def add_line(self, line: bytes) -> None:
-        """Add rows that stand in one line."""
-        self._add(_ROW.findall(_plain(line)))
-
-    def add_lines(self, lines: bytes) -> None:
-        """Add rows that have a line each; the last has no comma."""
-        self._add(_plain(lines).split(b",\n"))
+    def add(self, piece: bytes) -> None:
+        """Add a `Kind.ROWS`. The first line of a statement has any number of rows, and each other has one."""
+        if not (end := piece.rfind(b"\n") + 1):
+            self._held.append(piece)
+            return
+        lines, self._held = b"".join([*self._held, memoryview(piece)[:end]]), [piece[end:]]
+        second = lines.index(b"\n") + 1 if self._first else 0
+        self._add(_ROW.findall(_plain(lines[:second])))
+        if second < len(lines):
+            self._add(_plain(lines[second : -len(ROWS_END)]).split(b",\n"))
+        self._first = piece.endswith(ROWS_END)
 
     def _add(self, rows: list[bytes]) -> None:
         self._thing.rows = (self._thing.rows or 0) + len(rows)

@@ -8,7 +8,7 @@ escapes line breaks inside values.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from enum import Enum, auto
 from functools import cache
 from typing import NamedTuple
@@ -108,8 +108,9 @@ def _quotes(dialect: Dialect) -> bytes:
 @cache
 def _statement(dialect: Dialect, delimiter: bytes) -> re.Pattern[bytes]:
     end, wide = delimiter + b"\n", _wide(dialect)
-    # older dump programs close a trigger or an event in its last line, even if that is a comment
-    comment = rb"%b[^\n]*?(?:\*/ ?(?=%b)|\n)" % (_LINE, end) if len(delimiter) > 1 else _LINE + rb"[^\n]*\n"
+    # older dump programs end a program in its last line, even if that is a comment
+    closed = rb"|(?=%b(?:DELIMITER ;\n|/\*!50003 SET time_zone ))" % end if len(delimiter) > 1 else b""
+    comment = rb"%b[^\n]*?(?:\n%b)" % (_LINE, closed)
     sign = rb"(?!%b);|(?!--\s)-|/(?!\*(?!M?!))|[\x80-\xff]" % end
     parts = [rb"[^'\"`;#/\x80-\xff-]++", _quotes(dialect), _BLOCK, comment, *[wide] * bool(wide), sign]
     return re.compile(b"(?>(?:%b)*)%b" % (b"|".join(parts), end), re.DOTALL)
@@ -199,6 +200,16 @@ def scan(chunks: Chunks) -> Iterator[Unit]:
     for chunk in chunks:
         yield from scanner.feed(chunk)
     yield from scanner.end()
+
+
+def edited(chunks: Chunks, change: Callable[[Unit], bytes]) -> Iterator[bytes]:
+    """The dump with what `change` returns in place of each unit, in no more pieces than it came in."""
+    scanner = Scanner()
+    for chunk in chunks:
+        if data := b"".join(map(change, scanner.feed(chunk))):
+            yield data
+    if data := b"".join(map(change, scanner.end())):
+        yield data
 
 
 def tokens(text: bytes, dialect: Dialect | None = None) -> list[bytes]:

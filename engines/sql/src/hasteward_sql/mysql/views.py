@@ -17,11 +17,12 @@ from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal
+from hasteward_sql.mysql.scanner import NAME_STR, Kind, scan, unquoted
 
-_DEFINER = re.compile(r" DEFINER=(`(?:[^`]|``)*`@`(?:[^`]|``)*`)")
-_COLUMNS = r"(?: \((?:`(?:[^`]|``)*`,?)+\))?"
-_NAME = re.compile(rf"\bVIEW (`(?:[^`]|``)+`){_COLUMNS} AS ".encode())
-_BEFORE_VIEW = re.compile(rb"^(?=(?:/\*!50001 )?SET character_set_client += \w)", re.MULTILINE)
+_DEFINER = re.compile(f" DEFINER=({NAME_STR}@{NAME_STR})")
+_COLUMNS = rf"(?: \((?:{NAME_STR},?)+\))?"
+_NAME = re.compile(rf"\bVIEW ({NAME_STR}){_COLUMNS} AS ".encode())
+_BEFORE_VIEW = re.compile(rb"(?:/\*!50001 )?SET character_set_client += \w")
 #: errors of a view whose definer is missing, or that is built on such a view
 _MISSING_DEFINER = ("ERROR 1449", "ERROR 1356")
 _SYNTAX = "ERROR 1064"
@@ -132,8 +133,8 @@ def in_order(schema: str, views: Iterable[View]) -> list[View]:
 
 
 def _refers(schema: str, view: View, names: Collection[str]) -> list[str]:
-    table = rf"(?:\b(?:from|join)\b|[(,]) *\(*(?:{re.escape(identifier(schema))}\.)?(`(?:[^`]|``)+`)(?!\.)"
-    found = {quoted[1:-1].replace("``", "`") for quoted in re.findall(table, view.create)}
+    table = rf"(?:\b(?:from|join)\b|[(,]) *\(*(?:{re.escape(identifier(schema))}\.)?({NAME_STR})(?!\.)"
+    found = set(map(unquoted, re.findall(table, view.create)))
     return [name for name in names if name in found and name != view.name]
 
 
@@ -154,19 +155,17 @@ def views_sql(views: Iterable[View], accounts: Collection[str]) -> bytes:
 
 def names_in(text: bytes) -> list[str]:
     """The views that these statements create, written by us or by mysqldump."""
-    lines = b"\n".join(line for line in text.split(b"\n") if not line.startswith(LOST.encode()))
-    names = (match[1:-1].replace(b"``", b"`").decode("utf-8", "replace") for match in _NAME.findall(lines))
-    return list(dict.fromkeys(names))
+    return list(statements_in(text))
 
 
 def statements_in(text: bytes) -> dict[str, bytes]:
     """The last statement for each view, with the character set that is set before it."""
-    found = {}
-    for part in _BEFORE_VIEW.split(text):
-        statements = part.partition(b"\n" + LOST.encode())[0] + b"\n"
-        if not statements.startswith(LOST.encode()) and (name := _NAME.search(statements)):
-            end = statements.find(b";\n", name.end()) + 2
-            found[name[1][1:-1].replace(b"``", b"`").decode("utf-8", "replace")] = statements[:end]
+    found, sql = {}, b""
+    for unit in scan([text]):
+        if unit.kind is not Kind.COMMENT:
+            sql = unit.data if _BEFORE_VIEW.match(unit.data) else sql + unit.data
+            if name := _NAME.search(unit.data):
+                found[unquoted(name[1])], sql = sql, b""
     return found
 
 
@@ -179,8 +178,9 @@ def replacing(statement: bytes) -> bytes:
 def invalid_in(text: bytes) -> Mapping[str, str]:
     """The views that are written as comments, with their statements."""
     found = {}
-    for line in text.split(b"\n"):
+    comments = b"".join(unit.data for unit in scan([text]) if unit.kind is Kind.COMMENT)
+    for line in comments.split(b"\n"):
         if line.startswith(LOST.encode()) and (name := _NAME.search(line)):
             create = line[len(LOST) :].decode(errors="surrogateescape")
-            found[name[1][1:-1].replace(b"``", b"`").decode()] = create
+            found[unquoted(name[1])] = create
     return found
