@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, cast
 
 import pytest
@@ -10,6 +10,7 @@ import pytest
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.manifest import covers
 from hasteward.kit.sections import SectionWriter
+from hasteward.ports.host import HostRef
 from hasteward.streams.proof import Algorithm
 
 MIB = 1024 * 1024
@@ -65,3 +66,25 @@ def test_a_failed_section_that_is_too_large_to_buffer_stays_and_is_reported() ->
     failing(writer, lambda: writer._sink.write(bytes(9 * MIB)))
     assert writer.torn
     assert sink.position == 18 * MIB
+
+
+def test_a_range_is_the_same_section_as_its_bytes_in_one_piece() -> None:
+    (pieces, sink), (whole, _) = writing(), writing()
+    whole.text("tables", "app", b"one two")
+    with pieces.range("tables", "app", HostRef()) as write:
+        write(b"one")
+        write(b" two")
+    assert (pieces.sections, sink.data) == (whole.sections, b"one two")
+
+
+class RestartableSink(Sink):
+    def restart(self, without: Sequence[str]) -> None:
+        self.data, self.without = b"", without
+
+
+def test_a_restart_drops_everything_if_the_sink_can() -> None:
+    writer = SectionWriter(cast("Any", None), sink := RestartableSink(), Algorithm.SHA256)
+    writer.text("database", "busy", b"broken")
+    assert writer.restart(without=["busy"])
+    assert (writer.sections, sink.data, sink.without) == ((), b"", ["busy"])
+    assert not writing()[0].restart()

@@ -17,6 +17,7 @@ from hasteward.streams.proof import Algorithm, Tail, TailDigest
 
 _Closing = Callable[[bytes], int]
 _Title = Callable[[bytes], str]
+_Write = Callable[[bytes | memoryview], None]
 #: bytes that are buffered while sections can still be dropped
 _HELD = 8 * 1024 * 1024
 
@@ -70,6 +71,13 @@ class _BufferedSink:
         whole, self._kept, self._size, self._holding = self._holding, [], 0, False
         return whole
 
+    def restart(self, without: Sequence[str]) -> bool:
+        if not hasattr(self._sink, "restart"):
+            return False
+        self.drop()
+        self._sink.restart(without)
+        return True
+
 
 class SectionWriter:
     """Appends proven sections to a sink; `sections` becomes part of the manifest."""
@@ -80,6 +88,16 @@ class SectionWriter:
         self._algorithm = algorithm
         self._sections: list[Section] = []
         self._parts = MAX_PARTS
+
+    def restart(self, *, without: Sequence[str] = ()) -> bool:
+        """Drop all that was written, to begin again; False if the sink has no method ``restart`` for that.
+
+        The new dump lacks the databases `without`, so the backup is flagged as incomplete for them.
+        """
+        if not self._sink.restart(without):
+            return False
+        self._sections, self._parts = [], MAX_PARTS
+        return True
 
     @property
     def sections(self) -> tuple[Section, ...]:
@@ -128,7 +146,7 @@ class SectionWriter:
         feed: str = "",
         closing: _Closing | None = None,
         title: _Title | None = None,
-        watch: Callable[[bytes | memoryview], None] | None = None,
+        watch: _Write | None = None,
     ) -> str:
         """Write the output of a command in `pod` as a section. Its last bytes must contain `end_marker`,
         which a complete dump of this format ends with.
@@ -147,12 +165,7 @@ class SectionWriter:
         what = f"the dump of {kind} {name}".rstrip()
         offset = self._sink.position
         self._sink.begin(kind, name)
-        if title and not self._sink.reads:
-            digest: TailDigest = PartsDigest(self._algorithm, title, self._parts)
-        elif self._sink.reads and is_scratch(pod):
-            digest = Tail()
-        else:
-            digest = TailDigest(self._algorithm)
+        digest = self._digest(pod, title)
         proof = download(
             self._context,
             pod,
@@ -168,6 +181,27 @@ class SectionWriter:
         self._add((kind, name, offset, proof.length), digest, closing)
         self._context.reporter.emit(StepDone("dump", f"{kind} {name}: {proof.length} bytes, digest compared"))
         return proof.said
+
+    @contextlib.contextmanager
+    def range(self, kind: str, name: str, pod: Place, *, title: _Title | None = None) -> Iterator[_Write]:
+        """A section that is cut out of a longer `download` from `pod`; yields the function that writes it.
+
+        It is proven when that has returned. If that raises, the dump MUST drop the section, or fail.
+        """
+        offset, digest = self._sink.position, self._digest(pod, title)
+
+        def write(data: bytes | memoryview) -> None:
+            digest.update(data)
+            self._sink.write(data)
+
+        self._sink.begin(kind, name)
+        yield write
+        self._add((kind, name, offset, self._sink.position - offset), digest, None)
+
+    def _digest(self, pod: Place, title: _Title | None) -> TailDigest:
+        if title and not self._sink.reads:
+            return PartsDigest(self._algorithm, title, self._parts)
+        return Tail() if self._sink.reads and is_scratch(pod) else TailDigest(self._algorithm)
 
     def _add(self, section: tuple[str, str, int, int], digest: TailDigest, closing: _Closing | None) -> None:
         left_out = closing(digest.tail) if closing else 0
