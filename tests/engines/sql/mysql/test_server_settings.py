@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
+import shlex
 import shutil
 import tempfile
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -14,8 +15,6 @@ import standalone_kit
 from hasteward.domain.errors import Refused, RunFailed
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
-#: the package has a function of the same name
-dump = import_module("hasteward_sql.mysql.dump")
 #: global settings: the test value and the original
 FOR_ALL = {
     "sql_select_limit": ("1", "DEFAULT"),
@@ -208,13 +207,24 @@ def test_tables_and_rows_that_option_files_leave_out_are_named(shop: Any, stewar
         file.write_text(plain)
 
 
+def edited_backup(steward: Any, folder: Path, script: str) -> None:
+    """Back up with a dump program whose tables go through sed."""
+    real, via = f'{shutil.which("mariadb-dump")} "$@"', steward.via
+    edit = f"case $* in *--quick*) {real} | sed {shlex.quote(script)} ;; *) exec {real} ;; esac"
+    (folder / "mariadb-dump").write_text(f"#!/bin/sh\n{edit}\n")
+    (folder / "mariadb-dump").chmod(0o755)
+    steward.via = standalone_kit.HostRef((*via.prefix, f"PATH={folder}:{os.environ['PATH']}"))
+    steward.backup()
+    steward.via = via
+
+
 def test_an_older_snapshot_that_drops_and_selects_its_schema_leaves_the_live_one_alone(
-    shop: Any, steward: Any, monkeypatch: pytest.MonkeyPatch
+    shop: Any, steward: Any, tmp_path: Path
 ) -> None:
     before = shop.content("shop")
-    with monkeypatch.context() as patch:
-        patch.setattr(dump, "against_option_files", lambda _: ["--databases", "--add-drop-database"])
-        steward.backup()
+    selecting = r"/*!40000 DROP DATABASE IF EXISTS `shop`*/;\nCREATE DATABASE `shop`;\nUSE `shop`;"
+    edited_backup(steward, tmp_path, f"/SET @OLD_SQL_MODE=/a {selecting}")
+    assert any(b"DROP DATABASE" in stored for stored in steward.repository.files.values())
     shop.sql("CREATE TABLE later (n INT)", "shop")
 
     steward.restore("shop")
@@ -224,15 +234,11 @@ def test_an_older_snapshot_that_drops_and_selects_its_schema_leaves_the_live_one
     assert shop.sql("SHOW TABLES LIKE 'later'", kept) == "later\n"
 
 
-def test_a_storage_engine_that_the_server_lacks_is_named(
-    mariadb: Any, steward: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_storage_engine_that_the_server_lacks_is_named(mariadb: Any, steward: Any, tmp_path: Path) -> None:
     """The test packages have no removable engine, so the dump is rewritten to name an unknown one."""
-    real, script = dump.tables_argv, '"$@" | sed s/=Aria/=Gone/'
-    monkeypatch.setattr(dump, "tables_argv", lambda *a, **k: ["sh", "-c", script, "sh", *real(*a, **k)])
     try:
         mariadb.sql("CREATE DATABASE s; CREATE TABLE s.t (n INT) ENGINE=Aria")
-        steward.backup()
+        edited_backup(steward, tmp_path, "s/=Aria/=Gone/")
         steward.restore(keep_old=False)
     finally:
         mariadb.sql("DROP DATABASE s")

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from itertools import chain
 
 from hasteward import EngineContext, Refused, RestoreOptions, RestoreSource, some_of
 from hasteward_sql.mysql.catalog import Schema, account_name, is_ours
 from hasteward_sql.mysql.client import Flavour, Server, shown
-from hasteward_sql.mysql.dump import read_definitions
 from hasteward_sql.mysql.load import Item
 from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.rewrite import User, definers_in, kinds_in
 from hasteward_sql.mysql.rights import check_routines, check_schemas, needed_to_see
+from hasteward_sql.mysql.sections import read_definitions
 
 _FOR_KIND = {
     "views": ("CREATE VIEW",),
@@ -42,20 +43,24 @@ def check_restore(
     for item in items:
         names = item.names
         wanted = [right for kind in kinds[item.name] for right in _FOR_KIND[kind]]
-        ours = [names.old] if options.rename and options.keep_old else []
+        ours = [names.old] if options.only_adds and options.keep_old else []
         check_schemas(server, [*FOR_TABLES, *wanted], [names.live, names.new, *ours])
     replaced = [item for item in items if not (item.names.fresh or item.table)]
-    keys = [f"{part}:{name}" for name in kinds if kinds[name] for part in ("programs", "views")]
+    whole = [item.name for item in items if kinds[item.name] and not item.table]
+    keys = [f"{part}:{name}" for name in whole for part in ("programs", "views")]
     stored = (b"".join(map(bytes, chunks)) for _, chunks in (source.read(keys) if keys else ()))
+    incoming = chain(stored, (item.belongings.triggers for item in items if item.belongings))
     moved = [name for item in replaced for name in (item.names.new, item.names.old)]
     live = [item.live for item in replaced]
-    return check_swap(context, server, live, ours=moved, incoming=stored, force=options.force)
+    return check_swap(context, server, live, ours=moved, incoming=incoming, force=options.force)
 
 
 def _kinds(item: Item) -> list[str]:
     """The kinds of objects besides tables that the snapshot has, or may have."""
+    if item.table:
+        return ["triggers"] if item.belongings and item.belongings.triggers else []
     counts = item.entry.get("counts") or {}
-    return [] if item.table else [kind for kind in _FOR_KIND if counts.get(kind, 1)]
+    return [kind for kind in _FOR_KIND if counts.get(kind, 1)]
 
 
 def check_swap(

@@ -21,9 +21,7 @@ _KEY = (
 _KEYS = f"SELECT {', '.join(map(shown, _KEY))} FROM information_schema.REFERENTIAL_CONSTRAINTS"  # noqa: S608 - words of ours
 
 
-def select(
-    context: EngineContext, server: Server, schemas: Sequence[Schema], selection: Selection
-) -> tuple[list[Schema], dict[str, list[str]]]:
+def select(schemas: Sequence[Schema], selection: Selection) -> tuple[list[Schema], dict[str, list[str]]]:
     """The selected schemas, and by schema the tables whose rows are left out."""
     names = [schema.name for schema in schemas]
     chosen = [schema for schema in schemas if selection.holds(schema.name)]
@@ -34,19 +32,25 @@ def select(
             hint=f"select some of those that it has: {some_of(names)}",
             code="dump.no_such_database",
         )
-    unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
-    matched: set[tuple[str, str]] = set()
-    for pattern in selection.exclude_table_data:
-        matched |= (tables := matching(chosen, pattern))
-        unmatched += [] if tables else [f"--exclude-table-data {pattern}"]
-    for option in unmatched:
-        context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
+    matched = {table for pattern in selection.exclude_table_data for table in matching(chosen, pattern)}
     empty: dict[str, list[str]] = {}
     for schema, table in sorted(matched):
         empty.setdefault(schema, []).append(table)
+    return chosen, empty
+
+
+def warn_of_selection(
+    context: EngineContext, server: Server, schemas: Sequence[Schema], selection: Selection
+) -> None:
+    """Name the exclusions that match nothing, and the foreign keys to rows that are left out."""
+    names, (chosen, empty) = [schema.name for schema in schemas], select(schemas, selection)
+    unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
+    patterns = selection.exclude_table_data
+    unmatched += [f"--exclude-table-data {pattern}" for pattern in patterns if not matching(chosen, pattern)]
+    for option in unmatched:
+        context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
     if selection:
         _warn_of_keys(context, server, [schema.name for schema in chosen], empty)
-    return chosen, empty
 
 
 def matching(schemas: Sequence[Schema], pattern: str) -> set[tuple[str, str]]:

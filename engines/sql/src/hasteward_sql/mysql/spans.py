@@ -18,7 +18,6 @@ from hasteward_sql.mysql.scanner import (
     ROWS_END,
     Chunks,
     Kind,
-    Scanner,
     Unit,
     clauses,
     unquoted,
@@ -106,7 +105,6 @@ class SpanRecorder:
     """Is shown the units of a section. Of rows it keeps nothing."""
 
     def __init__(self) -> None:
-        self._scanner = Scanner()
         #: the offset of the next unit
         self._at = 0
         self._lost = False
@@ -119,11 +117,6 @@ class SpanRecorder:
         self._definition = b""
         self._found: list[tuple[Span, Table]] = []
         self._referenced: set[tuple[str, ...]] = set()
-
-    def write(self, chunk: bytes | memoryview) -> None:
-        """Follow these bytes."""
-        for unit in self._scanner.feed(chunk):
-            self.take(unit)
 
     def take(self, unit: Unit) -> None:
         """Follow the next unit."""

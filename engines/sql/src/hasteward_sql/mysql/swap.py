@@ -25,13 +25,16 @@ from hasteward_sql.mysql.catalog import (
 )
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.definitions import Title
-from hasteward_sql.mysql.dump import read_definitions, schema_options_sql
+from hasteward_sql.mysql.events import live_definitions
 from hasteward_sql.mysql.exchange import TRIES, Move, exchange, settle
 from hasteward_sql.mysql.keys import INCOMING, OWN, add_keys, involving, read_keys, serialized
 from hasteward_sql.mysql.leftovers import remove_leftovers
+from hasteward_sql.mysql.parked import send_home
 from hasteward_sql.mysql.quoting import identifier, qualified
 from hasteward_sql.mysql.routines import RIGHTS, grant_again, read_rights
+from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.state import (
+    MOVING,
     Remedy,
     Stage,
     kept_name,
@@ -156,7 +159,7 @@ def _prepare(
     """Create `names.old` with all that is needed to bring the live schema back."""
     swapped = [other.live for other in swaps]
     keys = read_keys(context, server, involving(crossings, names.live))
-    programs, views = read_definitions(context, server, live)
+    programs, views = live_definitions(context, server, live)
     texts = {"new": names.new, "beside": json.dumps(swapped), _BACK: "", **more}
     texts["tables"] = json.dumps(live.content)
     texts |= {"vacate": "1"} if names.vacate else {}
@@ -301,9 +304,13 @@ def finish_interrupted(context: EngineContext, server: Server) -> list[str]:
     """
     schemas = read_schemas(context, server)
     chosen: dict[Remedy, dict[Names, _Marks]] = {kind: {} for kind in Remedy}
+    messages = []
     for name in (name for name in schemas if name.startswith(OLD_PREFIX)):
         marks = read_marks(context, server, name)
         live, new = marks.get("live", b"").decode(), marks.get("new", b"").decode()
+        if MOVING in marks:
+            send_home(context, server, name, marks)
+            messages.append(f"table {marks['table'].decode()} is in {name}; an interrupted run was moving it")
         chosen[remedy(marks, schemas[name])][Names(live, new, name, vacate="vacate" in marks)] = marks
     back, forward = chosen[Remedy.BACK], list(chosen[Remedy.FORWARD])
     if back or forward:
@@ -323,7 +330,7 @@ def finish_interrupted(context: EngineContext, server: Server) -> list[str]:
         finish(context, server, forward, _activate_restored(context, server, incoming, {}))
         schemas = read_schemas(context, server)
     started = "which an interrupted run had started"
-    messages = [f"reverted the swap of schema {names.live}, {started}" for names in back]
+    messages += [f"reverted the swap of schema {names.live}, {started}" for names in back]
     messages += [f"finished the restore of schema {names.live}, {started}" for names in forward]
     messages += remove_leftovers(context, server, schemas)
     for text in messages:

@@ -1,0 +1,57 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Finds the definitions that have changed between two readings. A transaction has no snapshot of them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from hasteward import EngineContext
+from hasteward_sql.mysql.catalog import of_users
+from hasteward_sql.mysql.client import Server, shown
+from hasteward_sql.mysql.quoting import batches, literal
+
+#: of one schema: by kind and name of each object, a value that changes with its definition
+Stamps = Mapping[tuple[str, str], int]
+
+#: The kind, its table in information_schema, and there the schema, the name and what is compared.
+#: MariaDB sets CREATE_TIME with each ALTER and RENAME; some other engines than InnoDB also with each write.
+_SOURCES = (
+    ("schema", "SCHEMATA", "SCHEMA_NAME", "SCHEMA_NAME", ["DEFAULT_COLLATION_NAME"]),
+    ("table", "TABLES", "TABLE_SCHEMA", "TABLE_NAME", ["ENGINE", "IF(ENGINE = 'InnoDB', CREATE_TIME, NULL)"]),
+    ("table", "COLUMNS", "TABLE_SCHEMA", "TABLE_NAME", ["ORDINAL_POSITION", "COLUMN_NAME", "COLUMN_TYPE"]),
+    ("view", "VIEWS", "TABLE_SCHEMA", "TABLE_NAME", ["DEFINER", "VIEW_DEFINITION"]),
+    ("trigger", "TRIGGERS", "EVENT_OBJECT_SCHEMA", "TRIGGER_NAME", ["CREATED", "EVENT_OBJECT_TABLE"]),
+    ("routine", "ROUTINES", "ROUTINE_SCHEMA", "ROUTINE_NAME", ["LAST_ALTERED", "ROUTINE_DEFINITION"]),
+    ("event", "EVENTS", "EVENT_SCHEMA", "EVENT_NAME", ["LAST_ALTERED", "EVENT_DEFINITION"]),
+)
+
+
+def read_stamps(context: EngineContext, server: Server, only: str = "") -> Mapping[str, Stamps]:
+    """By schema: of all, or at least of `only` this one. Nobody else changes a scratch server."""
+    if server.scratch:
+        return {}
+    queries = []
+    for kind, table, schema, name, compared in _SOURCES:
+        stamp = f"SUM(CRC32(CONCAT_WS('-', {', '.join(f'CRC32({column})' for column in compared)})))"
+        where = f"CAST({schema} AS BINARY) = {literal(only)}" if only else of_users(schema)
+        queries.append(
+            f"SELECT '{kind}', {shown(schema)} s, {shown(name)} n, {stamp} stamp"
+            f" FROM information_schema.{table} WHERE {where} GROUP BY s, n"
+        )
+    found: dict[str, dict[tuple[str, str], int]] = {}
+    for batch in batches(queries):
+        for kind, schema, name, stamp in server.table(context, "; ".join(batch)):
+            stamps = found.setdefault(bytes.fromhex(schema).decode(), {})
+            key = kind, bytes.fromhex(name).decode()
+            stamps[key] = stamps.get(key, 0) + int(stamp)
+    return found
+
+
+def changed(before: Stamps, after: Stamps) -> list[str]:
+    """The names of the objects that were created, altered or dropped."""
+    return sorted({name for (_, name), _ in before.items() ^ after.items()})
+
+
+def altered_tables(before: Stamps, after: Stamps) -> list[str]:
+    """The tables that were altered, or replaced by another of the same name."""
+    return [key[1] for key, stamp in before.items() if key[0] == "table" and after.get(key, stamp) != stamp]

@@ -1,0 +1,115 @@
+"""What a server has to dump, read anew after each migration, and why it may not be dumped."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from hasteward import EngineContext, Refused, Selection, some_of
+from hasteward_sql.mysql.catalog import Crossing, Schema, is_ours, read_all, read_all_marks
+from hasteward_sql.mysql.changes import Stamps, read_stamps
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.dumper import check_ignored, fits, tables_options, without_history
+from hasteward_sql.mysql.rights import check_routines
+from hasteward_sql.mysql.selection import select
+from hasteward_sql.mysql.state import incomplete, interrupted_run, kept_and_loading
+
+
+@dataclass(frozen=True, slots=True)
+class Source:
+    """`stamps` were read first. While they stay the same, the rest is true."""
+
+    stamps: Mapping[str, Stamps]
+    selection: Selection
+    #: all schemas of users, and the selected ones
+    available: Sequence[Schema]
+    schemas: Mapping[str, Schema]
+    #: by schema, the tables whose rows are left out
+    empty: Mapping[str, list[str]]
+    without_history: set[str]
+    crossings: Sequence[Crossing]
+    marks: Mapping[str, Mapping[str, bytes]]
+
+    @property
+    def excluded(self) -> list[str]:
+        """The schemas of earlier restores."""
+        return [name for name in self.marks if is_ours(name)]
+
+    @property
+    def incomplete(self) -> list[str]:
+        """The selected schemas that a restore has not finished."""
+        return [kept.live for kept in incomplete(self.marks) if self.selection.holds(kept.live)]
+
+    @property
+    def without_snapshot(self) -> list[str]:
+        """The tables whose rows a transaction reads as they are now."""
+        return [
+            f"{name}.{table}"
+            for name, schema in self.schemas.items()
+            for table, engine in schema.tables.items()
+            if engine != "InnoDB" and table not in self.empty.get(name, ())
+        ]
+
+    def has_history(self, name: str) -> bool:
+        """Whether the schema has system-versioned tables whose history can be dumped."""
+        return bool(self.schemas[name].versioned) and name not in self.without_history
+
+    def crossings_of(self, name: str) -> list[Crossing]:
+        """The foreign keys that leave this schema."""
+        return [key for key in self.crossings if key.schema == name]
+
+
+def read_source(context: EngineContext, server: Server, selection: Selection) -> Source:
+    """Raises if a dump of it would mislead."""
+    stamps = read_stamps(context, server)
+    found, crossings = read_all(context, server)
+    marks = read_all_marks(context, server, found)
+    _refuse_half_swapped(marks)
+    available = [schema for name, schema in found.items() if not is_ours(name)]
+    if not available:
+        raise Refused(
+            f"the server in {server.where} has no schema of a user: a backup of it would hide a data loss",
+            hint="check that this is the right server and that its volume is mounted",
+            code="dump.empty",
+        )
+    schemas, empty = select(available, selection)
+    check_ignored(server, schemas)
+    check_routines(context, server, schemas)
+    by_name, current_only = {one.name: one for one in schemas}, without_history(context, server, schemas)
+    return Source(stamps, selection, available, by_name, empty, current_only, crossings, marks)
+
+
+def why_separately(server: Server, source: Source) -> str:
+    """Why one run of the dump program cannot take all schemas; "" if it can."""
+    if source.without_history and (losing := list(filter(source.has_history, source.schemas))):
+        return (
+            f"beside the transaction-precise tables of {some_of(sorted(source.without_history))},"
+            f" those of {some_of(losing)} would lose their history"
+        )
+    skipped = {f"{name}.{table}".lower() for name, tables in source.empty.items() for table in tables}
+    for name, schema in source.schemas.items():
+        for table in schema.tables:
+            if f"{name}.{table}".lower() in skipped and table not in source.empty.get(name, ()):
+                return f"{server.dumper} would take {name}.{table} for a table whose rows are excluded"
+    if not fits(tables_options(server, list(source.schemas.values()), source.empty)):
+        return "the names of all schemas and views do not fit into one command line"
+    return ""
+
+
+def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
+    """Refuse while a restore is half done: the backup would hold a state that never existed."""
+    kept, loading = kept_and_loading(marks)
+    run, half = interrupted_run(kept, loading), next((one.name for one in kept if one.half), "")
+    if half:
+        about = (
+            f"schema {half} holds the replaced tables, and the live schema may lack its views and programs"
+        )
+    elif run:
+        about = f"some schemas are those that run {run} restored, the others are older"
+    else:
+        return
+    raise Refused(
+        f"a restore was interrupted: {about}",
+        hint=f"run the same hasteward restore again, which repairs this first; or hasteward undo {run}",
+        code="dump.half_restored",
+    )
