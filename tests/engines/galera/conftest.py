@@ -6,6 +6,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import galera_kit as kit
@@ -13,6 +14,7 @@ import galera_real as real
 import pytest
 from galera_kit import Stage
 from galera_site import Site
+from local_servers import mariadb_11_8
 
 from hasteward_lab.mariadb import hand
 
@@ -37,6 +39,17 @@ def galera() -> Iterator[real.Node]:
     finally:
         node.kill()
         shutil.rmtree(folder, ignore_errors=True)
+
+
+@pytest.fixture(scope="module")
+def galera_lab_11_8() -> Iterator[Site]:
+    """Like `galera_lab`, with the version that mariadb-operator ships."""
+    with ExitStack() as stack:
+        with mariadb_11_8():
+            found = Site(stack.enter_context(hand.well()))
+        assert found.sql("db-2", "SELECT VERSION()").startswith("11.8.")
+        found.fill()
+        yield found
 
 
 @pytest.fixture(scope="package")

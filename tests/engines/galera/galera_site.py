@@ -25,7 +25,7 @@ SHOP = (
     "CREATE TABLE shop.item (n INT PRIMARY KEY AUTO_INCREMENT, word VARCHAR(40));"
     "CREATE TABLE shop.log (n INT PRIMARY KEY);"
     "CREATE TABLE shop.price (n INT PRIMARY KEY, amount INT) WITH SYSTEM VERSIONING;"
-    "CREATE SEQUENCE shop.ticket INCREMENT BY 0;"
+    "CREATE SEQUENCE shop.ticket INCREMENT BY 0; DO NEXTVAL(shop.ticket);"
     "CREATE TRIGGER shop.noted AFTER INSERT ON shop.item FOR EACH ROW INSERT INTO shop.log VALUES (NEW.n);"
     "CREATE VIEW shop.v AS SELECT COUNT(*) AS c FROM shop.item;"
     "CREATE PROCEDURE shop.p() SELECT 1;"

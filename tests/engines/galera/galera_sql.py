@@ -17,7 +17,7 @@ from typing import Any
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing.kubernetes import Result
 from hasteward_sql.mysql import catalog, client
-from hasteward_sql.mysql.dump import END_MARKER
+from hasteward_sql.mysql.split import END_MARKER
 
 _NAME = r"`((?:[^`]|``)*)`"
 _TWO = rf"{_NAME}\.{_NAME}"
@@ -172,16 +172,20 @@ class Database:
             kinds = {"TRIGGER": schema.triggers, "PROCEDURE": schema.routines, "EVENT": schema.events}
             rows = [(kind, name, body) for kind, found in kinds.items() for name, body in found.items()]
             return "".join(_program(*row) for row in rows).encode() + END_MARKER + b"\n"
-        rows = [("TABLE", name, body) for name, body in schema.tables.items()]
-        text = "".join(
-            f"-- Table structure for table `{name}`\nCREATE {kind} `{name}` X'{body.encode().hex()}';\n"
-            for kind, name, body in rows
-        )
+        text = ""
+        for name in names:
+            text += f"\n--\n-- Current Database: `{name}`\n--\n\nUSE `{name}`;\n"
+            for table, body in self.schemas[name].tables.items():
+                text += f"\n--\n-- Table structure for table `{table}`\n--\n\n"
+                text += f"CREATE TABLE `{table}` X'{body.encode().hex()}';\n"
+        text += "/*!40103 SET TIME_ZONE=@OLD_TIME_ZONE */;\n"
         return text.encode() + END_MARKER + b"\n"
 
     # --- the client: queries ---
 
     def _ask(self, pod: PodRef, asked: str) -> str:
+        if " stamp FROM " in asked:  # nobody migrates
+            return ""
         if "information_schema.SCHEMATA" in asked:
             return "".join(f"{line}\n" for line in self._inventory())
         return "".join(f"{line}\n" for each in asked.split(_NEXT) for line in self._answer(pod, each))
@@ -209,7 +213,7 @@ class Database:
             (r"@@max_connections", lambda _: [_hex("151", "0", "0", "1", "10.0.0.1:5", "/tmp", "16384")]),
             (r"^SHOW GLOBAL STATUS LIKE 'Threads_connected'", lambda _: ["Threads_connected\t1"]),
             (r"^SHOW GLOBAL STATUS LIKE '(Innodb_buffer_pool_pages_free)'", lambda found: [f"{found[1]}\t0"]),
-            (r"information_schema\.PROCESSLIST|VIEW_DEFINITION LIKE", lambda _: []),
+            (r"information_schema\.(PROCESSLIST|EVENTS|KEY_COLUMN_USAGE)|VIEW_DEFINITION LIKE", lambda _: []),
             (r"@@datadir", lambda _: [_hex(self.datadir)]),
             (
                 r"^SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'",
@@ -306,7 +310,7 @@ class Database:
             (rf"DROP DATABASE (IF EXISTS )?{_NAME}", self._drop_schema),
             (rf"CREATE TABLE {_TWO} \(part .*\) ENGINE=InnoDB", self._make_marks),
             (rf"CREATE TABLE {_TWO} \(n .*\) ENGINE=InnoDB", self._make_witness),
-            (rf"REPLACE INTO {_TWO} VALUES \({_HEX}, {_HEX}\)", self._mark),
+            (rf"REPLACE INTO {_TWO} VALUES ((?:\({_HEX}, {_HEX}\)(?:, )?)+)", self._mark),
             (r"RENAME TABLE (.*)", self._rename),
             (rf"DROP ({kinds}) IF EXISTS {_TWO}", self._drop),
             (rf"CREATE TABLE {_NAME} {_HEX}", lambda found: self._make(schema, "tables", found[1], found[2])),
@@ -365,7 +369,8 @@ class Database:
         marks = self._schema(found[1]).marks
         if marks is None:
             raise SqlError(f"ERROR 1146 (42S02): Table '{found[1]}.{found[2]}' doesn't exist")
-        marks[bytes.fromhex(found[3]).decode()] = bytes.fromhex(found[4])
+        for part, body in re.findall(f"{_HEX}, {_HEX}", found[3]):
+            marks[bytes.fromhex(part).decode()] = bytes.fromhex(body)
 
     def _rename(self, found: re.Match[str]) -> None:
         """An atomic RENAME; a table with triggers cannot move to another schema."""

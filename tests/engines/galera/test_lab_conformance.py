@@ -75,4 +75,14 @@ class TestGalera(LabConformance):
         self, journey: Any
     ) -> None:
         """mariadb-operator #1757: the restore itself checks every member."""
-        assert "db-0, db-1, db-2 have equal checksums of 5 tables" in journey.answer["data"]["checks"]
+        agreed = "db-0, db-1, db-2 have equal checksums of 4 tables, and agree on 1 sequence"
+        assert agreed in journey.answer["data"]["checks"]
+
+
+@pytest.mark.long
+class TestGaleraAsShipped(TestGalera):
+    @pytest.fixture(scope="class")
+    @classmethod
+    def site(cls, galera_lab_11_8: Site) -> Site:
+        """MariaDB 11.8."""
+        return galera_lab_11_8

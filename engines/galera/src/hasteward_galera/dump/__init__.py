@@ -1,4 +1,4 @@
-"""Dumps the least loaded Synced member, schema by schema, and records its position before and after.
+"""Dumps the least loaded Synced member, and records its position before and after.
 
 The member is not desynced for it: a killed run would leave it so, and a dump in one transaction does not
 block writes.
@@ -25,11 +25,13 @@ from hasteward import (
 from hasteward_galera.analyse import analyse
 from hasteward_galera.collect import collect, read_cluster, read_server
 from hasteward_galera.collect.login import require_password
-from hasteward_galera.collect.replication import on_member, on_primary
+from hasteward_galera.collect.replication import on_member, on_primary, other_members
 from hasteward_galera.dump.choose import Chosen, choose_member
 from hasteward_galera.evidence import ClusterFacts, ServerFacts
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
+from hasteward_sql.mysql.events import read_events
+from hasteward_sql.mysql.manifest import may_have_events
 
 #: a server answers so while it is outside of the Primary component
 _NOT_READY = "WSREP has not yet prepared node"
@@ -54,6 +56,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             options.selection,
             flag_incomplete=options.flag_incomplete,
         )
+        proof = _with_events(context, proof, server, other_members(cluster, facts, server))
     except (RunFailed, Unproven) as error:
         # a member that leaves ends the dump with any error, which is then not the cause
         now = read_server(context, cluster, chosen.member, root_password)
@@ -76,7 +79,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
 def _without_galera(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, sink: DumpSink, options: DumpOptions
 ) -> DumpProof:
-    """Dump the primary. A replica may be behind, and shows every event as disabled."""
+    """Dump the primary. A replica may be behind."""
     if options.instance is None:
         context, server = on_primary(context, cluster, facts)
     else:
@@ -84,9 +87,21 @@ def _without_galera(
     proof = mysql.dump(
         context, cluster, server, sink, options.selection, flag_incomplete=options.flag_incomplete
     )
+    proof = _with_events(context, proof, server, other_members(cluster, facts, server))
     if not proof.planned_only:
         context.check_lease()
     return replace(proof, member=proof.member.rpartition("/")[2])
+
+
+def _with_events(
+    context: EngineContext, proof: DumpProof, server: mysql.Server, others: list[mysql.Server]
+) -> DumpProof:
+    """The dump does not tell whether an event of another member is enabled."""
+    names = [name for name, entry in proof.catalog.get("schemas", {}).items() if may_have_events(entry)]
+    if not names:
+        return proof
+    enabled = read_events(context, server, others).enabled
+    return replace(proof, catalog=proof.catalog | {"events": {name: enabled.get(name, {}) for name in names}})
 
 
 def _after(context: EngineContext, cluster: ClusterRef, chosen: Chosen, root_password: str) -> ServerFacts:

@@ -6,7 +6,7 @@ that, the checksums of the loaded tables are compared on every member; no client
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from hasteward import (
@@ -34,6 +34,9 @@ from hasteward_sql.mysql.quoting import qualified
 
 #: wait until the member has applied what was written through another one
 _WAIT = "SET SESSION wsrep_sync_wait = 15"
+_SEQUENCE = (
+    "SELECT next_not_cached_value, cycle_count, IF(increment, 1, @@global.auto_increment_increment) FROM "
+)
 
 
 def restore(
@@ -68,37 +71,47 @@ class _Members:
     server: mysql.Server
 
     def agree(self, context: EngineContext, schemas: Sequence[str]) -> list[str]:
-        """Raise Unproven unless the checksums of all tables are equal on all members.
+        """Raise Unproven unless all members have equal checksums of the tables, and their sequences in step.
 
         They compute in parallel; a missing table counts as a difference.
         """
-        found_tables = read_schemas(context, self.server)
-        tables = [
-            qualified(schema, table) for schema in schemas for table in sorted(found_tables[schema].content)
-        ]
-        found = self._checksums(context, tables)
-        first = found[self.target.member]
-        for name, sums in found.items():
-            if sums != first:
-                differ = sorted(set(sums) ^ set(first))[:4]
+        found = read_schemas(context, self.server)
+        sequences = [qualified(schema, name) for schema in schemas for name in found[schema].sequences]
+        everything = [qualified(schema, name) for schema in schemas for name in sorted(found[schema].content)]
+        tables = mysql.batches(name for name in everything if name not in sequences)
+        sums = self._ask(context, (f"CHECKSUM TABLE {', '.join(batch)}" for batch in tables))
+        states = self._ask(context, map("; ".join, mysql.batches(_SEQUENCE + name for name in sequences)))
+        first = self.target.member
+        for name in self.target.others:
+            pairs = zip(sequences, states[name], states[first], strict=True)
+            differ = sorted(set(sums[name]) ^ set(sums[first]))
+            differ += [sequence for sequence, own, other in pairs if not _in_step(own, other)]
+            if differ:
                 raise Unproven(
-                    f"{name} differs from {self.target.member} in the loaded tables: {', '.join(differ)}",
+                    f"{name} differs from {first} in the loaded tables: {', '.join(differ[:4])}",
                     hint="nothing was swapped; check the members with hasteward triage",
                     code="restore.members_differ",
                 )
-        text = f"{listed(tuple(found))} have equal checksums of {counted(len(first), 'table')}"
+        text = f"{listed(tuple(sums))} have equal checksums of {counted(len(sums[first]), 'table')}"
+        text += f", and agree on {counted(len(sequences), 'sequence')}" if sequences else ""
         context.reporter.emit(StepDone("restore", text))
         return [text]
 
-    def _checksums(self, context: EngineContext, tables: list[str]) -> dict[str, list[str]]:
+    def _ask(self, context: EngineContext, queries: Iterable[str]) -> dict[str, list[str]]:
         names = (self.target.member, *self.target.others)
         servers = [replace(self.server, place=pod_of(self.cluster, name)) for name in names]
         found: dict[str, list[str]] = {name: [] for name in names}
-        for batch in mysql.batches(tables):
-            answers = mysql.plain_each(context, servers, f"{_WAIT}; CHECKSUM TABLE {', '.join(batch)}")
+        for query in queries:
+            answers = mysql.plain_each(context, servers, f"{_WAIT}; {query}")
             for name, answer in zip(names, answers, strict=True):
                 found[name] += answer.splitlines()
         return found
+
+
+def _in_step(own: str, other: str) -> bool:
+    """With INCREMENT BY 0, each member rounds the next value up to one that only it gives out."""
+    (value, cycle, step), (other_value, other_cycle, _) = (map(int, row.split()) for row in (own, other))
+    return cycle == other_cycle and abs(value - other_value) < step
 
 
 def _afterwards(context: EngineContext, cluster: ClusterRef, target: Target, root_password: str) -> list[str]:

@@ -25,6 +25,7 @@ from hasteward_sql.mysql.catalog import (
 )
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.compatibility import without_default_role
+from hasteward_sql.mysql.manifest import catalog_of
 from hasteward_sql.mysql.quoting import account as account_sql
 from hasteward_sql.mysql.quoting import encoded, identifier, use
 from hasteward_sql.mysql.rights import lacking, shown_rights
@@ -114,13 +115,8 @@ def grant(context: EngineContext, server: Server, source: RestoreSource, made: M
     """Run the grants of each new account. A grant that the server refuses is reported and does not stop the
     others.
     """
-    rights = source.manifest.catalog.get("rights")
-    if rights is None:
-        rights = {
-            section.name: b"".join(bytes(chunk) for chunk in chunks).decode().split(";\n")
-            for section, chunks in (source.read([f"grants:{name}" for name in made]) if made else ())
-        }
-    statements = {name: _own(name, rights[name]) for name in made}
+    rights = read_grants(source, made)
+    statements = {name: own_grants(name, rights[name]) for name in made}
     for name, roles in made.items():
         if roles:
             statements[name].append(f"SET DEFAULT ROLE {roles} TO {account_sql(*split(name))}")
@@ -132,7 +128,17 @@ def grant(context: EngineContext, server: Server, source: RestoreSource, made: M
             _grant_singly(context, server, name, each)
 
 
-def _own(name: str, grants: Sequence[str]) -> list[str]:
+def read_grants(source: RestoreSource, names: Collection[str]) -> Mapping[str, Sequence[str]]:
+    """The grants of at least these accounts in a snapshot. The oldest manifests do not list them."""
+    if (rights := catalog_of(source.manifest).get("rights")) is not None:
+        return rights
+    return {
+        section.name: b"".join(bytes(chunk) for chunk in chunks).decode().split(";\n")
+        for section, chunks in (source.read([f"grants:{name}" for name in names]) if names else ())
+    }
+
+
+def own_grants(name: str, grants: Sequence[str]) -> list[str]:
     """MariaDB lists the grants of a role together with those of the roles that it has, which may exist."""
     lines = [line for line in grants if line.strip()]
     if split(name)[1] is not None:

@@ -14,12 +14,19 @@ from hasteward_sql.mysql.catalog import Schema, read_schemas
 from hasteward_sql.mysql.charsets import in_own_charsets
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped
-from hasteward_sql.mysql.definitions import Title, made_by_others, replacing_triggers, trigger_tables, without
-from hasteward_sql.mysql.dump import NO_PROGRAMS, NO_VIEWS, read_definitions, schema_options_sql
+from hasteward_sql.mysql.definitions import (
+    Title,
+    made_by_others,
+    orphaned_triggers,
+    replacing_triggers,
+    without,
+)
+from hasteward_sql.mysql.events import live_definitions
 from hasteward_sql.mysql.invalid_views import revive
 from hasteward_sql.mysql.quoting import account, identifier, qualified, script
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.scanner import Kind, scan
+from hasteward_sql.mysql.sections import NO_PROGRAMS, NO_VIEWS, schema_options_sql
 from hasteward_sql.mysql.views import invalid_in, names_in, replacing, statements_in
 
 #: no such table, column, schema or routine; invalid view; missing definer
@@ -108,7 +115,7 @@ def sparing(
     """
     parts = ("programs", "views")
     recorded = [rows.get(part, b"") for rows in (marks, other) for part in parts]
-    spared = made_by_others(read_definitions(context, server, live), recorded, altered=altered)
+    spared = made_by_others(live_definitions(context, server, live), recorded, altered=altered)
     if spared:
         names = ", ".join(f"{kind} {name}" for kind, name in sorted(spared))
         text = f"made or changed in {live.name} since its swap began, and left as they are: {names}"
@@ -153,9 +160,7 @@ def activate(
         spared |= {("trigger", name) for name in live.triggers}
         stored, views = without(stored, spared), without(views, spared)
     # somebody may have dropped a table since, or taken it out of a kept schema
-    tables = {name.lower() for name in (*live.tables, *live.unread)}
-    triggers = trigger_tables(loadable(server, stored))
-    if gone := [name for name, table in triggers.items() if table.isascii() and table.lower() not in tables]:
+    if gone := orphaned_triggers(loadable(server, stored), [*live.tables, *live.unread]):
         text = f"triggers of {schema} are not created, because their tables are gone: {', '.join(gone)}"
         context.reporter.emit(Warned("restore.trigger", text))
         stored = without(stored, {("trigger", name) for name in gone})

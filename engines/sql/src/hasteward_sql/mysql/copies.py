@@ -11,6 +11,7 @@ from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.gates import local_names
 from hasteward_sql.mysql.keys import crossings_of
 from hasteward_sql.mysql.load import Item
+from hasteward_sql.mysql.manifest import catalog_of, may_have_events
 from hasteward_sql.mysql.rewrite import Rewrite, User
 
 #: how the names of our schemas and marker tables begin, and those that the server takes for file names
@@ -41,7 +42,13 @@ def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name
             code="restore.no_live_database",
         )
     elif local_names(server, [name])[0] in {*live.tables, *live.views, *live.unread}:
-        raise _exists(f"table {name} of {live.name}")
+        if name != item.table:
+            raise _exists(f"table {name} of {live.name}")
+        raise InvalidInput(
+            f"table {name} of {live.name} exists, and --table replaces nothing",
+            hint="restore it beside the live one: --as NEW_NAME",
+            code="restore.exists",
+        )
     elif (engine := str(item.entry["tables"][item.table])).lower() in _NO_ROWS:
         raise InvalidInput(
             f"table {item.table} is a {engine} table, and the snapshot has no rows of it",
@@ -77,7 +84,7 @@ def rewrite_of(server: Server, manifest: Manifest, item: Item, twins: Mapping[Us
         old=item.name if renamed else "",
         new=item.names.live,
         tables=item.entry["tables"],
-        ignore_case=bool(server.lower_case or manifest.catalog.get("lower_case_table_names")),
+        ignore_case=bool(server.lower_case or catalog_of(manifest).get("lower_case_table_names")),
         switch_off=True,
         definers=twins,
     )
@@ -87,14 +94,15 @@ def copy_notes(
     manifest: Manifest, items: Sequence[Item], options: RestoreOptions, twins: Mapping[User, User]
 ) -> list[str]:
     """The lines of the plan that say how a copy differs from the original."""
-    if options.table:
+    if options.table and options.rename:
         return ["the table comes without its triggers, foreign keys and defaults from sequences"]
     notes = [
         f"account {account_name(*theirs)} is not created; {account_name(*ours)} keeps its password, and"
         " becomes the definer of its programs and views"
         for theirs, ours in twins.items()
     ]
-    if options.is_copy and any((item.entry.get("counts") or {}).get("events", 1) for item in items):
+    events = any(may_have_events(item.entry) for item in items if not item.table)
+    if options.is_copy and events:
         notes.append("events arrive switched off")
     if options.rename:
         old, new = items[0].name, items[0].names.live

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.rewrite import Statement, statements
+from hasteward_sql.mysql.scanner import scan
 from hasteward_sql.mysql.views import names_in
 
 #: a kind in lower case, and a name
@@ -60,6 +61,12 @@ def trigger_tables(programs: bytes) -> dict[str, str]:
     }
 
 
+def orphaned_triggers(programs: bytes, tables: Iterable[str]) -> list[str]:
+    """The triggers that are certainly on none of `tables`."""
+    have = set(map(str.lower, tables))
+    return [name for name, on in trigger_tables(programs).items() if on.isascii() and on.lower() not in have]
+
+
 def triggers_on(programs: bytes, tables: Mapping[str, str]) -> bytes:
     """Only the triggers of `tables`, each on the table's other name."""
     head, *rest = statements(programs)
@@ -72,6 +79,19 @@ def triggers_on(programs: bytes, tables: Mapping[str, str]) -> bytes:
         else:
             _omit(statement)
     return _joined([head, *rest])
+
+
+def only_triggers(programs: bytes, names: Collection[str]) -> bytes:
+    """These triggers alone, and nothing that alters their schema; empty if there are none."""
+    if not names:
+        return b""
+    head, *rest = statements(programs)
+    for statement in rest:
+        kind, name = statement.title()
+        if kind != "trigger" or name not in names:
+            _omit(statement)
+    units = scan([_joined([head, *rest])])
+    return b"".join(b"\n" if unit.data.startswith(b"ALTER DATABASE ") else unit.data for unit in units)
 
 
 def replacing_triggers(programs: bytes) -> bytes:

@@ -6,7 +6,6 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from difflib import get_close_matches
-from typing import Any
 
 from hasteward import (
     EngineContext,
@@ -21,6 +20,7 @@ from hasteward import (
 from hasteward_sql.formatting import counted, human, unseen_space
 from hasteward_sql.mysql.catalog import RECORD, Schema
 from hasteward_sql.mysql.client import Flavour, Server, shown
+from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.quoting import batches, identifier, qualified
 
 _EXPORT = "hasteward export writes the snapshot to a file, for loading by hand"
@@ -33,7 +33,7 @@ _ELSEWHERE = re.compile(r" DATA DIRECTORY ?= ?'")
 def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
     """The schemas that `databases` ask for; none means all. Raises if the snapshot lacks one."""
     # an earlier version takes the record of restores for a schema of a user
-    have = [name for name in manifest.catalog.get("schemas", {}) if name != RECORD]
+    have = [name for name in catalog_of(manifest).get("schemas", {}) if name != RECORD]
     unknown = [name for name in databases if name not in have]
     if unknown:
         raise InvalidInput(
@@ -56,7 +56,7 @@ def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
 
 def check_table(manifest: Manifest, schema: str, table: str) -> None:
     """Raises if the snapshot lacks this table of one of its schemas."""
-    have = list(manifest.catalog["schemas"][schema]["tables"])
+    have = list(catalog_of(manifest)["schemas"][schema]["tables"])
     if table not in have:
         raise InvalidInput(
             f"the snapshot has no table {table} in schema {schema}",
@@ -65,24 +65,29 @@ def check_table(manifest: Manifest, schema: str, table: str) -> None:
         )
 
 
-def entries_of(manifest: Manifest, options: RestoreOptions) -> dict[str, Mapping[str, Any]]:
+def entries_of(manifest: Manifest, options: RestoreOptions) -> dict[str, SchemaEntry]:
     """The manifest's entries for what is restored, by schema. That for a table lists no other."""
-    entries = {name: manifest.catalog["schemas"][name] for name in check_source(manifest, options.databases)}
+    entries = {
+        name: catalog_of(manifest)["schemas"][name] for name in check_source(manifest, options.databases)
+    }
     if not (table := options.table):
         return entries
     ((schema, entry),) = entries.items()
     check_table(manifest, schema, table)
     # only the largest tables have a size, and none in old manifests
     sizes = entry.get("sizes") or {"": entry.get("bytes") or 0}
-    narrowed = {
-        "tables": {table: entry["tables"][table]},
+    # which of them a dropped table uses is known only when it is loaded
+    sequences = [] if options.rename else entry.get("sequences", [])
+    narrowed: SchemaEntry = {
+        **entry,
+        "tables": {name: entry["tables"][name] for name in (table, *sequences)},
         "bytes": sizes.get(table, min(sizes.values())),
-        "sequences": [],
+        "sequences": sequences,
         "counts": None,
         "without_rows": [name for name in entry.get("without_rows", ()) if name == table],
         "rounded": [name for name in entry.get("rounded", ()) if name.startswith(f"{table}.")],
     }
-    return {schema: {**entry, **narrowed}}
+    return {schema: narrowed}
 
 
 def check_server(
@@ -94,7 +99,7 @@ def check_server(
     grouped: bool = False,
 ) -> None:
     """Whether this server can take the snapshot. `grouped`: the caller watches the other Galera members."""
-    flavour = Flavour(manifest.catalog.get("flavour", Flavour.MYSQL))
+    flavour = Flavour(catalog_of(manifest).get("flavour", Flavour.MYSQL))
     if flavour is not server.flavour:
         raise Refused(
             f"the snapshot is of {flavour}, and the server in {server.where} is {server.flavour}",
@@ -236,7 +241,7 @@ def variables(context: EngineContext, server: Server, *names: str) -> dict[str, 
 
 
 def check_space(
-    context: EngineContext, server: Server, entries: Mapping[str, Mapping[str, Any]], options: RestoreOptions
+    context: EngineContext, server: Server, entries: Mapping[str, SchemaEntry], options: RestoreOptions
 ) -> list[str]:
     """The data directory must hold the restored schemas beside the live ones. Returns notes for the plan."""
     needed = round(sum(int(entry.get("bytes") or 0) for entry in entries.values()) * _SPACE_FACTOR)

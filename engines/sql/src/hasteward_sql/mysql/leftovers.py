@@ -8,11 +8,12 @@ from hasteward import EngineContext, Reversal, Step, outdated
 from hasteward_sql.mysql.accounts import drop_sql, pending, untouched
 from hasteward_sql.mysql.catalog import MARK, NEW_PREFIX, OLD_PREFIX, Schema, is_ours, read_marks
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.parked import parked_name
 from hasteward_sql.mysql.placeholders import drop_placeholders
-from hasteward_sql.mysql.quoting import identifier
+from hasteward_sql.mysql.quoting import identifier, qualified
 from hasteward_sql.mysql.record import Survey, read_survey
 from hasteward_sql.mysql.room import end_statements
-from hasteward_sql.mysql.state import begun, obsolete, unmark_sql, whole
+from hasteward_sql.mysql.state import begun, obsolete, text_of, unmark_sql, whole
 
 
 def leftover_steps(survey: Survey) -> list[Step]:
@@ -48,7 +49,10 @@ def drop_ours(context: EngineContext, server: Server, name: str) -> None:
     if not is_ours(name):
         raise ValueError(name)
     if name.startswith(NEW_PREFIX):
-        first = drop_sql(untouched(context, server, read_marks(context, server, name)))
+        marks = read_marks(context, server, name)
+        first = drop_sql(untouched(context, server, marks))
+        if "table" in marks:
+            first.append(f"DROP TABLE IF EXISTS {qualified(text_of(marks, 'live'), parked_name(name))}")
         end_statements(context, server, [name])
     else:
         first = unmark_sql(name)

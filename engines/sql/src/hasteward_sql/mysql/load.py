@@ -6,7 +6,6 @@ import contextlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial, reduce
-from typing import Any
 
 from hasteward import (
     EngineContext,
@@ -19,6 +18,7 @@ from hasteward import (
     Unproven,
     Warned,
     Workers,
+    some_of,
 )
 from hasteward_sql.mysql.accounts import make_accounts, open_journal
 from hasteward_sql.mysql.catalog import Crossing, Schema, read_schemas
@@ -27,43 +27,51 @@ from hasteward_sql.mysql.compatibility import (
     needs_new_row_end,
     rejects_sandbox,
     strip_first_sandbox,
+    with_autocommit,
     with_new_row_end,
 )
-from hasteward_sql.mysql.dump import schema_options_sql
+from hasteward_sql.mysql.dropped import Belongings
+from hasteward_sql.mysql.events import how_to_enable
 from hasteward_sql.mysql.foreign import missing_servers
 from hasteward_sql.mysql.fresh import give_up, is_linked, marked_sql, stands_alone
 from hasteward_sql.mysql.gates import check_movable, local_names
 from hasteward_sql.mysql.keys import OWN, crossings_of, drop_waiting_keys, redirect_keys
 from hasteward_sql.mysql.leftovers import drop_ours
+from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.parts import detached, in_schema, only_table, with_definitions
-from hasteward_sql.mysql.pieces import Pieces, index_work
+from hasteward_sql.mysql.pieces import SMALL, Pieces, index_work
 from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.preamble import SelectsSchemaError, checked_head
-from hasteward_sql.mysql.quoting import account, identifier, qualified
+from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.recompute import recompute
 from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.room import Room, end_statements, read_room
 from hasteward_sql.mysql.scanner import Chunks
+from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.spans import Span
 from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 from hasteward_sql.mysql.swap import Names
 
 #: bytes of the files in which indexes are sorted, for each byte of rows in the dump
 _SORTED = 3
+#: bytes of small schemas that all sessions together hold in memory
+_HELD = 4 * SMALL
 
 
 @dataclass(frozen=True, slots=True)
 class Item:
     """One schema to restore, or only its `table`: `name` in the snapshot, `entry` its part of the manifest's
-    catalog. A copy has a `rewrite`.
+    catalog. `rewrite` changes its programs and views.
     """
 
     name: str
     names: Names
-    entry: Mapping[str, Any]
+    entry: SchemaEntry
     live: Schema
     rewrite: Rewrite | None = None
     table: str = ""
+    #: set if the table comes back under its own name
+    belongings: Belongings | None = None
 
 
 @dataclass(slots=True)
@@ -73,7 +81,7 @@ class Loading:
     `definitions` holds stored programs and views by live schema, for schemas that replace nothing;
     they are kept in memory because no later run completes such a schema. `plain` is set when the client
     rejects the first line of the dump (the sandbox command) or the dump selects its schema; such lines are
-    then left out. `switched_off` has a line for each event of a copy, by its name.
+    then left out. `switched_off` has a line for each event that may have been on.
     """
 
     #: the remote servers to create
@@ -113,7 +121,7 @@ def load(
     found = read_schemas(context, server)
     check_movable(context, server, [found[item.names.new] for item in items if not item.names.in_place])
     loading.checks = [_compare(context, server, item, found[item.names.new]) for item in items]
-    zone = str(source.manifest.catalog.get("time_zone") or "")
+    zone = str(catalog_of(source.manifest).get("time_zone") or "")
     recompute(context, server, [item.names.new for item in items], zone)
     return loading
 
@@ -144,7 +152,6 @@ def _read(
     keys += [f"account:{name}" for name in accounts if name not in loading.made]
     keys += [f"server:{name}" for name in missing_servers(context, server, loading.servers)]
     creates: dict[str, str] = {}
-    there = read_schemas(context, server)
     with _loader(context, server, source, items, plain=loading.plain) as loader:
         for section, chunks in source.read(keys):
             context.check_lease()
@@ -158,15 +165,18 @@ def _read(
             creates = {}
             item = by_name[section.name]
             if section.kind == "tables":
-                loader.tables(item, section, chunks, there=item.names.live in there)
+                loader.tables(item, section, chunks)
                 continue
             texts = loading.definitions.setdefault(item.names.live, {})
             texts[section.kind] = _rewritten(context, item, _text(chunks), loading)
-            if section.kind == "views" and not item.names.fresh:
-                rows = [mark(item.names.new, part, body) for part, body in texts.items()]
-                what = f"keeping the programs and views of {item.names.live}"
-                loader.begun[-1].then(partial(server.run, context, *rows, what=what))
-                del loading.definitions[item.names.live]
+    if rows := [
+        mark(item.names.new, part, body)
+        for item in items
+        if not (item.names.fresh or item.table)
+        for part, body in loading.definitions.pop(item.names.live).items()
+    ]:
+        context.check_lease()
+        server.run(context, *rows, what="keeping the programs and views")
 
 
 @dataclass(slots=True)
@@ -181,32 +191,60 @@ class _Loader:
     plain: bool
     #: only in these schemas may sessions be ended
     created: set[str]
+    #: the schemas that the server had before
+    there: Collection[str]
+    #: small schemas share a session up to so many bytes, because starting one takes longer than their rows
+    shared: int
+    waiting: list[tuple[Item, bytes]] = field(default_factory=list)
     begun: list[Pieces] = field(default_factory=list)
     #: the last schema that is loaded while no other is
     alone: Pieces | None = None
 
-    def tables(self, item: Item, section: Section, chunks: SectionBytes, *, there: bool) -> None:
-        """Create the schema, and load its tables and rows."""
-        context, server, manifest = self.context, self.server, self.source.manifest
-        alone = not stands_alone(manifest, item.name, item.entry)
-        before = self.begun if alone else [self.alone] if self.alone else []
+    def tables(self, item: Item, section: Section, chunks: SectionBytes) -> None:
+        """Create the schema, and load its tables and rows. A small one may wait for `flush`."""
+        server, alone = self.server, not stands_alone(self.source.manifest, item.name, item.entry)
         steps = _adapters(server, self.source, item, plain=self.plain)
         adapt = partial(reduce, lambda given, step: step(given), steps)
-        after = [piece for one in before for piece in one.last]
-        pieces = Pieces(context, server, self.workers, item.names.live, item.names.new, adapt, after)
-        self.begun.append(pieces)
-        self.alone = pieces if alone else self.alone
-        pieces.then(partial(self._create, item, there=there))
+        small = section.length <= self.shared and not (alone or self.spans[item.name])
+        if not small or section.length + sum(len(data) for _, data in self.waiting) > self.shared:
+            self.flush()
+        if small:
+            self.waiting.append((item, _text(adapt(checked_head(chunks, mend=self.plain)))))
+            return
+        pieces = self._begin([item], adapt, alone=alone)
         if spans := self.spans[item.name]:
-            pieces.cut(chunks, item.entry["head"], spans)
+            pieces.cut(chunks, item.entry["head"], spans, length=section.length)
         elif server.algorithm == section.algorithm and not steps:
             pieces.whole(checked_head(chunks.fed(), mend=False), known=section.fed_digest)
         else:
             pieces.whole(checked_head(chunks, mend=self.plain), known="")
 
-    def _create(self, item: Item, *, there: bool) -> None:
-        _create_schema(self.context, self.server, item, there=there)
-        self.created.add(item.names.new)
+    def flush(self) -> None:
+        """Start the small schemas that wait."""
+        waiting, self.waiting = self.waiting, []
+        if waiting:
+            pieces = self._begin([item for item, _ in waiting], iter, alone=False)
+            pieces.together([(item.names.live, item.names.new, data) for item, data in waiting])
+
+    def _begin(self, items: Sequence[Item], adapt: Callable[[Chunks], Chunks], *, alone: bool) -> Pieces:
+        before = self.begun if alone else [self.alone] if self.alone else []
+        after = [piece for one in before for piece in one.last]
+        name = some_of([item.names.live for item in items])
+        pieces = Pieces(self.context, self.server, self.workers, name, items[0].names.new, adapt, after)
+        self.begun.append(pieces)
+        self.alone = pieces if alone else self.alone
+        pieces.then(partial(self._create, items, name))
+        return pieces
+
+    def _create(self, items: Sequence[Item], name: str) -> None:
+        context, server = self.context, self.server
+        # one that was not there is created, which fails if somebody has done that since
+        empty = [item.names.live for item in items if item.names.in_place and item.names.live in self.there]
+        found = read_schemas(context, server) if empty else {}
+        schemas = {live: found[live] for live in empty if live in found}
+        statements = [sql for item in items for sql in _create_sql(context, item, schemas)]
+        server.run(context, *statements, what=f"creating a schema for {name}")
+        self.created.update(item.names.new for item in items)
 
 
 @contextlib.contextmanager
@@ -220,6 +258,8 @@ def _loader(
     keys = {f"tables:{item.name}" for item in items}
     size = sum(one.length for one in source.manifest.sections if one.key in keys)
     work = size + sum(index_work(span) for each in spans.values() for span in each)
+    shared = min(SMALL, min(size, _HELD) // room.sessions) if len(items) > 1 else 0
+    there = read_schemas(context, server)
     created: set[str] = set()
     stop = partial(end_statements, context, server, created)
     with contextlib.ExitStack() as stack:
@@ -227,7 +267,9 @@ def _loader(
             live = None if item.names.fresh else item.live
             stack.enter_context(placeholder_sequences(context, server, live, item.entry))
         with Workers(context, room.sessions, stop=stop, work=work, about=size) as workers:
-            yield _Loader(context, server, source, workers, spans, plain, created)
+            loader = _Loader(context, server, source, workers, spans, plain, created, there, shared)
+            yield loader
+            loader.flush()
 
 
 def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room) -> dict[str, list[Span]]:
@@ -249,7 +291,7 @@ def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room
     return found
 
 
-def _text(chunks: SectionBytes) -> bytes:
+def _text(chunks: Chunks) -> bytes:
     return b"".join(bytes(chunk) for chunk in chunks)
 
 
@@ -258,34 +300,26 @@ def _rewritten(context: EngineContext, item: Item, text: bytes, loading: Loading
         return text
     live, done = item.names.live, item.rewrite.apply(text)
     for name, definer in done.events.items():
-        # without a definer, whoever alters an event becomes its definer
-        owner = f"DEFINER={account(*definer)} " if definer else ""
-        statement = f"ALTER {owner}EVENT {qualified(live, name)} ENABLE"
-        loading.switched_off[live, name] = f"event {live}.{name}: {statement}"
+        loading.switched_off[live, name] = how_to_enable(live, name, definer)
+    if done.events and not item.rewrite.switch_off:
+        said = f"events of {live} stay off, because nothing tells whether they ran: {', '.join(done.events)}"
+        context.reporter.emit(Warned("restore.events", said))
     if done.unsure:
         said = f"these programs of {live} may still use schema {item.name}: {', '.join(done.unsure)}"
         context.reporter.emit(Warned("restore.old_name", said))
     return done.text
 
 
-def _create_schema(context: EngineContext, server: Server, item: Item, *, there: bool) -> None:
+def _create_sql(context: EngineContext, item: Item, schemas: Mapping[str, Schema]) -> list[str]:
     names, entry = item.names, item.entry
     comment, encrypted = str(entry.get("comment") or ""), entry.get("encrypted")
     kind = schema_options_sql(
         Schema(names.new, entry["charset"], entry["collation"], comment=comment, encrypted=encrypted)
     )
     if names.in_place:
-        # one that was not `there` is created, which fails if somebody has done that since
-        schemas = read_schemas(context, server, names.live) if there else {}
-        server.run(context, *marked_sql(context, schemas, names.live, kind), what=f"creating {names.live}")
-        return
-    server.run(
-        context,
-        f"CREATE DATABASE {identifier(names.new)} {kind}",
-        mark_table(names.new),
-        *origin_sql(context, names.new, names.live),
-        what=f"creating a schema for {names.live}",
-    )
+        return marked_sql(context, schemas, names.live, kind)
+    create = f"CREATE DATABASE {identifier(names.new)} {kind}"
+    return [create, mark_table(names.new), *origin_sql(context, names.new, names.live)]
 
 
 def _leaving(source: RestoreSource, item: Item) -> list[Crossing]:
@@ -299,11 +333,13 @@ def _adapters(
     """What changes the dump on its way to the server, in this order."""
     steps: list[Callable[[Chunks], Chunks]] = [strip_first_sandbox] if plain else []
     if item.table:
-        steps.append(partial(only_table, table=item.table))
+        steps.append(partial(only_table, table=item.table, sequences=item.entry.get("sequences", ())))
     if change := _change(server, item):
         steps.append(partial(with_definitions, change=change))
     if leaving := _leaving(source, item):
         steps.append(partial(redirect_keys, targets={one.target for one in leaving}))
+    if server.galera:
+        steps.append(with_autocommit)
     was = release(source.manifest.server_version)
     if item.entry.get("versioned") and needs_new_row_end(was, server.release):
         steps.append(with_new_row_end)
@@ -312,6 +348,8 @@ def _adapters(
 
 def _change(server: Server, item: Item) -> Callable[[bytes], bytes] | None:
     """What changes in the definitions of tables that get a new name or a new schema."""
+    if item.belongings:
+        return item.belongings.take_from
     if item.table:
         return partial(detached, checks_named=server.flavour is Flavour.MARIADB)
     if item.rewrite and item.rewrite.old and server.flavour is Flavour.MARIADB:

@@ -90,6 +90,13 @@ class Catalog(TypedDict):
     #: whether the InnoDB rows of all schemas were read in one transaction
     one_moment: NotRequired[bool]
     binlog: NotRequired[BinlogPosition]
+    #: by schema, whether each event was enabled in the cluster; the dumped member may not show that
+    events: NotRequired[dict[str, dict[str, bool]]]
+
+
+def may_have_events(entry: SchemaEntry) -> bool:
+    """False only if they were counted."""
+    return bool((entry.get("counts") or {}).get("events", 1))
 
 
 def catalog_of(manifest: Manifest) -> Catalog:

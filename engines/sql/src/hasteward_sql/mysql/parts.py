@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 
 from hasteward import Unproven
 from hasteward_sql.mysql.quoting import identifier
@@ -39,22 +39,37 @@ def with_definitions(chunks: Chunks, change: Callable[[bytes], bytes]) -> Iterat
     return edited(chunks, lambda unit: change(unit.data) if created(unit) else unit.data)
 
 
-def only_table(chunks: Chunks, table: str) -> Iterator[bytes]:
-    """One table, between the settings of the dump. All of `chunks` is read, so that its digest is checked."""
-    wanted, found = True, False
+def _picked(chunks: Chunks, wants: Callable[[str], bool]) -> Iterator[bytes]:
+    """The settings of the dump, and between them the tables that it `wants`."""
+    wanted = True
 
     def pick(unit: Unit) -> bytes:
-        nonlocal wanted, found
+        nonlocal wanted
         words, name = heading(unit) or ("", "")
         if words in _OF_TABLE or _OF_OTHERS.match(words):
-            wanted = words in _OF_TABLE and name == table
-            found |= wanted
+            wanted = words in _OF_TABLE and wants(name)
         elif unit.kind is Kind.STATEMENT and _FOOT.match(unit.data):
             wanted = True
         return unit.data if wanted else b""
 
-    yield from edited(chunks, pick)
-    if not found:
+    return edited(chunks, pick)
+
+
+def without_views(chunks: Chunks) -> Iterator[bytes]:
+    """The dump of all tables, and nothing else."""
+    return _picked(chunks, lambda _: True)
+
+
+def only_table(chunks: Chunks, table: str, sequences: Collection[str] = ()) -> Iterator[bytes]:
+    """The dump of one table and `sequences`. All of `chunks` is read, so that its digest is checked."""
+    seen = set()
+
+    def wants(name: str) -> bool:
+        seen.add(name)
+        return name == table or name in sequences
+
+    yield from _picked(chunks, wants)
+    if table not in seen:
         raise Unproven(f"the manifest lists table {table}, and the dump has no heading for it")
 
 

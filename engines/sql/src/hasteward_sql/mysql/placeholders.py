@@ -8,18 +8,18 @@ can drop one that an interrupted run left.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from hasteward import EngineContext
 from hasteward_sql.mysql.catalog import PLACEHOLDER, Schema, read_schemas
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.manifest import SchemaEntry
 from hasteward_sql.mysql.quoting import qualified
 
 
 @contextlib.contextmanager
 def placeholder_sequences(
-    context: EngineContext, server: Server, live: Schema | None, entry: Mapping[str, Any]
+    context: EngineContext, server: Server, live: Schema | None, entry: SchemaEntry
 ) -> Iterator[None]:
     """Create the sequences that `live` lacks by the manifest's `entry`, and drop them afterwards."""
     taken = {*live.content, *live.views} if live is not None else set()
@@ -28,7 +28,8 @@ def placeholder_sequences(
         yield
         return
     names = [qualified(live.name, name) for name in missing]
-    make = [f"CREATE SEQUENCE {name} COMMENT = '{PLACEHOLDER}'" for name in names]
+    # Galera refuses one with a cache
+    make = [f"CREATE SEQUENCE {name} NOCACHE COMMENT = '{PLACEHOLDER}'" for name in names]
     server.run(context, *make, what=f"creating placeholder sequences in {live.name}")
     try:
         yield

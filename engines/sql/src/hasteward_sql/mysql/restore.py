@@ -42,6 +42,7 @@ from hasteward_sql.mysql.group import Group
 from hasteward_sql.mysql.leftovers import drop_ours, survey_again
 from hasteward_sql.mysql.load import Item, Loading, load, remove_loaded
 from hasteward_sql.mysql.quoting import identifier
+from hasteward_sql.mysql.reconcile import reconciled
 from hasteward_sql.mysql.record import Recorder, read_survey
 from hasteward_sql.mysql.replicas import FILTERED
 from hasteward_sql.mysql.server_lock import locked
@@ -67,8 +68,10 @@ def restore(
 
     `replicas` are the servers that must follow, as far as the caller can reach them.
     """
-    target = prepare(context, cluster, server, source, options, grouped=group is not None, replicas=replicas)
-    if not context.approve(target.plan):
+    source, differences = reconciled(source, options.databases)
+    server = replace(server, peers=tuple(replicas))
+    target = prepare(context, cluster, server, source, options, grouped=group is not None)
+    if not context.approve(replace(target.plan, notes=(*differences, *target.plan.notes))):
         return RestoreOutcome(planned_only=True)
     with locked(context, server) as held:
         end_orphans(held, server.place)
@@ -165,12 +168,13 @@ class _Restore:
         return loading
 
     def _add_table(self) -> str:
-        names, options = self.target.items[0].names, self.options
-        loaded, name = (local_names(self.server, [table])[0] for table in (options.table, options.rename))
-        self._announce()
-        add_table(
-            self.context, self.server, names, loaded, name, rows=self._rows if options.keep_old else None
+        (item,), options = self.target.items, self.options
+        names, rows = item.names, self._rows if options.keep_old else None
+        loaded, name = (
+            local_names(self.server, [table])[0] for table in (item.table, options.rename or item.table)
         )
+        self._announce()
+        add_table(self.context, self.server, names, loaded, name, rows=rows, belongings=item.belongings)
         self.context.reporter.emit(StepDone("restore", f"table {name} of {names.live} is live"))
         return f"{names.live}.{name}"
 

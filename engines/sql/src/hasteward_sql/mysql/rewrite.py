@@ -106,7 +106,7 @@ def kinds_in(text: bytes) -> set[str]:
 
 @dataclass(frozen=True, slots=True)
 class Rewritten:
-    """`events` were switched off, and have these definers. `unsure` may still refer to the old schema."""
+    """`events`, with their definers, are off and may have been on. `unsure` may still name the old schema."""
 
     text: bytes
     events: Mapping[str, User | None]
@@ -123,6 +123,8 @@ class Rewrite:
     ignore_case: bool = False
     switch_off: bool = False
     definers: Mapping[User, User] = field(default_factory=dict)
+    #: for events that say DISABLE ON SLAVE; see `events`
+    enabled: Mapping[str, bool] = field(default_factory=dict)
 
     def apply(self, text: bytes) -> Rewritten:
         """Change programs or views."""
@@ -132,7 +134,9 @@ class Rewrite:
                 one.definer = self.definers[one.definer]
                 one.tokens[1] = encoded(account(*one.definer))
             kind, name = one.title()
-            if self.switch_off and kind == "event" and _switch_off(one):
+            if kind == "event" and _set_status(
+                one, enabled=self.enabled.get(name), switch_off=self.switch_off
+            ):
                 events[name] = one.definer
             if self.old and not self._rename(one) and kind != "view":
                 unsure.append(f"{kind} {name}")
@@ -178,12 +182,16 @@ def _names_object(words: list[bytes], at: int) -> bool:
     return bool(_BEFORE_OBJECT.fullmatch(before)) or after[0] in {b".", b"("} or after == [b"FOR", b"EACH"]
 
 
-def _switch_off(event: Statement) -> bool:
-    """Returns whether it was on. A replica shows an event that runs on its source as DISABLE ON SLAVE."""
+def _set_status(event: Statement, *, enabled: bool | None, switch_off: bool) -> bool:
+    """Returns whether the event is off now, although it may have been on."""
     code = event.code()
     words = [event.tokens[at] for at in code]
     status = words.index(b"PRESERVE") + 1 if b"PRESERVE" in words else 0
-    if words[status] == b"ENABLE":
+    if switch_off and words[status] == b"ENABLE":
         event.tokens[code[status]] = b"DISABLE"
         return True
-    return words[status : status + 2] == [b"DISABLE", b"ON"]
+    replicated = words[status : status + 2] == [b"DISABLE", b"ON"]
+    if not replicated or enabled is None:
+        return replicated
+    event.tokens[code[status] : code[status + 2] + 1] = [b"ENABLE" if enabled else b"DISABLE"]
+    return False

@@ -39,6 +39,8 @@ from hasteward_sql.mysql.quoting import literal, qualified, use
 
 #: row of an "old" schema that holds what a failed restore had loaded; no undo brings that back
 FAILED = "failed"
+#: row of an "old" schema whose one table may be in the live schema; see `parked`
+MOVING = "moving"
 
 
 class Stage(StrEnum):
@@ -155,7 +157,7 @@ def _kept(name: str, rows: Mapping[str, bytes]) -> Kept:
         run=text_of(rows, "run"),
         job=text_of(rows, "job"),
         undo=text_of(rows, "undo") == "1",
-        half=unfinished(rows),
+        half=unfinished(rows) or MOVING in rows,
         of=text_of(rows, "of"),
         table=text_of(rows, "table"),
         made="made" in rows,
@@ -191,7 +193,8 @@ def obsolete(marks: Mapping[str, bytes], found: Mapping[str, Schema]) -> bool:
 def origin_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
     """The statements that tell the marker table of `schema` that this run uses it for `live`."""
     rows = {"run": context.run.id, "job": context.run.job, "live": live, **more}
-    return [mark(schema, part, text.encode()) for part, text in rows.items()]
+    values = ", ".join(f"({literal(part)}, {literal(text)})" for part, text in rows.items())
+    return [f"REPLACE INTO {qualified(schema, MARK)} VALUES {values}"]
 
 
 def record_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from hasteward import (
     ClusterRef,
@@ -34,7 +33,9 @@ from hasteward_sql.mysql.catalog import (
 )
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.copies import check_new_name, copy_notes, rewrite_of, twins_of
+from hasteward_sql.mysql.dropped import read_belongings
 from hasteward_sql.mysql.dumper import check_ignored
+from hasteward_sql.mysql.events import Events, live_events
 from hasteward_sql.mysql.foreign import missing_servers
 from hasteward_sql.mysql.fresh import self_contained, stands_alone
 from hasteward_sql.mysql.gates import (
@@ -52,11 +53,12 @@ from hasteward_sql.mysql.group import check_replicated
 from hasteward_sql.mysql.leftovers import leftover_steps
 from hasteward_sql.mysql.limits import check_restore
 from hasteward_sql.mysql.load import Item
+from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of, may_have_events
 from hasteward_sql.mysql.needs import needed_accounts
 from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.record import Survey, may_record, read_survey
 from hasteward_sql.mysql.replicas import Followers, read_followers
-from hasteward_sql.mysql.rewrite import User, definers_in
+from hasteward_sql.mysql.rewrite import Rewrite, User, definers_in
 from hasteward_sql.mysql.server_lock import require_idle
 from hasteward_sql.mysql.state import kept_name
 from hasteward_sql.mysql.swap import Names
@@ -90,7 +92,6 @@ def prepare(
     options: RestoreOptions,
     *,
     grouped: bool = False,
-    replicas: Sequence[Server] = (),
 ) -> Target:
     """Run all checks and build the plan. Changes nothing."""
     manifest = source.manifest
@@ -100,7 +101,7 @@ def prepare(
     require_idle(context, server)
     notes = check_space(context, server, entries, options)
     notes += check_replicated(entries, options) if grouped else []
-    survey, followers = read_survey(context, server), read_followers(context, server, replicas)
+    survey, followers = read_survey(context, server), read_followers(context, server, server.peers)
     found = survey.schemas
     # filtered replicas, which may be out of sight, follow only what is loaded under its own name
     in_place = followers.logged or not _can_wait(context, server, manifest, entries)
@@ -111,19 +112,33 @@ def prepare(
     notes += followers.check(moved=moved, loaded=loaded, force=options.force)
     check_writable(item.live for item in items)
     replaced = [item.live for item in items if not (item.names.fresh or item.table)]
-    notes += check_restore(context, server, source, items, options)
     check_ignored(server, (one for one in replaced if one.triggers))
     check_functions(context, server, replaced)
     check_movable(context, server, replaced)
     missing, lacks, twins = _accounts(context, server, source, survey, options)
     if options.is_copy:
         items = tuple(replace(one, rewrite=rewrite_of(server, manifest, one, twins)) for one in items)
-    notes += lacks
-    if options.from_cluster and options.databases and not options.rename:
+    elif not (server.scratch or options.table):
+        events = live_events(context, server, replaced)
+        items = tuple(_with_events(manifest, item, events) for item in items)
+        notes += events.notes(server, replaced)
+    if options.table and not options.rename:
+        own = read_belongings(
+            context,
+            server,
+            source,
+            (items[0].name, options.table),
+            live=items[0].live,
+            rewrite=items[0].rewrite,
+        )
+        items = (replace(items[0], belongings=own),)
+        notes += own.notes
+    notes += check_restore(context, server, source, items, options) + list(lacks)
+    if options.from_cluster and options.databases and not options.only_adds:
         notes.append(
             "of the other cluster's accounts, only definers and those with rights on these schemas come"
         )
-    notes += [] if options.rename else _notes(manifest, found, wanted, swaps=len(replaced))
+    notes += [] if options.only_adds else _notes(manifest, found, wanted, swaps=len(replaced))
     notes += copy_notes(manifest, items, options, twins)
     clearable = [item.names for item in items if _can_clear(server, item.names, followers)]
     if clearable:
@@ -137,8 +152,8 @@ def prepare(
     unneeded = options.table or (
         options.is_copy and options.databases and all(map(self_contained, entries.values()))
     )
-    servers = missing_servers(context, server, () if unneeded else manifest.catalog.get("servers", ()))
-    tablespaces = missing_tablespaces(context, server, manifest.catalog.get("tablespaces", ()))
+    servers = missing_servers(context, server, () if unneeded else catalog_of(manifest).get("servers", ()))
+    tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
     first = leftover_steps(survey) + [
         Step(f"create the {kind} that are missing: {', '.join(names)}", Reversal.REVERSIBLE)
         for kind, names in (("accounts", missing), ("remote servers", servers), ("tablespaces", tablespaces))
@@ -151,13 +166,21 @@ def prepare(
     )
 
 
+def _with_events(manifest: Manifest, item: Item, live: Events) -> Item:
+    """An event of which the snapshot cannot tell whether it was enabled follows the live one."""
+    if not may_have_events(item.entry):
+        return item
+    recorded = catalog_of(manifest).get("events", {}).get(item.name, {})
+    return replace(item, rewrite=Rewrite(enabled={**live.enabled.get(item.names.live, {}), **recorded}))
+
+
 def _can_clear(server: Server, names: Names, followers: Followers) -> bool:
     hindered = server.privileges.lacks(FOR_TABLES, names.old) or followers.blocking([names.live, names.old])
     return names.fresh and not (server.scratch or hindered)
 
 
 def _can_wait(
-    context: EngineContext, server: Server, manifest: Manifest, entries: Mapping[str, Mapping[str, Any]]
+    context: EngineContext, server: Server, manifest: Manifest, entries: Mapping[str, SchemaEntry]
 ) -> bool:
     """Whether missing schemas can be loaded under names of ours, with the same result."""
     if server.scratch or server.privileges.lacks(FOR_TABLES, loading_name(server, context.run.job, 1)):
@@ -170,7 +193,7 @@ def _can_wait(
 def _items(
     context: EngineContext,
     server: Server,
-    entries: Mapping[str, Mapping[str, Any]],
+    entries: Mapping[str, SchemaEntry],
     found: Mapping[str, Schema],
     options: RestoreOptions,
     *,
@@ -182,11 +205,13 @@ def _items(
         live = found.get(there) or Schema(there, "", "")
         fresh = live.empty and not options.table
         new = there if fresh and in_place else loading_name(server, job, number)
-        old = kept_name(job, options.rename or there, taken, lower_case=bool(server.lower_case))
+        old = kept_name(
+            job, options.rename or options.table or there, taken, lower_case=bool(server.lower_case)
+        )
         taken.add(old)
         items.append(Item(name, Names(there, new, old, fresh=fresh), entry, live, table=options.table))
-    if options.rename:
-        check_new_name(server, found, items[0], options.rename)
+    if options.only_adds:
+        check_new_name(server, found, items[0], options.rename or options.table)
     return tuple(items)
 
 
@@ -199,19 +224,19 @@ def _accounts(
 ) -> tuple[tuple[str, ...], tuple[str, ...], dict[User, User]]:
     """The accounts to create, messages about those that lack rights, and the `twins_of` another cluster's.
 
-    A restore under a new name creates none: their grants are on the original.
+    A restore under a new name creates none: their grants are on the original. Nor does that of a table.
     """
-    if options.rename and not options.from_cluster:
+    if options.only_adds and not options.from_cluster:
         return (), (), {}
-    catalog = source.manifest.catalog
-    rights = catalog.get("rights") or dict.fromkeys(catalog.get("accounts", []), ())
+    catalog = catalog_of(source.manifest)
+    rights = catalog.get("rights") or {name: [] for name in catalog.get("accounts", [])}
     if not server.sees_accounts:
         unseen = f"{server.user} cannot see accounts, so none is created: {some_of(list(rights))}"
-        return (), (unseen,) if rights and not options.rename else (), {}
+        return (), (unseen,) if rights and not options.only_adds else (), {}
     stale = [name for rows in survey.marks.values() for name in untouched(context, server, rows)]
     missing, lacks = compare(context, server, rights, stale=stale)
     twins = twins_of(context, server, missing, stale=stale) if options.from_cluster else {}
-    if options.rename:
+    if options.only_adds:
         return (), (), twins
     missing = tuple(name for name in missing if split(name) not in twins)
     # the oldest manifests have no grants to tell by
@@ -237,10 +262,10 @@ def loading_name(server: Server, job: str, number: int) -> str:
 
 def _notes(manifest: Manifest, found: Mapping[str, Schema], wanted: list[str], *, swaps: int) -> list[str]:
     notes = ["accounts that exist keep their passwords and grants"]
-    skipped = [name for name in manifest.catalog["schemas"] if name not in wanted]
+    skipped = [name for name in catalog_of(manifest)["schemas"] if name not in wanted]
     if skipped:
         notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")
-    others = [name for name in found if name not in manifest.catalog["schemas"] and not is_ours(name)]
+    others = [name for name in found if name not in catalog_of(manifest)["schemas"] and not is_ours(name)]
     if others:
         notes.append(f"not in the snapshot, left as they are: {', '.join(others)}")
     if swaps:
@@ -268,7 +293,11 @@ def _plan(
         steps.append(Step(f"load {what} ({size}) {where}", Reversal.REVERSIBLE))
     for item in items:
         names = item.names
-        if item.table:
+        if item.belongings:
+            move = f"move it into {names.live}, with its foreign keys, triggers and missing sequences"
+            steps.append(Step(move, Reversal.REVERSIBLE))
+            steps += [Step(grant, Reversal.FORWARD_ONLY) for grant in item.belongings.grants]
+        elif item.table:
             steps.append(Step(f"move it into {names.live} as {options.rename}", Reversal.REVERSIBLE))
         if names.fresh and not names.in_place:
             steps.append(Step(f"make {item.name} live as {names.live}", Reversal.REVERSIBLE))

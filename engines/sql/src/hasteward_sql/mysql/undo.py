@@ -29,6 +29,7 @@ from hasteward import (
 from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_ignored
+from hasteward_sql.mysql.events import how_to_enable, live_events
 from hasteward_sql.mysql.gates import (
     check_functions,
     check_movable,
@@ -41,6 +42,7 @@ from hasteward_sql.mysql.leftovers import leftover_steps, survey_again
 from hasteward_sql.mysql.limits import check_swap
 from hasteward_sql.mysql.record import Recorder, Survey, read_survey
 from hasteward_sql.mysql.replicas import FILTERED, read_followers
+from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.server_lock import locked, require_idle
 from hasteward_sql.mysql.state import Kept, interrupted_run, kept_name
 from hasteward_sql.mysql.swap import Names, create_missing, finish, finish_interrupted, swap
@@ -63,6 +65,7 @@ def undo_restore(
 
     `grouped` and `replicas` are as in `restore`.
     """
+    server = replace(server, peers=tuple(replicas))
     require_idle(context, server)
     survey = read_survey(context, server)
     died = interrupted_run(survey.kept, survey.loading)
@@ -81,7 +84,7 @@ def undo_restore(
     (check_role if chosen else check_primary)(context, server, force=False, grouped=grouped)
     _check_order(survey, chosen)
     notes = [] if wanted == died else _check_whole(survey, chosen, named=bool(run))
-    notes += _check_server(context, server, survey, chosen, replicas) if chosen else []
+    notes += _check_server(context, server, survey, chosen) if chosen else []
     plan = _plan(context, server, survey, chosen)
     there = f" in {server.where}" if server.address else ""
     title = f"undo the restore of run {wanted} in {cluster}{there}"
@@ -145,11 +148,7 @@ def _check_whole(survey: Survey, chosen: Collection[Kept], *, named: bool) -> li
 
 
 def _check_server(
-    context: EngineContext,
-    server: Server,
-    survey: Survey,
-    chosen: Mapping[Kept, Names],
-    replicas: Sequence[Server],
+    context: EngineContext, server: Server, survey: Survey, chosen: Mapping[Kept, Names]
 ) -> list[str]:
     found, sources = survey.schemas, [kept.name for kept in chosen if kept.name]
     replaced = [found[kept.live] for kept in chosen if kept.live in found and not kept.table]
@@ -160,9 +159,15 @@ def _check_server(
     check_ignored(server, (schema for schema in replaced if schema.triggers))
     check_functions(context, server, replaced)
     check_movable(context, server, [*replaced, *(found[name] for name in sources)])
+    notes += live_events(context, server, replaced).notes(server, replaced)
+    notes += [
+        f"stays off, because nothing tells whether it ran: {how_to_enable(kept.live, *event)}"
+        for kept in chosen
+        for event in Rewrite().apply(survey.marks.get(kept.name, {}).get("programs", b"")).events.items()
+    ]
     forced = any(FILTERED in survey.marks[name] for name in sources)
     moved = [*ours, *(kept.live for kept in chosen)]
-    return notes + read_followers(context, server, replicas).check(moved=moved, force=forced)
+    return notes + read_followers(context, server, server.peers).check(moved=moved, force=forced)
 
 
 def _plan(context: EngineContext, server: Server, survey: Survey, chosen: Mapping[Kept, Names]) -> Plan:
@@ -175,7 +180,8 @@ def _plan(context: EngineContext, server: Server, survey: Survey, chosen: Mappin
             gives_up.append(f"schema {kept.live} ({describe_live(live, users)}; kept as {names.old})")
         elif live is not None and kept.made and kept.table in live.tables:
             gives_up.append(f"table {kept.table} of {kept.live} (kept in {names.old})")
-    notes = () if all(kept.table for kept in chosen) else ("accounts that the restore created stay",)
+    staying = "sequences and grants" if all(kept.table for kept in chosen) else "accounts"
+    notes = (f"{staying} that the restore created stay",) if chosen else ()
     return Plan("", tuple(steps), tuple(gives_up), notes, after=survey.restores.last)
 
 
