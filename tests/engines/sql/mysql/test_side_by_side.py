@@ -129,7 +129,8 @@ def test_four_sessions_restore_what_one_does(many: Any, steward: Any) -> None:
     many.sql("DROP DATABASE many; DROP DATABASE odd")
     replace(steward, tuning=replace(steward.tuning, parallel=1)).restore()
     steward.runs += 1
-    assert (many.content("many", "odd"), pieces(steward)) == (good, {"tables of many", "tables of odd"})
+    assert (many.content("many", "odd"), pieces(steward)) == (good, {"tables of many, odd"})
+    steward.reporter.events.clear()
     steward.restore()
     assert many.content("many", "odd") == good
     assert pieces(steward) == {

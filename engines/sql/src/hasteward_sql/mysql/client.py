@@ -174,6 +174,8 @@ class Server:
     scratch: bool = False
     #: if known, the client's option files: ours then includes them, so that its password comes last
     option_files: tuple[str, ...] = ()
+    #: the other servers of its cluster, where a run may ask them
+    peers: tuple[Server, ...] = ()
 
     @property
     def where(self) -> str:

@@ -44,6 +44,20 @@ def strip_first_sandbox(chunks: Chunks) -> Iterator[bytes | memoryview]:
     yield from parts
 
 
+_AUTOCOMMIT_OFF = re.compile(rb"\A(SET [\w@=, ]*?\bautocommit=)0(?=;\n)", re.IGNORECASE)
+
+
+def with_autocommit(chunks: Chunks) -> Iterator[bytes]:
+    """A dump that commits each INSERT. Since MariaDB 11.8, or with no-autocommit, all rows of a table are one
+    transaction, which Galera holds in memory and replicates as one write-set.
+    """
+
+    def change(unit: Unit) -> bytes:
+        return _AUTOCOMMIT_OFF.sub(rb"\g<1>1", unit.data) if unit.kind is Kind.STATEMENT else unit.data
+
+    return edited(chunks, change)
+
+
 #: a trigger or an event, which the dump program writes in three versioned comments
 _WRAPPED = re.compile(rb"\A/\*!\d+ CREATE\*/ /\*!\d+ (DEFINER=.*?)\*/ /\*!\d+ (.*?)\s*\*/ ?(;;+)$", re.DOTALL)
 

@@ -8,6 +8,7 @@ from hasteward import DumpSink, ExportOptions, RestoreSource
 from hasteward_sql.mysql.gates import check_source, check_table
 from hasteward_sql.mysql.parts import only_table
 from hasteward_sql.mysql.preamble import checked_head
+from hasteward_sql.mysql.reconcile import reconciled
 from hasteward_sql.mysql.scanner import Chunks
 
 
@@ -17,7 +18,7 @@ def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> boo
         return False
     schemas = check_source(source.manifest, options.databases)
     if options.table:
-        check_table(source.manifest, schemas[0], options.table)
+        check_table(reconciled(source, schemas)[0].manifest, schemas[0], options.table)
     for data in _table(source, schemas[0], options.table) if options.table else _schemas(source, schemas):
         sink.write(data)
     return True

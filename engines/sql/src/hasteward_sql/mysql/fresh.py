@@ -7,14 +7,14 @@ first table until it is complete, it holds our marker table. Others may use it t
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
 
 from hasteward import EngineContext, Manifest, Refused, Warned
 from hasteward_sql.mysql.catalog import Schema, read_marks, read_schemas
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.dump import schema_options_sql
 from hasteward_sql.mysql.exchange import session_sql
+from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.quoting import identifier, qualified, use
+from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.state import Stage, mark, mark_table, origin_sql, text_of, unmark_sql
 
 #: a table of another storage engine, such as MERGE or FEDERATED, may need one of another schema
@@ -23,15 +23,15 @@ _SELF_CONTAINED = {"innodb", "myisam", "aria", "memory", "csv", "archive"}
 
 def is_linked(manifest: Manifest, schema: str) -> bool:
     """Whether foreign keys lead into or out of this schema."""
-    return any(schema in {key["schema"], key["target"]} for key in manifest.catalog.get("crossings", ()))
+    return any(schema in {key["schema"], key["target"]} for key in catalog_of(manifest).get("crossings", ()))
 
 
-def self_contained(entry: Mapping[str, Any]) -> bool:
+def self_contained(entry: SchemaEntry) -> bool:
     """Whether the tables of this schema of a manifest hold their own rows."""
     return {str(engine).lower() for engine in entry["tables"].values()} <= _SELF_CONTAINED
 
 
-def stands_alone(manifest: Manifest, schema: str, entry: Mapping[str, Any]) -> bool:
+def stands_alone(manifest: Manifest, schema: str, entry: SchemaEntry) -> bool:
     """Whether no definition of a table names a schema, as a key or a default from a sequence does."""
     return self_contained(entry) and not is_linked(manifest, schema) and not entry.get("sequences")
 

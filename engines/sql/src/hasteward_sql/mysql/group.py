@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 from hasteward import EngineContext, Refused, RestoreOptions
+from hasteward_sql.mysql.manifest import SchemaEntry
 
 
 class Group(Protocol):
@@ -15,7 +16,7 @@ class Group(Protocol):
         """Raise Unproven unless every member holds the same data in `schemas`. Returns what was compared."""
 
 
-def check_replicated(entries: Mapping[str, Mapping[str, Any]], options: RestoreOptions) -> list[str]:
+def check_replicated(entries: Mapping[str, SchemaEntry], options: RestoreOptions) -> list[str]:
     """Refuse tables that are not InnoDB: Galera does not replicate their rows. Returns notes for the plan."""
     lost = [
         f"{schema}.{table} ({engine})"

@@ -17,10 +17,11 @@ from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, ignored
 from hasteward_sql.mysql.catalog import SYSTEM
 from hasteward_sql.mysql.compatibility import unwrapped
+from hasteward_sql.mysql.definitions import orphaned_triggers
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.rows import Columns, Rows
 from hasteward_sql.mysql.scanner import ANY_NAME, NAME, Kind, Scanner, Unit, created, inserted, scan, unquoted
-from hasteward_sql.mysql.views import invalid_in, statements_in
+from hasteward_sql.mysql.views import StrayViews, invalid_in, statements_in
 
 _TITLE = re.compile(
     rb"(Table structure for table|Dumping data for table|Sequence structure for) (%b)$" % NAME
@@ -94,6 +95,9 @@ class DumpInventory(LineInventory):
         self._judged = False
         self._definitions: dict[str, Definition] = {}
         self._scanner = Scanner()
+        #: of the schema that is being read; None before its tables
+        self._table_names: list[str] | None = None
+        self._stray = StrayViews()
         self._columns = Columns()
         self._history = False
         self._rows: Rows | None = None
@@ -117,6 +121,7 @@ class DumpInventory(LineInventory):
             case "tables":
                 self._schemas.add(name)
                 self._rows, self._head = None, b""
+                self._table_names, self._stray = [], StrayViews()
                 return self._tables
             case "header":
                 return ignored
@@ -168,6 +173,7 @@ class DumpInventory(LineInventory):
         elif made := created(unit):
             self._created(*made, unit.data)
         elif unit.kind is Kind.STATEMENT:
+            self._stray.take(unit)
             self._history |= _HISTORY in unit.data
             if found := _SETVAL.match(unit.data):
                 self._named(self._label("sequence", unquoted(found[1]))).digest += hash(found[2])
@@ -177,6 +183,8 @@ class DumpInventory(LineInventory):
             self._named(self._label("sequence", name)).digest += hash(sql)
             return
         self._define(kind, name, sql)
+        if self._table_names is not None:
+            self._table_names.append(name)
         self._named(self._label("rows of table", name)).rows = 0
         self._columns, self._history, self._head = Columns.of(sql, zone_known=self._zone_known), False, b""
 
@@ -192,9 +200,12 @@ class DumpInventory(LineInventory):
             if kind == "event" and (last := _LAST_RUN.search(sql)) and last[1] <= self._ended:
                 thing.sure, meaning = False, sql[: last.start(2)] + sql[last.end(2) :]
             thing.digest += hash((settings, meaning, place))
+        # a migration between the dumps of tables and programs
+        for name in () if self._table_names is None else orphaned_triggers(text, self._table_names):
+            self._named(self._label("trigger", name)).sure = False
 
     def _views(self, text: bytes) -> None:
-        for name, sql in statements_in(text).items():
+        for name, sql in (self._stray.found | statements_in(text)).items():
             self._define("VIEW", name, sql)
         for name in invalid_in(text):
             self._define("VIEW", name, b"")

@@ -11,11 +11,11 @@ import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
-from typing import Any
 
 from hasteward import EngineContext, Manifest, RunFailed, Warned
 from hasteward_sql.mysql.catalog import NEW_PREFIX, Crossing, is_ours, read_crossings
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.manifest import catalog_of
 from hasteward_sql.mysql.parts import FOREIGN_KEY, with_definitions
 from hasteward_sql.mysql.quoting import encoded, identifier, qualified
 from hasteward_sql.mysql.scanner import NAME_STR, Chunks, clauses, unquoted, with_clauses
@@ -54,7 +54,7 @@ def involving(crossings: Iterable[Crossing], schema: str) -> list[Crossing]:
 
 def crossings_of(manifest: Manifest, schema: str) -> list[Crossing]:
     """Keys of a schema that refer to other schemas, by the manifest."""
-    stored = manifest.catalog.get("crossings", [])
+    stored = catalog_of(manifest).get("crossings", [])
     found = (Crossing(one["schema"], one["table"], one["key"], one["target"]) for one in stored)
     return [one for one in found if one.schema == schema]
 
@@ -145,7 +145,7 @@ def drop_waiting_keys(
     table.
     """
     keys = read_keys(context, server, [replace(one, schema=waiting) for one in stored])
-    target: dict[tuple[str, str], Any] = {(one.table, one.key): one.target for one in stored}
+    target = {(one.table, one.key): one.target for one in stored}
     right = []
     for key in keys:
         there = f" REFERENCES {identifier(target[key.table, key.name])}."

@@ -8,17 +8,23 @@ the indexes of these tables are built side by side, and their foreign keys added
 from __future__ import annotations
 
 import contextlib
+import re
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import chain
+from itertools import accumulate, chain
 
 from hasteward import EngineContext, Feed, Piece, RunFailed, Workers
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.quoting import script, use
 from hasteward_sql.mysql.room import TAGGED
 from hasteward_sql.mysql.scanner import Chunks, unquoted
 from hasteward_sql.mysql.spans import Cutter, Span, Table
 
+#: so many bytes are sent as a short upload, which starts and ends sooner
+SMALL = 4 * 1024 * 1024
+_LINE = re.compile(r"ERROR[^\n:]* at line (\d+)")
 #: Without unique_checks, MariaDB locks a table that is empty, and two sessions that try it deadlock.
 _BESIDE_OTHERS = b"SET unique_checks = 1, autocommit = 1;\n"
 _AS_THE_DUMP = b"SET foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00';\n"
@@ -51,18 +57,25 @@ class Pieces:
 
     def whole(self, chunks: Chunks, *, known: str) -> None:
         """Load a section through one session; `known` is as in `upload`."""
-        with self._feed(partial(self._tables, b"", known), f"tables of {self.name}") as feed:
+        with self._feed(partial(self._tables, b"", known=known), f"tables of {self.name}") as feed:
             _put(feed, chunks)
 
-    def cut(self, chunks: Chunks, head: int, spans: Sequence[Span]) -> None:
-        """Load a section whose first `head` bytes are the settings that each session needs."""
+    def together(self, sections: Sequence[tuple[str, str, bytes]]) -> None:
+        """Load small sections through one session. Each comes with its name, and the schema to load into."""
+        with self._feed(
+            partial(self._several, [name for name, _, _ in sections]), f"tables of {self.name}"
+        ) as feed:
+            _put(feed, (script([use(schema)]) + data for _, schema, data in sections))
+
+    def cut(self, chunks: Chunks, head: int, spans: Sequence[Span], *, length: int) -> None:
+        """Load a section of `length` bytes, whose first `head` are the settings that each session needs."""
         cutter, tables, opening = Cutter(chunks), [], b""
         settings = cutter.text(head)
         self.workers.advance(head, sent=head)
-        serial, title = partial(self._tables, settings, ""), f"tables of {self.name}"
+        serial, title = partial(self._tables, settings), f"tables of {self.name}"
         rows = partial(self._rows, b"".join(self.adapt([settings])) + _BESIDE_OTHERS)
-        for span in spans:
-            with self._feed(serial, title) as feed:
+        for done, span in zip([head, *(span.end for span in spans)], spans, strict=False):
+            with self._feed(partial(serial, short=span.opening - done <= SMALL), title) as feed:
                 _put(feed, chain([opening], cutter.until(span.definition)))
                 table = Table.of(cutter.text(span.opening), later=bool(span.indexes))
                 feed.put(table.definition)
@@ -72,7 +85,7 @@ class Pieces:
             with self._feed(rows, f"rows of {self._of(table)}", self.workers.size) as feed:
                 _put(feed, cutter.statements(span.end))
             tables += [(span, table)] if table.indexes else []
-        with self._feed(serial, title) as feed:
+        with self._feed(partial(serial, short=length - spans[-1].end <= SMALL), title) as feed:
             _put(feed, chain([opening], cutter.rest()))
         self._add_keys(tables)
 
@@ -96,18 +109,33 @@ class Pieces:
             yield block
             self.workers.advance(len(block), sent=len(block))
 
-    def _tables(self, settings: bytes, known: str, feed: Feed) -> None:
-        self._load(self.adapt(chain([settings] if settings else [], self._counted(feed))), known)
+    def _tables(self, settings: bytes, feed: Feed, *, known: str = "", short: bool = False) -> None:
+        self._load(
+            self.adapt(chain([settings] if settings else [], self._counted(feed))), known=known, short=short
+        )
+
+    def _several(self, names: Sequence[str], feed: Feed) -> None:
+        blocks = list(feed)
+        try:
+            self._load(blocks, short=True)
+        except RunFailed as error:
+            if not (line := _LINE.search(error.message)):
+                raise
+            ends = list(accumulate(block.count(b"\n") for block in blocks[:-1]))
+            failed = names[bisect_left(ends, int(line[1]))]
+            said = error.message.replace(f"tables of {self.name}", f"tables of {failed}", 1)
+            raise RunFailed(said, hint=error.hint, code=error.code) from error
+        self.workers.advance(size := sum(map(len, blocks)), sent=size)
 
     def _rows(self, settings: bytes, feed: Feed) -> None:
         blocks = self._counted(feed)
         if first := next(blocks, b""):
-            self._load(chain([settings, first], blocks), "")
+            self._load(chain([settings, first], blocks))
 
-    def _load(self, chunks: Chunks, known: str) -> None:
+    def _load(self, chunks: Chunks, *, known: str = "", short: bool = False) -> None:
         what = f"the tables of {self.name}"
         try:
-            self.server.load(self.context, chunks, what=what, schema=self.schema, known=known)
+            self.server.load(self.context, chunks, what=what, schema=self.schema, known=known, short=short)
         except RunFailed as error:
             if not any(each in error.message for each in _TOO_LARGE):
                 raise
@@ -129,14 +157,14 @@ class Pieces:
             for span, table in sorted(tables, key=lambda one: -index_work(one[0]))
         ] or self.last
         if keys := [table.adding(table.foreign_keys) for _, table in tables if table.foreign_keys]:
-            self.then(partial(self._load, [_AS_THE_DUMP, *keys], ""), f"foreign keys of {self.name}")
+            self.then(partial(self._load, [_AS_THE_DUMP, *keys], short=True), f"foreign keys of {self.name}")
 
     def _build(self, span: Span, table: Table) -> None:
         sql = _AS_THE_DUMP + table.adding(table.indexes).removesuffix(b";\n") + f" {TAGGED};\n".encode()
         what = f"the indexes of {self._of(table)}"
         for attempt in range(1, _TRIES + 1):
             try:
-                self.server.load(self.context, [sql], what=what, schema=self.schema, silent=True)
+                self.server.load(self.context, [sql], what=what, schema=self.schema, silent=True, short=True)
             except RunFailed as error:
                 if attempt == _TRIES or _DEADLOCK not in error.message:
                     hint = "with --parallel 1, indexes grow with the rows and need no temporary files"

@@ -181,7 +181,8 @@ class Scanner:
             return Kind.COMMENT, at if goes_on else found.end()
         if found := _DELIMITER.match(data, at):
             self._delimiter = found[1]
-        if found := found or SANDBOX.match(data, at):
+            return Kind.COMMAND, found.end()
+        if found := SANDBOX.match(data, at):
             return Kind.COMMAND, found.end()
         found = _statement(self._dialect, self._delimiter).match(data, at)
         if found and (setting := _DIALECT.match(data, at)):

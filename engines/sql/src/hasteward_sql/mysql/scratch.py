@@ -35,6 +35,7 @@ from hasteward_sql.mysql.catalog import PUBLIC, account_name, read_names
 from hasteward_sql.mysql.client import Flavour, Server, connect, one_line, release, shown
 from hasteward_sql.mysql.dump import dump
 from hasteward_sql.mysql.inventory import Definition, Digests, DumpInventory, by_text
+from hasteward_sql.mysql.manifest import catalog_of
 from hasteward_sql.mysql.restore import restore
 from hasteward_sql.mysql.setup import FIXED, engines, needs_time_zones, server_options
 from hasteward_sql.mysql.wording import Wordings
@@ -161,7 +162,7 @@ def start(
     missing or have another version, Refused if client programs reach another server, and RunFailed if the
     server does not start or lacks a storage engine.
     """
-    place, folder, catalog = quarters.place, quarters.folder, manifest.catalog
+    place, folder, catalog = quarters.place, quarters.folder, catalog_of(manifest)
     if isinstance(place, HostRef):  # in a pod, HOME is set already
         place = replace(place, prefix=(*place.prefix, "env", f"HOME={folder}"))
     flavour, wanted = Flavour(catalog["flavour"]), _release(manifest)

@@ -7,11 +7,12 @@ them names a file, runs a command or opens a connection.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from collections.abc import Iterable
+from typing import Final
 
 from hasteward import EngineContext, InvalidInput
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.manifest import Catalog, Setup
 
 #: these are fixed when the data directory is created
 FIXED: Final = ("lower_case_table_names", "innodb_page_size", "aria_block_size")
@@ -69,7 +70,7 @@ _OURS: Final = re.compile(r"datadir|tmpdir|socket|pid_file|port|bind_address|ski
 _LIBRARY = 3
 
 
-def read_setup(context: EngineContext, server: Server) -> dict[str, Any]:
+def read_setup(context: EngineContext, server: Server) -> Setup:
     """The part of the manifest."""
     names = ", ".join(f"'{name}'" for name in _VARIABLES)
     rows = server.table(context, f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names}); SHOW PLUGINS")
@@ -80,7 +81,7 @@ def read_setup(context: EngineContext, server: Server) -> dict[str, Any]:
     }
 
 
-def engines(catalog: Mapping[str, Any]) -> dict[str, str]:
+def engines(catalog: Catalog) -> dict[str, str]:
     """The storage engines of a snapshot, each with one of its tables."""
     return {
         str(engine): f"{schema}.{table}"
@@ -90,7 +91,7 @@ def engines(catalog: Mapping[str, Any]) -> dict[str, str]:
     }
 
 
-def server_options(catalog: Mapping[str, Any], settings: Iterable[tuple[str, str]]) -> list[str]:
+def server_options(catalog: Catalog, settings: Iterable[tuple[str, str]]) -> list[str]:
     """Options for a server like the one that `catalog` describes, then the user's `settings`."""
     given = [(name.lower().replace("-", "_"), value) for name, value in settings]
     if taken := [name for name, _ in given if _OURS.fullmatch(name.removeprefix("loose_"))]:
@@ -117,7 +118,7 @@ def server_options(catalog: Mapping[str, Any], settings: Iterable[tuple[str, str
     ]
 
 
-def needs_time_zones(catalog: Mapping[str, Any]) -> bool:
+def needs_time_zones(catalog: Catalog) -> bool:
     """Whether a time zone may be given by name, which a server knows only from tables in ``mysql``."""
     events = any(
         (entry.get("counts") or {}).get("events", 1) for entry in catalog.get("schemas", {}).values()

@@ -17,12 +17,18 @@ from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal
-from hasteward_sql.mysql.scanner import NAME_STR, Kind, scan, unquoted
+from hasteward_sql.mysql.scanner import NAME_STR, Kind, Unit, scan, unquoted
 
 _DEFINER = re.compile(f" DEFINER=({NAME_STR}@{NAME_STR})")
 _COLUMNS = rf"(?: \((?:{NAME_STR},?)+\))?"
 _NAME = re.compile(rf"\bVIEW ({NAME_STR}){_COLUMNS} AS ".encode())
 _BEFORE_VIEW = re.compile(rb"(?:/\*!50001 )?SET character_set_client += \w")
+_COLLATION = re.compile(rb"/\*!50001 SET collation_connection += (\w+)")
+_IN_COMMENTS = re.compile(
+    rb"/\*!50001 (CREATE ALGORITHM=\w+) \*/\n/\*!50013 (.*?) \*/\n/\*!50001 (VIEW .*?) \*/"
+    rb"(?:\n/\*!50002 (WITH \w+ CHECK OPTION) \*/)?;\n",
+    re.DOTALL,
+)
 #: errors of a view whose definer is missing, or that is built on such a view
 _MISSING_DEFINER = ("ERROR 1449", "ERROR 1356")
 _SYNTAX = "ERROR 1064"
@@ -62,6 +68,28 @@ class View:
             charset = "utf8mb4"
         setting = f"SET character_set_client = {charset}, collation_connection = {self.collation};\n"
         return setting.encode() + body + b";\n"
+
+
+class StrayViews:
+    """Is shown the units of a schema's tables, and words the views among them as `views_sql` does.
+
+    The dump program was told to skip each view by name, so it wrote those that were created meanwhile.
+    """
+
+    def __init__(self) -> None:
+        self.found: dict[str, bytes] = {}
+        self._collation = ""
+
+    def take(self, unit: Unit) -> None:
+        """Follow the next unit."""
+        if unit.kind is not Kind.STATEMENT:
+            return
+        if setting := _COLLATION.match(unit.data):
+            self._collation = setting[1].decode()
+        elif (parts := _IN_COMMENTS.fullmatch(unit.data)) and (name := _NAME.match(parts[3])):
+            create = b" ".join(filter(None, parts.groups())).decode(errors="surrogateescape")
+            view = View(unquoted(name[1]), create, unit.dialect.charset, self._collation)
+            self.found[view.name] = view.sql()
 
 
 def read_views(context: EngineContext, server: Server, schema: Schema) -> list[View]:
