@@ -15,7 +15,7 @@ What belongs to no kept database is in the same setting for template0, which no 
 replaces (`Record`)::
 
     {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...], "restores": Restores.text,
-     "serial", "access": {NAME: Access, ...}}
+     "serial", "access": {NAME: Access, ...}, "whole": {RUN: SetAside, ...}}
 
 Only a superuser may store a setting that the server does not know. Any other role uses `KEPT_BY_OWNER`.
 """
@@ -23,7 +23,7 @@ Only a superuser may store a setting that the server does not know. Any other ro
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
@@ -75,9 +75,19 @@ class Kept:
 
 
 @dataclass(frozen=True, slots=True)
+class SetAside:
+    """What an undo has taken from a table: the `names` of its parts, each with the kind and the oid, and the
+    statements that make its `links`.
+    """
+
+    names: Sequence[tuple[str, int, str]] = ()
+    links: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class AddedTable:
     """A table restored into the database with the oid `database`. Its `oid` is 0 while it is loaded. If an
-    undo has given it its `name`, `former` is the one that it had.
+    undo has given it its `name`, `former` is the one that it had. `whole` is None for one of ``--as``.
     """
 
     run: str
@@ -86,6 +96,7 @@ class AddedTable:
     oid: int = 0
     name: str = ""
     former: str = ""
+    whole: SetAside | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,9 +126,10 @@ class Record:
         """Empty if the mark is missing. `Restores.read` knows an unreadable one for damaged."""
         mark = read_mark(setting)
         try:
+            whole = {run: SetAside(**taken) for run, taken in mark.get("whole", {}).items() if taken}
             return cls(
                 tuple(Swap(**{**swap, "kept": ()}) for swap in mark["copies"]),
-                tuple(AddedTable(**table) for table in mark["tables"]),
+                tuple(AddedTable(**table, whole=whole.get(table["run"])) for table in mark["tables"]),
                 str(mark.get("restores", "")),
                 int(mark.get("serial", 0)),
                 {name: Access(**access) for name, access in mark.get("access", {}).items()},
@@ -128,7 +140,10 @@ class Record:
     @property
     def mark(self) -> str:
         """The text of the setting."""
-        return json.dumps({"role": "added", **asdict(self)})
+        mark = asdict(self)
+        # older versions take a table with an unknown key for damage
+        whole = {table["run"]: table.pop("whole") for table in mark["tables"]}
+        return json.dumps({"role": "added", **mark, "whole": whole})
 
     def with_swap(self, swap: Swap) -> Record:
         """With `swap`, if that keeps no database to put its mark on."""

@@ -1,20 +1,21 @@
 """One table of a dumped database: its columns and its rows. Pure.
 
-Defaults, constraints, indexes and triggers are left out. Their names are taken in the live database, and they
-would tie the table to its sequences and other tables.
+A copy gets no more: the names of its constraints and indexes are taken in the live database, and they would
+tie it to sequences and other tables. `table_whole` finds the rest among the statements.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 
 from hasteward import InvalidInput
-from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, printable
+from hasteward_sql.postgresql.facts.encoding import codec_of, printable
 from hasteward_sql.postgresql.facts.quoting import identifier
-from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, Chunks, Part, parts, unquoted
+from hasteward_sql.postgresql.facts.statements import QUALIFIED, Chunks, Part, parts, unquoted
+from hasteward_sql.postgresql.facts.table_names import STRING, Name
 
 #: schema and name, in the encoding of the database
 Key = tuple[bytes, ...]
@@ -24,8 +25,12 @@ _CREATE = re.compile(
 )
 _ATTACH = re.compile(rb"ALTER TABLE ONLY (%s) ATTACH PARTITION (%s) " % (QUALIFIED, QUALIFIED))
 _COPY = re.compile(rb"COPY (%s) " % QUALIFIED)
-_OWNER = re.compile(rb"ALTER TABLE (%s) OWNER TO (%s);\n" % (QUALIFIED, NAME))
 _HEADING = re.compile(rb"-- Data for Name: (.*); Type: TABLE DATA; Schema: (.*); Owner: ")
+_TITLE = re.compile(r"-- Name: (.*); Type: (.*); Schema: (.*); Owner: ")
+_STORAGE = re.compile(r"SET (default_tablespace|default_table_access_method) = ")
+_SET_VALUE = re.compile(rf"SELECT pg_catalog\.setval\({STRING}")
+#: these may have statements in their bodies
+_COMPOUND = ("CREATE RULE ", "CREATE FUNCTION ", "CREATE PROCEDURE ")
 _VIA_ROOT = b"-- load via partition root "
 #: the settings with which the dump was written
 _SETTING = re.compile(rb"SET (?:client_encoding|standard_conforming_strings|xmloption) = ")
@@ -36,9 +41,19 @@ _KEPT = (re.compile(rb" COLLATE \S+(?=\s*\Z)"), re.compile(rb" GENERATED ALWAYS 
 
 
 @dataclass(frozen=True, slots=True)
+class Statement:
+    """A definition in a dump. `title` is for messages, and `storage` the settings that it is made with."""
+
+    text: str
+    title: str
+    storage: tuple[str, ...]
+    after_rows: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Table:
     """A table of a dump. `columns` are definitions, and `types` their types. Its rows are those of `members`:
-    itself, or its partitions. `size` is their length in the dump.
+    itself, or its partitions. `size` is their length in the dump. `statements` are those of the whole dump.
     """
 
     schema: str
@@ -50,27 +65,69 @@ class Table:
     size: int
     settings: bytes
     codec: str
+    inherits: bool = False
+    statements: Sequence[Statement] = ()
 
     def __str__(self) -> str:
-        return printable(f"{self.schema}.{self.name}")
+        return str(self.qualified)
+
+    @property
+    def qualified(self) -> Name:
+        """Its name with its schema."""
+        return Name(self.schema, self.name)
+
+    def encoded(self, sql: str) -> bytes:
+        """In the encoding of the dump."""
+        return sql.encode(self.codec, "surrogateescape")
+
+    def decoded(self, sql: bytes) -> str:
+        """From the encoding of the dump."""
+        return sql.decode(self.codec, "surrogateescape")
 
     def script(self, dump: Chunks, schema: str, name: str) -> Iterator[bytes]:
-        """SQL that creates it under another name and fills it from `dump`, which is read to its end."""
-        target = f"{identifier(schema)}.{identifier(name)}".encode(self.codec, "surrogateescape")
-        yield self.settings + b"CREATE TABLE %s (\n    %s\n);\n" % (target, b",\n    ".join(self.columns))
-        for part, text, key in _with_tables(dump):
-            if key in self.members:
-                copy = _COPY.match(text) if part is Part.STATEMENT else None
-                yield b"COPY %s %s" % (target, text[copy.end() :]) if copy else text
+        """SQL that creates it under another name and fills it from `dump`."""
+        target, columns = Name(schema, name), b",\n    ".join(self.columns)
+        yield self.settings + b"CREATE TABLE %s (\n    %s\n);\n" % (self.encoded(target.sql), columns)
+        yield from self.copies(dump, lambda _: target)
 
-    def owner(self, rights: Chunks) -> str:
-        """Its owner according to the section ``rights``; "" if that names none."""
-        owner = ""
-        for _, text in parts(rights):
-            found = _OWNER.fullmatch(text)
-            if found and tuple(map(decoded, unquoted(found[1]))) == (self.schema, self.name):
-                owner = decoded(unquoted(found[2])[0])
-        return owner
+    def copies(self, dump: Chunks, target: Callable[[Name], Name]) -> Iterator[bytes]:
+        """Its rows, each COPY into the `target` of the table that it names. Reads `dump` to its end."""
+        for part, text, key in _with_tables(dump):
+            if key in self.members and part is Part.STATEMENT and (copy := _COPY.match(text)):
+                into = target(Name.of(self.decoded(copy[1])))
+                yield self.encoded(f"COPY {into.sql} ") + text[copy.end() :]
+            elif key in self.members:
+                yield text
+
+
+class _Statements:
+    """Collects the definitions and the values of sequences."""
+
+    def __init__(self) -> None:
+        self.all: list[Statement] = []
+        self._title = ""
+        self._storage: dict[str, str] = {}
+        self._after_rows = self._in_body = False
+
+    def add(self, part: Part, text: str) -> None:
+        if part is Part.COMMENT:
+            self._in_body = False
+            if found := _TITLE.match(text):
+                self._title = f"{found[2].lower()} {found[3]}.{found[1]}"
+        elif self._in_body:
+            self.all[-1] = replace(self.all[-1], text=self.all[-1].text + text)
+        elif found := _STORAGE.match(text):
+            self._storage[found[1]] = text
+        elif found := _SET_VALUE.match(text):
+            self._keep(f"{found[0]}::regclass{text[found.end() :]}")
+        elif text.startswith(("CREATE ", "ALTER ", "COMMENT ", "SECURITY LABEL ")):
+            self._in_body = text.startswith(_COMPOUND)
+            self._keep(text)
+        else:
+            self._after_rows |= text.startswith("COPY ")
+
+    def _keep(self, text: str) -> None:
+        self.all.append(Statement(text, self._title, tuple(self._storage.values()), self._after_rows))
 
 
 @dataclass(slots=True)
@@ -89,8 +146,8 @@ class _Definition:
 
 def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Table:
     """The table `wanted`, as TABLE or SCHEMA.TABLE. Raises InvalidInput unless the dump has all of it."""
-    known, settings = _read(dump)
     codec = codec_of(encoding)
+    known, settings, statements = _read(dump, codec)
     names = {key: [part.decode(codec, "surrogateescape") for part in key] for key in known}
     key = _choose({key: names[key] for key, one in known.items() if one.kind == b"TABLE"}, wanted, database)
     members = list(_members(known, key))
@@ -110,11 +167,13 @@ def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Table
         size=sum(known[one].size for one in members),
         settings=settings,
         codec=codec,
+        inherits=any(known[parent].kind != b"TYPE" for parent in known[key].parents),
+        statements=statements,
     )
 
 
 def _with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
-    """Statements and rows; a COPY and its rows come with the table that they were read from."""
+    """The parts; a COPY and its rows come with the table that they were read from."""
     key: Key = ()
     heading: Key = ()
     via_root = False
@@ -123,17 +182,19 @@ def _with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
             if found := _HEADING.match(text):
                 heading, via_root = (found[2], found[1]), False
             via_root |= text.startswith(_VIA_ROOT)
-            continue
-        if part is Part.STATEMENT:
+            key = ()
+        elif part is Part.STATEMENT:
             copy = _COPY.match(text)
             key = () if copy is None else heading if via_root else unquoted(copy[1])
         yield part, text, key
 
 
-def _read(dump: Chunks) -> tuple[dict[Key, _Definition], bytes]:
+def _read(dump: Chunks, codec: str) -> tuple[dict[Key, _Definition], bytes, list[Statement]]:
     known: dict[Key, _Definition] = {}
-    settings = b""
+    settings, statements = b"", _Statements()
     for part, text, key in _with_tables(dump):
+        if part is not Part.ROWS:
+            statements.add(part, text.decode(codec, "surrogateescape"))
         if key in known and part is Part.ROWS:
             known[key].rows = (known[key].rows or 0) + text.count(b"\n")
             known[key].size += len(text)
@@ -151,7 +212,7 @@ def _read(dump: Chunks) -> tuple[dict[Key, _Definition], bytes]:
             parent.partitions.append(unquoted(found[2]))
         elif _SETTING.match(text):
             settings += text
-    return known, settings
+    return known, settings, statements.all
 
 
 def _choose(tables: dict[Key, list[str]], wanted: str, database: str) -> Key:

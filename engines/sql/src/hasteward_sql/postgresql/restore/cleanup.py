@@ -33,8 +33,16 @@ SELECT json_object_agg(rolname, sha256(textsend(ROW(r, shobj_description(r.oid, 
 #: a table that a person has moved out of our schema must not go with the role that has loaded it
 _HAND_OVER = """
 SELECT format('ALTER TABLE %s OWNER TO %s', c.oid::regclass, datdba::regrole) FROM pg_class c, pg_database
-WHERE datname = current_database() AND pg_get_userbyid(relowner) = {} AND relkind = 'r'
+WHERE datname = current_database() AND pg_get_userbyid(relowner) = {} AND relkind IN ('r', 'p')
  AND relpersistence <> 't' \\gexec
+"""
+#: those of a table that comes back whole; each statement drops all of its kind, which may refer to each other
+_DROP_STAGED = """
+SELECT 'DROP ' || kind || ' IF EXISTS ' || string_agg(name, ', ') FROM pg_namespace n, LATERAL (
+ SELECT CASE relkind WHEN 'S' THEN 'SEQUENCE' ELSE 'TABLE' END, oid::regclass::text FROM pg_class
+  WHERE (relnamespace, relowner) = (n.oid, nspowner) AND relkind IN ('r', 'p', 'S')
+ UNION ALL SELECT 'SCHEMA', quote_ident(nspname)) o(kind, name)
+WHERE starts_with(nspname, {}) GROUP BY kind ORDER BY kind DESC \\gexec
 """
 #: other objects depend on it; it is another login's
 _NOT_OURS_ALONE = ("2BP01", "42501")
@@ -73,6 +81,7 @@ def drop_loading_table(held: Exclusive, database: str, table: AddedTable) -> Non
     """Drop a half-loaded table with its schema and role. Fails if a person has built anything on them."""
     own, role = identifier(f"{NEW_PREFIX}{table.job}"), LoadRole.of(table.job).name
     script = f"DROP TABLE IF EXISTS {own}.{own};\nDROP SCHEMA IF EXISTS {own};\n"
+    script += _DROP_STAGED.format(literal(f"{NEW_PREFIX}{table.job}_"))
     script += _HAND_OVER.format(literal(role)) + drop_role(role)
     held.commit(held.record.without_table(table), script, f"dropping {own}", database=database)
 

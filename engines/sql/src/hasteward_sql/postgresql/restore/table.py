@@ -1,18 +1,14 @@
-"""Restores one table into a live database, under a new name.
-
-The rows are loaded into a schema of our own. After their digest was compared, one transaction moves the table
-to its place. The `Record` says how far it has come, so that the next run or an undo removes the schema.
-"""
+"""Restores one table into a live database: a dropped one whole, or its rows under a new name."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from hasteward import (
     EngineContext,
-    HastewardError,
     InvalidInput,
     PhaseStarted,
     Plan,
@@ -21,20 +17,20 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     Reversal,
-    RunFailed,
     Step,
-    Warned,
 )
 from hasteward_sql.formatting import counted, human
-from hasteward_sql.parallel import with_oom_kill
-from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
-from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.marks import AddedTable
+from hasteward_sql.postgresql.collect.client import query
+from hasteward_sql.postgresql.facts.encoding import decoded, printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table import Table, find_table
+from hasteward_sql.postgresql.facts.table_links import Link
+from hasteward_sql.postgresql.facts.table_names import Name
+from hasteward_sql.postgresql.facts.table_rights import Rights, read_rights
+from hasteward_sql.postgresql.facts.table_whole import WholeTable, whole_table
 from hasteward_sql.postgresql.names import NEW_PREFIX
-from hasteward_sql.postgresql.restore.cleanup import drop_leftovers, drop_loading_table
-from hasteward_sql.postgresql.restore.exclusive import Exclusive, exclusive
+from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
+from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
     check_name,
@@ -42,13 +38,16 @@ from hasteward_sql.postgresql.restore.gates import (
     check_source,
     check_version,
     name_taken,
+    source_major,
 )
 from hasteward_sql.postgresql.restore.history import restores_of
+from hasteward_sql.postgresql.restore.maintain import with_maintain
 from hasteward_sql.postgresql.restore.plan import leftover_steps, restore_title
-from hasteward_sql.postgresql.restore.replay import replay_command
-from hasteward_sql.postgresql.restore.role import LoadRole, drop_role, log_in
-from hasteward_sql.postgresql.restore.survey import leftovers, survey
+from hasteward_sql.postgresql.restore.role import LoadRole
+from hasteward_sql.postgresql.restore.survey import leftovers
 from hasteward_sql.postgresql.restore.swap import standbys_caught_up
+from hasteward_sql.postgresql.restore.table_dropped import Dropped, fit_into, report_links
+from hasteward_sql.postgresql.restore.table_load import Build, TableLoad
 from hasteward_sql.postgresql.restore.target import (
     CapacityCheck,
     Destination,
@@ -59,28 +58,40 @@ from hasteward_sql.postgresql.restore.target import (
 )
 
 _PUBLISHED_SCHEMAS_FROM = 15
+#: a session is silent while it builds an index or checks a key, so its stall timeout grows with the dump
+_PATIENCE = 256 * 1024 * 1024
 _LIVE = """
-SELECT (SELECT json_build_object(
- 'taken', EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relname = {name})
-   OR EXISTS (SELECT FROM pg_type WHERE typnamespace = n.oid AND typname = {name}),
- 'allowed', has_schema_privilege(n.oid, 'CREATE') AND has_database_privilege(d.oid, 'CREATE'),
- 'lacking', (SELECT json_agg(DISTINCT t) FROM unnest(ARRAY[{types}]::text[]) t WHERE to_regtype(t) IS NULL),
+WITH n AS (SELECT oid, nspname FROM pg_namespace WHERE nspname IN ({schemas}))
+SELECT json_build_object(
+ 'schemas', array(SELECT nspname FROM n),
+ 'taken', {table} IS NOT NULL OR EXISTS (SELECT FROM pg_type JOIN n ON n.oid = typnamespace
+   WHERE (nspname, typname) = ({schema}, {name})),
+ 'allowed', has_database_privilege(d.oid, 'CREATE')
+   AND (SELECT bool_and(has_schema_privilege(oid, 'CREATE')) FROM n),
+ 'lacking', array(SELECT DISTINCT t FROM unnest(ARRAY[{types}]::text[]) t WHERE to_regtype(t) IS NULL),
  'published', (SELECT json_agg(pubname) FROM pg_publication p WHERE puballtables {of_schema}),
- 'owner', coalesce((SELECT rolname FROM pg_roles r WHERE (rolname = {owner} OR r.oid = datdba)
-   AND pg_has_role(r.oid, 'USAGE')
-   AND (current_setting('is_superuser')::bool OR has_schema_privilege(r.oid, n.oid, 'CREATE'))
-   ORDER BY r.oid = datdba LIMIT 1), current_user))
-FROM pg_namespace n, pg_database d WHERE nspname = {schema} AND datname = current_database()
-UNION ALL SELECT '{{}}' LIMIT 1)
+ 'roles', array(SELECT rolname FROM pg_roles),
+ 'owners', array(SELECT rolname FROM pg_roles r WHERE pg_has_role(r.oid, 'USAGE')
+   AND (current_setting('is_superuser')::bool
+     OR (SELECT bool_and(has_schema_privilege(r.oid, n.oid, 'CREATE')) FROM n))
+   ORDER BY r.oid <> datdba, rolname <> current_user))
+FROM pg_database d WHERE datname = current_database()
 """
-_OF_SCHEMA = "OR p.oid IN (SELECT pnpubid FROM pg_publication_namespace WHERE pnnspid = n.oid)"
-#: the role needs the types and functions of the columns, and gets no right on any table
-_LET_IN = """
-SELECT format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), {role})
- WHERE NOT has_database_privilege({role}, current_database(), 'CONNECT') \\gexec
-SELECT format('GRANT USAGE ON SCHEMA %I TO %I', nspname, {role}) FROM pg_namespace
- WHERE nspname !~ '^pg_' AND NOT has_schema_privilege({role}, oid, 'USAGE') \\gexec
-"""
+_OF_SCHEMA = "OR p.oid IN (SELECT pnpubid FROM pg_publication_namespace JOIN n ON n.oid = pnnspid)"
+
+
+@dataclass(frozen=True, slots=True)
+class _Dumped:
+    """What a backup has of a table. `sequences` is that section, which only the dump of a standby has."""
+
+    table: Table
+    whole: WholeTable | None
+    rights: Mapping[Name, Rights]
+    sequences: str
+
+    @property
+    def schemas(self) -> list[str]:
+        return self.whole.schemas if self.whole else [self.table.schema]
 
 
 def restore_table(
@@ -108,22 +119,21 @@ def restore_table(
             hint="restore the whole database: leave out --table",
             code="restore.no_such_database",
         )
-    table, dumped_owner = read_table(source, database, options.table)
-    live = _read_live(context, destination, table, options, dumped_owner)
-    notes = [*notes_for(()), *_check_live(destination, live, table, options)]
+    build, links, notes = _prepare(context, destination, source, options)
+    table, notes = build.table, [*notes_for(()), *printable(notes)]
     section = manifest.section(f"database:{database}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
     rows = Item(database, "", "", replace(section, length=table.size), {}, None)
     notes += check_capacity([rows], found.wal_growth)
-    name = printable(f"{table.schema}.{options.rename}")
+    name = Name(table.schema, build.name)
     loaded = f"load table {table} ({counted(table.rows, 'row')}, {human(table.size)}) and verify its digest"
     steps = (
         *leftover_steps(left.names),
         Step(loaded, Reversal.REVERSIBLE),
-        Step(f"name it {name} in database {database}, owned by {live['owner']}", Reversal.REVERSIBLE),
+        Step(f"name it {name} in database {database}, owned by {build.owner}", Reversal.REVERSIBLE),
+        *(Step(f"add {link}", Reversal.REVERSIBLE) for link in links),
         Step("wait until the replicas have replayed the change"),
     )
-    notes.append("it gets the columns and rows, but no default, constraint, index, trigger or privilege")
     title = restore_title(texts.place, source.snapshot_id, manifest.member, manifest.started)
     if not context.approve(Plan(title, steps, notes=tuple(notes), after=restores_of(found).last)):
         return RestoreOutcome(planned_only=True)
@@ -131,11 +141,14 @@ def restore_table(
     context.reporter.emit(PhaseStarted("restore", f"loading {table} beside the live tables"))
     unprivileged = destination.login.superuser and not options.as_superuser
     role = LoadRole.of(context.run.job) if unprivileged else None
-    with exclusive(context, destination) as held:
+    stall = context.tuning.stall_seconds * (1 if options.rename else 1 + section.length // _PATIENCE)
+    patient = replace(context, tuning=replace(context.tuning, stall_seconds=stall))
+    with exclusive(patient, destination) as held:
         held.require_as(found, [database])
         drop_leftovers(held, left.names)
         held.begin()
-        _Load(held, database, table, role).run(source, options.rename, live["owner"])
+        TableLoad(held, database, build, role).run(source)
+        report_links(context, destination.login, database, links)
     swap_context = SwapContext(destination, found.algorithm, database, found.superuser)
     verified = f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"
     checks = (verified, *filter(None, [standbys_caught_up(context, swap_context)]))
@@ -144,22 +157,68 @@ def restore_table(
 
 def read_table(source: RestoreSource, database: str, wanted: str) -> tuple[Table, str]:
     """A table and its owner. Reads and checks the whole database, and keeps none of its rows."""
-    sections = source.read([f"database:{database}", f"rights:{database}"])
-    encoding = source.manifest.catalog["databases"][database]["encoding"]
+    dumped = _read(source, database, wanted, whole=False)
+    return dumped.table, dumped.rights[dumped.table.qualified].owner
+
+
+def _read(source: RestoreSource, database: str, wanted: str, *, whole: bool) -> _Dumped:
+    manifest, keys = source.manifest, [f"{kind}:{database}" for kind in ("database", "sequences", "rights")]
+    sections = source.read(list(filter(manifest.section, keys)))
+    encoding = manifest.catalog["databases"][database]["encoding"]
     table = find_table(next(sections)[1], wanted, database, encoding)
-    (owner,) = (table.owner(stored) for _, stored in sections)
-    return table, owner
+    belongings, rights, sequences = whole_table(table) if whole else None, {}, ""
+    for section, stored in sections:
+        if section.kind == "rights":
+            rights = read_rights(stored, belongings.objects if belongings else [table.qualified])
+        else:
+            sequences = decoded(b"".join(map(bytes, stored)))
+    return _Dumped(table, belongings, rights, sequences)
+
+
+def _prepare(
+    context: EngineContext, destination: Destination, source: RestoreSource, options: RestoreOptions
+) -> tuple[Build, Sequence[Link], list[str]]:
+    """How the table is loaded, what will link it to others, and notes for the plan."""
+    database, login = options.databases[0], destination.login
+    dumped = _read(source, database, options.table, whole=not options.rename)
+    table, live = dumped.table, _read_live(context, destination, dumped, options)
+    notes, able = _check_live(destination, live, dumped, options), live["owners"]
+    owners = {name: one.owner if one.owner in able else able[0] for name, one in dumped.rights.items()}
+    if dumped.whole is None:
+        notes.append("it gets the columns and rows, but no default, constraint, index, trigger or privilege")
+        return (
+            _copy(table, f"{NEW_PREFIX}{context.run.job}", options.rename, owners[table.qualified]),
+            (),
+            notes,
+        )
+    whole, existing = fit_into(context, login, database, dumped.whole)
+    maintain = bool(with_maintain(source_major(source.manifest), destination.server.major))
+    dropped = Dropped(whole, existing, dumped.rights, owners, live["roles"], dumped.sequences, maintain)
+    return dropped.build(context, login, force=options.force), whole.links, [*notes, *dropped.notes()]
+
+
+def _copy(table: Table, own: str, name: str, owner: str) -> Build:
+    staged, moved = Name(own, own), Name(table.schema, own)
+    move = (
+        f"ALTER TABLE {staged.sql} SET SCHEMA {identifier(table.schema)};\n"
+        f"ALTER TABLE {moved.sql} OWNER TO {identifier(owner)};\n"
+        f"ALTER TABLE {moved.sql} RENAME TO {identifier(name)};\n"
+    )
+    script = partial(table.script, schema=own, name=own)
+    return Build(table, name, owner, [own], staged, script, move, list(map(table.decoded, table.columns)))
 
 
 def _read_live(
-    context: EngineContext, destination: Destination, table: Table, options: RestoreOptions, owner: str
+    context: EngineContext, destination: Destination, dumped: _Dumped, options: RestoreOptions
 ) -> Mapping[str, Any]:
-    """The answer to `_LIVE`; empty if the table's schema does not exist."""
+    """The answer to `_LIVE`. The first of its owners stands in for one that is not among them."""
+    name = Name(dumped.table.schema, options.rename or dumped.table.name)
     sql = _LIVE.format(
-        schema=literal(table.schema),
-        name=literal(options.rename),
-        owner=literal(owner),
-        types=", ".join(map(literal, table.types)),
+        schemas=", ".join(map(literal, dumped.schemas)),
+        schema=literal(name.schema),
+        name=literal(name.name),
+        table=name.oid,
+        types=", ".join(map(literal, dumped.table.types)),
         of_schema=_OF_SCHEMA if destination.server.major >= _PUBLISHED_SCHEMAS_FROM else "",
     )
     found: Mapping[str, Any] = query(context, destination.login, sql, database=options.databases[0])
@@ -167,19 +226,32 @@ def _read_live(
 
 
 def _check_live(
-    destination: Destination, live: Mapping[str, Any], table: Table, options: RestoreOptions
+    destination: Destination, live: Mapping[str, Any], dumped: _Dumped, options: RestoreOptions
 ) -> list[str]:
     """Notes for the plan. Raises if the table does not fit into the live database."""
-    database, instead = options.databases[0], "restore the database under another name: leave out --table"
-    if not live or live["lacking"]:
-        lacks = f"type {', '.join(live['lacking'])}" if live else f"schema {table.schema}"
+    database, table = options.databases[0], dumped.table
+    instead = "restore the database under another name: --as NAME without --table"
+    lacks = [f"schema {schema}" for schema in dumped.schemas if schema not in live["schemas"]]
+    if lacks := [*lacks, *(f"type {kind}" for kind in live["lacking"])]:
         raise Refused(
-            f"table {table} needs {printable(lacks)}, which database {database} no longer has",
+            f"table {table} needs {printable(', '.join(lacks))}, which database {database} no longer has",
             hint=f"create that first, or {instead}",
             code="restore.table_needs",
         )
-    if live["taken"]:
+    if live["taken"] and options.rename:
         raise name_taken(printable(f"database {database} has {table.schema}.{options.rename} already"))
+    if live["taken"]:
+        raise Refused(
+            f"database {database} has {table} already, and --table replaces nothing",
+            hint="--as NAME restores its rows beside it",
+            code="restore.name_taken",
+        )
+    if table.inherits and not options.rename:
+        raise InvalidInput(
+            f"table {table} inherits from another, so it cannot be restored whole by itself",
+            hint="--as NAME restores its columns and rows",
+            code="restore.table_not_whole",
+        )
     if not live["allowed"]:
         raise Refused(
             f"{destination.login.user} may not create a schema in {database}, or a table beside {table}",
@@ -199,84 +271,3 @@ def _check_live(
             code="restore.published",
         )
     return [f"FORCED past: {risk}"]
-
-
-@dataclass(frozen=True, slots=True)
-class _Load:
-    """The part that changes the server. Without a `role`, the table is loaded by the login itself."""
-
-    held: Exclusive
-    database: str
-    table: Table
-    role: LoadRole | None
-
-    def run(self, source: RestoreSource, name: str, owner: str) -> None:
-        """Load the table and give it its name, or leave nothing."""
-        run = self.held.context.run
-        added = AddedTable(run.id, run.job, self.held.found.databases[self.database].oid)
-        try:
-            self._begin(added)
-            self._fill(source)
-            self.held.destination.check_unchanged(self.held.context)
-            self._finish(added, name, owner)
-        except BaseException as error:
-            # the commit may have succeeded although its answer was lost
-            named = self._revert(added)
-            if not isinstance(error, HastewardError):
-                raise
-            if not named:
-                raise with_oom_kill(error) from error.__cause__
-
-    @property
-    def _own(self) -> str:
-        """The name of our schema, and of the table in it."""
-        return f"{NEW_PREFIX}{self.held.context.run.job}"
-
-    def _begin(self, added: AddedTable) -> None:
-        script = f"CREATE SCHEMA {identifier(self._own)};\n"
-        if role := self.role:
-            self.held.script(role.create(added.run), f"creating role {role.name}")
-            script += f"ALTER SCHEMA {identifier(self._own)} OWNER TO {identifier(role.name)};\n"
-            script += f"ALTER ROLE {identifier(role.name)} SET {NO_TRIGGERS};\n"
-            script += _LET_IN.format(role=literal(role.name))
-        record = self.held.record.with_table(added)
-        self.held.commit(record, script, f"creating schema {self._own}", database=self.database)
-
-    def _fill(self, source: RestoreSource) -> None:
-        context, destination, algorithm = self.held.context, self.held.destination, self.held.found.algorithm
-        login, quiet = destination.login, [NO_TRIGGERS]
-        if self.role:
-            login, quiet = log_in(context, destination, algorithm, self.role, self.database), []
-        argv = replay_command(context, destination, login, self.database, quiet)
-        for _, stored in source.read([f"database:{self.database}"]):
-            # `stored` checks the section when it ends, and the upload what has arrived of it
-            script = self.table.script(stored, self._own, self._own)
-            feed_section(context, login, argv, script, what=f"the load of {self.table}", algorithm=algorithm)
-
-    def _finish(self, added: AddedTable, name: str, owner: str) -> None:
-        own, schema = identifier(self._own), identifier(self.table.schema)
-        asked = f"SELECT to_json({literal(f'{own}.{own}')}::regclass::oid::bigint)"
-        oid = int(query(self.held.context, self.held.destination.login, asked, database=self.database))
-        script = (
-            f"ALTER TABLE {own}.{own} SET SCHEMA {schema};\n"
-            f"ALTER TABLE {schema}.{own} OWNER TO {identifier(owner)};\n"
-            f"ALTER TABLE {schema}.{own} RENAME TO {identifier(name)};\n"
-            f"DROP SCHEMA {own};\n{drop_role(self.role.name) if self.role else ''}"
-        )
-        record = self.held.swapped().without_table(added).with_table(replace(added, oid=oid, name=name))
-        self.held.commit(record, script, f"naming the table {name}", database=self.database)
-
-    def _revert(self, added: AddedTable) -> bool:
-        """Remove what was loaded. Returns whether the table has its name instead."""
-        context = self.held.context
-        try:
-            now = survey(context, self.held.destination.login)
-            if any(table.run == added.run and table.oid for table in now.record.tables):
-                return True
-            if self.database not in now.databases or now.databases[self.database].oid != added.database:
-                raise RunFailed("the database was renamed or dropped")
-            drop_loading_table(self.held, self.database, added)
-        except HastewardError as error:
-            text = f"schema {self._own} may be left in {self.database} ({error.message}); an undo drops it"
-            context.reporter.emit(Warned("restore.left", text))
-        return False

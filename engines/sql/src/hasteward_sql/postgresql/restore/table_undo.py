@@ -1,21 +1,27 @@
-"""Undoes the restore of a table. It is renamed, not dropped: somebody may have written to it."""
+"""Undoes the restore of a table. It is renamed, not dropped: somebody may have written to it.
+
+One that came back whole also loses its links to other tables, and its parts their names, so that it can be
+restored again. The record keeps both for an undo of the undo.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, Plan, PutBack, Reversal, Step
+from hasteward import EngineContext, Plan, PutBack, Reversal, Step, outdated
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.marks import AddedTable
+from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.facts.table_links import Link, links_in
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.history import restores_of
 from hasteward_sql.postgresql.restore.plan import leftover_steps
 from hasteward_sql.postgresql.restore.sql import require
+from hasteward_sql.postgresql.restore.table_dropped import make_links, report_links
 from hasteward_sql.postgresql.restore.target import Destination, Leftovers, Survey
 
 #: asking for the size of a locked table would wait
@@ -26,6 +32,36 @@ SELECT coalesce(json_object_agg(c.oid, json_build_array(nspname, relname,
   array(SELECT pubname FROM pg_publication_tables
     WHERE (schemaname, tablename) = (nspname, relname)))), '{{}}')
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid IN ({})
+"""
+_FAMILY = (
+    "WITH RECURSIVE f(id) AS (SELECT {oid}::oid UNION SELECT inhrelid FROM f, pg_inherits, pg_class c"
+    " WHERE inhparent = id AND c.oid = inhrelid AND relispartition), k AS (SELECT * FROM pg_constraint"
+    " WHERE contype = 'f' AND conparentid = 0 AND (conrelid IN (TABLE f)) <> (confrelid IN (TABLE f)))"
+)
+_TO_SET_ASIDE = """
+SELECT json_build_object('names', array(SELECT json_build_array(kind, id::bigint, name) FROM (
+  SELECT 'TABLE', oid, relname FROM pg_class WHERE oid <> {oid} AND oid IN (TABLE f
+   UNION SELECT indexrelid FROM pg_index JOIN f ON id = indrelid
+   UNION SELECT seqrelid FROM pg_sequence JOIN pg_depend ON objid = seqrelid JOIN f ON id = refobjid
+    WHERE classid = 'pg_class'::regclass AND refclassid = classid)
+  UNION ALL SELECT 'STATISTICS', oid, stxname FROM pg_statistic_ext JOIN f ON id = stxrelid
+ ) o(kind, id, name) ORDER BY id),
+ 'links', array(SELECT format(E'ALTER TABLE %s ATTACH PARTITION %s %s;\\n', inhparent::regclass,
+   oid::regclass, pg_get_expr(relpartbound, 0)) FROM pg_class JOIN pg_inherits ON inhrelid = oid
+   WHERE oid = {oid} AND relispartition)
+  || array(SELECT format(E'ALTER TABLE %s ADD CONSTRAINT %I %s;\\n', conrelid::regclass, conname,
+   pg_get_constraintdef(oid)) FROM k ORDER BY oid)
+  || array(SELECT format(E'COMMENT ON CONSTRAINT %I ON %s IS %L;\\n', conname, conrelid::regclass, comment)
+   FROM k, obj_description(oid, 'pg_constraint') comment WHERE comment IS NOT NULL ORDER BY oid))
+"""
+#: a detached partition keeps the foreign keys of its parent, and gets them again when it is attached
+_DROP_INHERITED = """
+SELECT format('ALTER TABLE %s DROP CONSTRAINT %I', conrelid::regclass, conname) FROM k
+WHERE conrelid = {oid} \\gexec
+"""
+_RENAME = """
+SELECT format('ALTER %s %s RENAME TO %I', {kind}, identity, {name})
+FROM pg_identify_object('{catalog}'::regclass, {oid}, 0) WHERE identity IS NOT NULL \\gexec
 """
 
 
@@ -71,10 +107,15 @@ def undo_table(
 ) -> PutBack:
     """Set the table aside; if an undo has done that, give it its name back."""
     added, run, schema = table.added, context.run, printable(table.schema)
-    name = added.former if added.name.startswith(OLD_PREFIX) else f"{OLD_PREFIX}{run.job}"
+    back, login = added.name.startswith(OLD_PREFIX), destination.login
+    name = added.former if back else f"{OLD_PREFIX}{run.job}"
+    taken = _taken(context, login, table)
+    links = links_in(taken.links)
     step = f"rename table {schema}.{added.name} of database {table.database} to {name}"
     title = f"undo the restore of run {added.run} in {destination.texts.place.rstrip(',')}"
-    steps = (*leftover_steps(left.names), Step(step, Reversal.REVERSIBLE))
+    changes = [step, *(["rename its partitions, indexes and sequences too"] if taken.names else [])]
+    changes += [f"{'add' if back else 'remove'} {link}" for link in links]
+    steps = (*leftover_steps(left.names), *(Step(change, Reversal.REVERSIBLE) for change in changes))
     notes = tuple(
         f"subscribers of publication {publication} do not follow the rename"
         for publication in printable(table.publications)
@@ -83,11 +124,39 @@ def undo_table(
         return PutBack(added.run, planned_only=True)
     with exclusive(context, destination) as held:
         held.require_as(found, [table.database])
+        if _taken(context, login, table) != taken:
+            raise outdated(f"somebody has altered table {table}")
         drop_leftovers(held, left.names, phase="undo")
         destination.check_unchanged(context)
-        renamed = replace(added, run=run.id, job=run.job, name=name, former=added.name)
+        whole = added.whole and (SetAside() if back else taken)
+        renamed = replace(added, run=run.id, job=run.job, name=name, former=added.name, whole=whole)
         script = table.statement("ALTER", f"RENAME TO {identifier(name)}")
+        script += "".join(
+            _rename(kind, oid, own if back else f"{name}_{oid}") for kind, oid, own in taken.names
+        )
+        script = script + make_links(context, login, links) if back else _unlink(added.oid, links) + script
         record = held.swapped(undo=True).with_table(renamed)
         held.commit(record, script, f"renaming {added.name}", database=table.database)
+        report_links(context, login, table.database, links if back else ())
     kept = (f"{table.database}.{schema}.{name}",) if name.startswith(OLD_PREFIX) else ()
     return PutBack(added.run, (f"table {schema}.{added.name} of {table.database} is now {name}",), kept)
+
+
+def _taken(context: EngineContext, login: Login, table: LiveTable) -> SetAside:
+    """What an undo would take from the table, or has taken."""
+    added = table.added
+    if added.whole is None or added.name.startswith(OLD_PREFIX):
+        return added.whole or SetAside()
+    asked = (_FAMILY + _TO_SET_ASIDE).format(oid=int(added.oid))
+    return SetAside(**query(context, login, asked, database=table.database))
+
+
+def _unlink(oid: int, links: Sequence[Link]) -> str:
+    script = "".join(link.remove for link in reversed(links))
+    detached = any(not link.key for link in links)
+    return script + (_FAMILY + _DROP_INHERITED).format(oid=int(oid)) if detached else script
+
+
+def _rename(kind: str, oid: int, name: str) -> str:
+    catalog = "pg_class" if kind == "TABLE" else "pg_statistic_ext"
+    return _RENAME.format(kind=literal(kind), name=literal(name), catalog=catalog, oid=int(oid))

@@ -1,0 +1,164 @@
+"""What links a table to others: foreign keys, and its place as a partition. Pure.
+
+A link acts on live tables, so it is made in the transaction in which the table goes live.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.facts.table_names import DOTTED, STRING, WORD, Name, unquote
+
+#: Errors that say that a statement does not fit the database as it is now. A lock or a full disk is none.
+_MISFIT = (
+    "syntax_error_or_access_rule_violation OR integrity_constraint_violation OR data_exception"
+    " OR invalid_schema_name OR feature_not_supported"
+)
+_ALTER = rf"ALTER TABLE (?:ONLY )?(?P<table>{DOTTED})\s+"
+_COLUMNS = rf"\({WORD}(?:,? {WORD})*\)"
+#: nothing but names and keywords
+_FOREIGN_KEY = re.compile(
+    rf"{_ALTER}ADD CONSTRAINT (?P<key>{WORD}) FOREIGN KEY {_COLUMNS} REFERENCES (?P<other>{DOTTED})"
+    rf"(?:{_COLUMNS}|[A-Z ])*;\n"
+)
+_ATTACH = re.compile(rf"{_ALTER}ATTACH PARTITION (?P<other>{DOTTED}) .*", re.DOTALL)
+_COMMENT = re.compile(rf"COMMENT ON CONSTRAINT ({WORD}) ON ({DOTTED}) IS E?{STRING};\n")
+#: Checking rows can call the functions of a table, which a superuser must not run. After SET ROLE they could
+#: switch back; the refresh of a materialized view runs as its owner, and forbids that.
+_AS_OWNER = """
+CREATE SCHEMA {schema};
+CREATE FUNCTION {schema}.link() RETURNS int LANGUAGE plpgsql AS {body};
+GRANT EXECUTE ON FUNCTION {schema}.link() TO PUBLIC;
+CREATE MATERIALIZED VIEW {schema}.linked AS SELECT {schema}.link() WITH NO DATA;
+EXECUTE (SELECT 'ALTER TABLE {schema}.linked OWNER TO ' || relowner::regrole FROM pg_class WHERE oid = {oid});
+REFRESH MATERIALIZED VIEW {schema}.linked;
+DROP MATERIALIZED VIEW {schema}.linked; DROP FUNCTION {schema}.link(); DROP SCHEMA {schema};
+"""
+#: forced row security would hide rows from the owner's check
+_MAKE = """
+DECLARE t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE oid IN ({oids})
+  AND relforcerowsecurity AND pg_has_role(relowner, 'USAGE'));
+BEGIN
+  IF {state} <> 'missing' THEN RETURN; END IF;
+  FOREACH t IN ARRAY forced LOOP EXECUTE format('ALTER TABLE %s NO FORCE ROW LEVEL SECURITY', t); END LOOP;
+  {attempts}
+  FOREACH t IN ARRAY forced LOOP EXECUTE format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', t); END LOOP;
+END
+"""
+
+
+class LinkState(StrEnum):
+    """What a database has of a link."""
+
+    MADE = "made"
+    NOT_VALID = "not valid"
+    MISSING = "missing"
+    NO_TABLE = "no table"
+
+
+def attempt(statements: str, otherwise: str = "") -> str:
+    """A block of PL/pgSQL that runs `otherwise` if the statements do not fit."""
+    return f"BEGIN {statements} EXCEPTION WHEN {_MISFIT} THEN {otherwise} END;"
+
+
+def execute(statement: str) -> str:
+    """Any statement as one of PL/pgSQL."""
+    return f"EXECUTE {literal(statement)};"
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """The foreign `key` of `table` into `other`. Without a key, `other` is a partition of `table`."""
+
+    table: Name
+    other: Name
+    key: str
+    statement: str
+    comment: str = ""
+
+    def __str__(self) -> str:
+        if self.key:
+            return f"foreign key {printable(self.key)} of {self.table}"
+        return f"{self.other} as a partition of {self.table}"
+
+    @property
+    def state(self) -> str:
+        """An expression for its `LinkState`."""
+        both = f"({self.table.oid}, {self.other.oid})"
+        found = f"'made' FROM pg_inherits WHERE (inhparent, inhrelid) = {both}"
+        if self.key:
+            found = (
+                f"CASE WHEN convalidated OR {self._unchecked} THEN 'made' ELSE 'not valid' END"
+                f" FROM pg_constraint WHERE (conrelid, confrelid) = {both} AND conname = {literal(self.key)}"
+            )
+        return f"coalesce((SELECT {found}), (SELECT 'missing' WHERE {both} IS NOT NULL), 'no table')"
+
+    @property
+    def _unchecked(self) -> bool:
+        return self.statement.endswith((" NOT VALID;\n", " NOT ENFORCED;\n"))
+
+    @property
+    def _validate(self) -> str:
+        return f"ALTER TABLE {self.table.sql} VALIDATE CONSTRAINT {identifier(self.key)};"
+
+    def make(self, scratch: str) -> str:
+        """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema."""
+
+        def as_owner(statement: str) -> str:
+            if not scratch:
+                return execute(statement)
+            body = literal(f"BEGIN {execute(statement)} RETURN 0; END")
+            return _AS_OWNER.format(schema=identifier(scratch), body=body, oid=self.table.oid)
+
+        comment = execute(self.comment) if self.comment else ""
+        if self._unchecked:
+            attempts = attempt(execute(self.statement) + comment)
+        elif self.key:
+            # an owner who may not refer to the other table may still validate the key
+            validate = f"IF sqlstate = '42501' THEN {attempt(as_owner(self._validate))} END IF;"
+            not_valid = execute(self.statement.removesuffix(";\n") + " NOT VALID")
+            attempts = attempt(as_owner(self.statement) + comment, attempt(not_valid + comment) + validate)
+        else:
+            attempts = attempt(as_owner(self.statement))
+        oids = f"{self.table.oid}, {self.other.oid}"
+        return f"DO {literal(_MAKE.format(oids=oids, state=self.state, attempts=attempts))};\n"
+
+    @property
+    def remove(self) -> str:
+        """The statement that removes it."""
+        what = f"DROP CONSTRAINT {identifier(self.key)}" if self.key else f"DETACH PARTITION {self.other.sql}"
+        return f"ALTER TABLE {self.table.sql} {what};\n"
+
+    def shortfall(self, state: LinkState) -> str:
+        """What a person has to know and do; "" if nothing."""
+        statement = self.statement.replace("\n    ADD ", " ADD ", 1).strip()
+        match state:
+            case LinkState.MADE:
+                return ""
+            case LinkState.NOT_VALID:
+                return (
+                    f"{self} is NOT VALID: not all of its rows could be matched in {self.other}. New rows are"
+                    f" checked. Correct the old ones, then run: {self._validate}"
+                )
+            case LinkState.MISSING:
+                return f"not restored: {self}. The server refuses this, and says why: {statement}"
+            case LinkState.NO_TABLE:
+                return f"not restored: {self}, because the other table is missing: {statement}"
+
+
+def links_in(statements: Iterable[str]) -> Sequence[Link]:
+    """The links that these statements make, each with its comment."""
+    links: dict[tuple[Name, str | Name], Link] = {}
+    for text in statements:
+        if found := _FOREIGN_KEY.fullmatch(text) or _ATTACH.fullmatch(text):
+            key = unquote(found["key"]) if found.re is _FOREIGN_KEY else ""
+            link = Link(Name.of(found["table"]), Name.of(found["other"]), key, text)
+            links[link.table, key or link.other] = link
+        elif (found := _COMMENT.fullmatch(text)) and (of := (Name.of(found[2]), unquote(found[1]))) in links:
+            links[of] = replace(links[of], comment=text)
+    return list(links.values())
