@@ -206,7 +206,6 @@ NAMED = [
     "function public.own_in(cstring) (language internal)",
     "function public.own_out(public.own) (language internal)",
     "operator class public.int_too USING btree",
-    "publication everything",
     "text search parser p",
     "text search template tt",
     "type public.own",

@@ -26,8 +26,10 @@ from cnpg_kit import (
 )
 
 from hasteward.domain.errors import HastewardError, Refused, RunFailed, Unproven
+from hasteward.domain.plan import Plan
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.kubernetes import ApiUnavailable, PodRef, StreamBroken
+from hasteward.streams.proof import Algorithm, new_digest
 from hasteward_cnpg.plugin import plugin
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
@@ -106,6 +108,35 @@ def test_other_numbers_of_objects_are_refused(single: LocalKubernetes, small: Se
 
     assert rows(small) == "2"
     assert not small.psql(OURS)
+
+
+def test_an_older_backup_whose_catalog_is_of_another_moment_is_restored_as_dumped(
+    single: LocalKubernetes, small: Server, source: Stored
+) -> None:
+    """A migration after the dump has renamed the table and added others."""
+    entry, rights = source.manifest.catalog["databases"]["app"], source.section_text("rights:app").encode()
+    del entry["one_moment"]
+    entry["counts"]["tables"] = 9
+    later, digest = rights.replace(b"public.t ", b"public.u "), new_digest(Algorithm.SHA256)
+    digest.update(later)
+    sections = tuple(
+        replace(one, algorithm=Algorithm.SHA256, digest=digest.hexdigest())
+        if one.key == "rights:app"
+        else one
+        for one in source.manifest.sections
+    )
+    source = replace(source.changed(sections=sections), data=source.data.replace(rights, later))
+    plans: list[Plan] = []
+    context = replace(context_for(single), approve=lambda plan: plans.append(plan) is None)
+
+    outcome = plugin.restore(context, CLUSTER, source, RestoreOptions())
+
+    assert rows(small) == "1,2"
+    assert any("(tables: 1 in the dump, 9 in its catalog)" in note for note in plans[0].notes)
+    assert outcome.checks[0] == (
+        'app: differs from the catalog of the backup: relation "public.u" does not exist;'
+        " tables: 1 instead of 9"
+    )
 
 
 def test_numbers_that_were_not_recorded_are_not_compared(

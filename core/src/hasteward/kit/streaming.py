@@ -45,6 +45,8 @@ from hasteward.streams.wrapper import READ_MARK, STREAM_MARK, download_argv, loc
 
 _Write = Callable[[bytes | memoryview], None]
 _STDERR_KEPT = 4096
+#: of what the command of an upload prints, its proof has so much
+_OUTPUT_KEPT = 64 * 1024
 _CAPTURE_LIMIT = 64 * 1024 * 1024
 
 
@@ -152,7 +154,7 @@ def _drain(stream: ExecStream, ending: _Ending, stdout: Callable[[memoryview], b
                             stream.finish_input()
                 case Output(Channel.STDERR, data):
                     ending.stderr += data
-                    del ending.stderr[: -2 * _STDERR_KEPT]
+                    del ending.stderr[:-_OUTPUT_KEPT]
                 case ExitStatus():
                     ending.status = frame
                     return
@@ -237,10 +239,50 @@ def download(
     for callers that need more than the digest; it must be new and use `algorithm`. Raises RunFailed if the
     command failed, Unproven if the output is not provably complete, and whatever `write` raises.
     """
+    with start_download(
+        context, pod, argv, what=what, algorithm=algorithm, memory_limit=memory_limit, feed=feed
+    ) as started:
+        return started.finish(write, digest or TailDigest(algorithm))
+
+
+class Download:
+    """A command that `start_download` has started. It runs until its pipes are full."""
+
+    def __init__(self, stream: ExecStream, place: Place, what: str, nonce: str) -> None:
+        self.place, self.what = place, what
+        self._stream, self._nonce = stream, nonce
+
+    def finish(self, write: _Write, digest: TailDigest) -> StreamProof:
+        """Pass all its output to `write`. Returns and raises as `download` does."""
+        what, pod = self.what, self.place
+        receiver, ending = _Receiver(write, digest, self._nonce), _Ending()
+        _drain(self._stream, ending, receiver.take)
+        tail = receiver.end()
+        trailer = _conclude(what, pod, length=receiver.length, tail=tail, nonce=self._nonce, ending=ending)
+        if trailer.exit_status != 0:
+            said = f"{what} in {pod} exited with {trailer.exit_status}{ending.stderr_suffix()}"
+            raise RunFailed(said, code="dump.failed")
+        ours = digest.hexdigest()
+        if not is_scratch(pod):
+            _compare(what, pod, trailer.digest, ours)
+        return StreamProof(receiver.length, trailer.algorithm, ours, ending.said())
+
+
+@contextlib.contextmanager
+def start_download(
+    context: EngineContext,
+    pod: Place,
+    argv: Sequence[str],
+    *,
+    what: str,
+    algorithm: Algorithm,
+    memory_limit: int = 0,
+    feed: str = "",
+) -> Iterator[Download]:
+    """Start a `download` without reading it yet, so that several run side by side, in one thread and without
+    a buffer. The end of the block ends the command.
+    """
     nonce = secrets.token_hex(NONCE_BYTES)
-    digest = digest or TailDigest(algorithm)
-    receiver = _Receiver(write, digest, nonce)
-    ending = _Ending()
     asked: _Asked = {"run": context.run.id, "nonce": nonce, "algorithm": algorithm, "fed": bool(feed)}
     if is_scratch(pod):
         wrapped = local_argv(argv, "download", **asked, memory_limit=memory_limit)
@@ -249,16 +291,7 @@ def download(
         wrapped = download_argv(argv, **asked, mark=mark, memory_limit=memory_limit, held=True)
     with open_stream(context, pod, wrapped) as stream:
         send_feed(stream, feed)
-        _drain(stream, ending, receiver.take)
-    tail = receiver.end()
-    trailer = _conclude(what, pod, length=receiver.length, tail=tail, nonce=nonce, ending=ending)
-    if trailer.exit_status != 0:
-        said = f"{what} in {pod} exited with {trailer.exit_status}{ending.stderr_suffix()}"
-        raise RunFailed(said, code="dump.failed")
-    ours = digest.hexdigest()
-    if not is_scratch(pod):
-        _compare(what, pod, trailer.digest, ours)
-    return StreamProof(receiver.length, trailer.algorithm, ours, ending.said())
+        yield Download(stream, pod, what, nonce)
 
 
 def _compare(what: str, pod: Place, theirs: str, ours: str) -> None:
@@ -447,4 +480,4 @@ def upload(
     made = digest.hexdigest()
     theirs, ours = (made, known or made) if local else (trailer.digest, known or made)
     _compare(what, pod, theirs, ours)
-    return StreamProof(sent, trailer.algorithm, ours)
+    return StreamProof(sent, trailer.algorithm, ours, ending.stderr.decode("utf-8", "replace"))

@@ -4,25 +4,27 @@ from __future__ import annotations
 
 from hasteward import Check, ClusterRef, EngineContext, Known, Verdict, attempt, check_programs
 from hasteward_cnpg.collect import collect
+from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
 from hasteward_cnpg.diagnose.checks import capacity, operator
-from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.resources import pod_of
+from hasteward_sql.postgresql.collect.checks import restore_checks
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-    """From the evidence of triage, the operator version on the pods, and the programs in one container."""
+    """From the evidence of triage, the operator version on the pods, and what one member has."""
     evidence = collect(context, cluster)
     inputs = attempt("the objects of the cluster", lambda: read_repair_inputs(context, cluster, evidence))
+    running = [member.name for member in evidence.members if isinstance(member.server, Known)]
     return (
         operator(cluster, evidence, inputs),
-        _programs(context, cluster, evidence),
+        _programs(context, cluster, running),
         capacity(cluster, evidence, inputs),
+        *(restore_checks(context, login_of(pod_of(cluster, running[0]))) if running else ()),
     )
 
 
-def _programs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Check:
-    running = [member.name for member in evidence.members if isinstance(member.server, Known)]
+def _programs(context: EngineContext, cluster: ClusterRef, running: list[str]) -> Check:
     if not running:
         return Check("programs", "no server answers, so no container was checked", Verdict.SKIPPED)
     return check_programs(context, pod_of(cluster, running[0]), "psql", "pg_dump")

@@ -14,6 +14,7 @@ from hasteward import (
     Verdict,
     check_programs,
 )
+from hasteward_sql.postgresql.collect.checks import restore_checks
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.files import measure
 from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
@@ -48,6 +49,7 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             server = postgresql_server(context, cluster, wanted, where)
             yield Check("database", f"PostgreSQL {server.release.text} answers to {server.login.user}")
             yield check_programs(context, where, posixpath.join(server.login.programs, "pg_dump"))
+            yield from restore_checks(context, server.login)
         case DbType.MYSQL | DbType.MARIADB:
             found = mysql_server(context, cluster, wanted, where)
             yield Check("database", f"{found.flavour} {found.version} answers to {found.user}")
@@ -61,10 +63,12 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
 
 
 def _files(context: EngineContext, where: Place, wanted: Choice) -> Iterator[Check]:
-    for folder in wanted.path:
-        _, trouble = measure(context, where, folder)
-        if trouble:
-            yield Check("database", f"{folder} in {where} {_TROUBLES[trouble]}", Verdict.PROBLEM)
+    troubles = {folder: measure(context, where, folder)[1] for folder in wanted.path}
+    all_empty = set(troubles.values()) == {"empty"}
+    for folder, trouble in troubles.items():
+        if trouble and not (trouble == "empty" and folder in wanted.may_be_empty):
+            verdict = Verdict.WARNING if trouble == "empty" and not all_empty else Verdict.PROBLEM
+            yield Check("database", f"{folder} in {where} {_TROUBLES[trouble]}", verdict)
         else:
             yield Check("database", f"{folder} in {where} can be read")
     if find_tar(context, where).gnu:

@@ -31,8 +31,9 @@ from hasteward_sql.postgresql.facts.errors import what_to_provide
 from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.names import NAME_BYTES, NEW_PREFIX, OLD_PREFIX
-from hasteward_sql.postgresql.restore import copies, timescale
+from hasteward_sql.postgresql.restore import copies, counts, timescale
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers, drop_replaced
+from hasteward_sql.postgresql.restore.empty import to_fill
 from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
@@ -45,9 +46,11 @@ from hasteward_sql.postgresql.restore.gates import (
     source_major,
 )
 from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
+from hasteward_sql.postgresql.restore.in_place import fill
 from hasteward_sql.postgresql.restore.load import Loader
-from hasteward_sql.postgresql.restore.owner import OwnerLoader, owned_only, within_rights
-from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, restore_plan
+from hasteward_sql.postgresql.restore.owner import owned_only, within_rights
+from hasteward_sql.postgresql.restore.owner_load import OwnerLoader
+from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, fill_plan, restore_plan
 from hasteward_sql.postgresql.restore.selection import expected_counts, select_databases, select_roles
 from hasteward_sql.postgresql.restore.server_settings import server_settings
 from hasteward_sql.postgresql.restore.sql import swap_record
@@ -100,9 +103,16 @@ def restore(
         drop_leftovers(held, target.leftovers.names)
         held.begin(target.items)
         swap_context = held.swap_context([*names, *target.leftovers.names], more=target.swap_context.more)
-        outcome = execute(held.context, replace(target, swap_context=swap_context), source)
-        if not target.keep_old:
-            outcome = replace(outcome, kept=drop_replaced(held, target.items))
+        target = replace(target, swap_context=swap_context)
+        if target.in_place:
+            try:
+                outcome = fill(held, target, source)
+            except HastewardError as error:
+                raise _explained(context, destination, error) from error.__cause__
+        else:
+            outcome = execute(held.context, target, source)
+            if not target.keep_old:
+                outcome = replace(outcome, kept=drop_replaced(held, target.items))
     caught_up = standbys_caught_up(context, swap_context)
     return replace(outcome, checks=(*outcome.checks, *filter(None, [caught_up])))
 
@@ -128,10 +138,12 @@ def prepare(
     items = tuple(
         _item(context, manifest, found, options, name, number=n) for n, name in enumerate(wanted, 1)
     )
-    if options.rename and items[0].live and not items[0].live.incomplete:
+    empty = to_fill(context, destination.login, found, items)
+    if options.rename and items[0].live and not items[0].live.incomplete and not empty:
         raise name_taken(f"{destination.texts.whole} has a database {options.rename} already")
     names = [item.name for item in items]
     notes = [*notes_for(names), *copies.notes(items), *found.replica_notes]
+    notes += [note for item in items for note in counts.differences(manifest, item)]
     notes += [
         f"{item.name} was left incomplete by run {item.live.loaded_by}, and may have been written to since"
         for item in items
@@ -142,7 +154,7 @@ def prepare(
     snapshot_roles = select_roles(manifest.catalog, options)
     new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
     check_commits(destination.texts, found)
-    check_live(destination.texts, items, found, found.roles | set(snapshot_roles))
+    check_live(destination.texts, () if empty else items, found, found.roles | set(snapshot_roles))
     notes = [
         *notes,
         *check_needs(destination, found, items, options),
@@ -173,7 +185,7 @@ def prepare(
         plan=Plan("", ()),
     )
     if not destination.login.superuser:
-        target, of_server = within_rights(context, target, source, found, force=options.force)
+        target, of_server = within_rights(context, target, source, found, force=options.force, empty=empty)
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
     return replace(target, plan=_plan(target, source, [*notes, *of_grants, *of_server]))
 
@@ -189,6 +201,8 @@ def _plan(target: Target, source: RestoreSource, notes: Sequence[str]) -> Plan:
         keep_old=target.keep_old,
         notes=tuple(notes),
     )
+    if target.in_place:
+        return fill_plan(target.items[0].name, facts)
     return restore_plan([_replacement(item) for item in target.items], facts)
 
 

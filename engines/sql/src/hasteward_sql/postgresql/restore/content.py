@@ -206,7 +206,7 @@ class StagedLoad:
             if span.kind is Kind.SETTINGS:
                 self._setting(span)
             else:
-                text = self._reader.text(span.length)
+                text = b"".join(self._edited([self._reader.text(span.length)]))
                 pieces.append(self._statements(span, text, f"{span.kind} of {span.table}"))
             self._workers.advance(span.length, sent=span.length)
         return pieces

@@ -21,6 +21,8 @@ WITHOUT_SLOTS: Final = (
 )
 #: a database with a subscription cannot be dropped; the publisher is not contacted
 UNSUBSCRIBE: Final = WITHOUT_SLOTS + f"SELECT format('DROP SUBSCRIPTION %I', subname) {_HERE} \\gexec\n"
+#: the extension may have been left out
+HAS_JOBS: Final = f"SELECT count(*) FROM pg_extension WHERE extname = '{CRON}'"  # noqa: S608  a constant
 ACTIVE_JOBS: Final = "SELECT coalesce(json_agg(jobid ORDER BY jobid), '[]') FROM cron.job WHERE active"
 
 

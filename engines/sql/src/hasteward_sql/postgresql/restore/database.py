@@ -5,30 +5,34 @@ from __future__ import annotations
 import contextlib
 import re
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cached_property, partial, reduce
+from itertools import chain
 from typing import Any
 
-from hasteward import Algorithm, EngineContext, RunFailed, StepDone, Unproven, Warned
-from hasteward_sql.postgresql.collect.catalog import EXTENSION_INDEXES, read_counts
+from hasteward import Algorithm, EngineContext, RunFailed, StepDone, Warned
+from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import (
     LOAD_SETTINGS,
     NO_TRIGGERS,
     SETTINGS,
     feed_section,
-    psql,
     query,
+    query_each,
     run_script,
 )
-from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, printable
 from hasteward_sql.postgresql.facts.errors import is_of_rights
+from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
+from hasteward_sql.postgresql.facts.quoting import connect
 from hasteward_sql.postgresql.facts.statements import Edit, edited
 from hasteward_sql.postgresql.facts.without_rows import not_valid
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
-from hasteward_sql.postgresql.restore import copies, timescale
+from hasteward_sql.postgresql.restore import attempts, copies, counts, timescale
 from hasteward_sql.postgresql.restore.content import Stream
+from hasteward_sql.postgresql.restore.gates import superuser_hint
 from hasteward_sql.postgresql.restore.load_triggers import (
     FINDINGS,
     RUN_CHECKS,
@@ -36,12 +40,14 @@ from hasteward_sql.postgresql.restore.load_triggers import (
     WIDEN,
     WRAPPERS_BACK,
     enable_refresh,
+    has_tables,
     install,
     refresh,
     remove,
 )
 from hasteward_sql.postgresql.restore.maintain import with_maintain
-from hasteward_sql.postgresql.restore.replay import replay_command, replaying, unwrapped
+from hasteward_sql.postgresql.restore.publications import Publications
+from hasteward_sql.postgresql.restore.replay import replay_command, unwrapped
 from hasteward_sql.postgresql.restore.role import LoadRole, log_in
 from hasteward_sql.postgresql.restore.sql import (
     create_database,
@@ -59,6 +65,14 @@ _LOCKABLE = 20_000
 #: a session is silent while it builds an index, so its stall timeout counts once more for so much work
 _PATIENCE = 256 * 1024 * 1024
 _OF_AIDS = re.compile(f"(?:CREATE|ALTER) EVENT TRIGGER {AIDS_TRIGGER}".encode())
+_NO_WAIT = "SET synchronous_commit = off;\n"
+_NO_FINDINGS = {"checked": 0, "views": 0}
+
+
+def patient(context: EngineContext, work: int) -> EngineContext:
+    """`context` for a session with so much `work`."""
+    stall = context.tuning.stall_seconds * (1 + work // _PATIENCE)
+    return replace(context, tuning=replace(context.tuning, stall_seconds=stall))
 
 
 @dataclass(slots=True)
@@ -75,9 +89,6 @@ class Shared:
 class DatabaseLoader:
     """Loads `item`, with `role` or as the superuser. Only `replay` may run in several threads at once."""
 
-    #: as in `content.Database`
-    resumed = f"{WIDEN}\n".encode()
-
     def __init__(
         self, context: EngineContext, target: Target, item: Item, role: LoadRole | None, shared: Shared
     ) -> None:
@@ -89,6 +100,10 @@ class DatabaseLoader:
         self._load_login = self._destination.login
         # the one in which the database lies needs no privilege
         self._tablespaces = [one for one in target.tablespaces if one != item.entry["tablespace"]]
+        self._publications = Publications()
+        self._notes: list[str] = []
+        #: by kind, those that follow the content
+        self.sections: dict[str, bytes] = {}
         self.item = item
         self.role = role
         self.name = item.name
@@ -97,30 +112,52 @@ class DatabaseLoader:
         self.check = ""
         self.switched_off: list[str] = []
 
-    @property
+    @cached_property
     def edit(self) -> Edit | None:
+        """As in `content.Database`."""
+        edits = list(self._edits())
+        return (lambda statement: reduce(lambda text, edit: edit(text), edits, statement)) if edits else None
+
+    def _edits(self) -> Iterator[Edit]:
         """A foreign key into a table whose rows are not in the dump cannot be validated. The dump of an
         incomplete database has the event triggers of its load, which pg_dump cannot leave out.
         """
-        keys = self.item.entry.get("not_valid")
-        edit = partial(not_valid, keys=keys, encoding=self.item.entry["encoding"]) if keys else None
-        if self.item.entry.get("incomplete"):
-            return lambda statement: b"" if _OF_AIDS.match(statement) else (edit or bytes)(statement)
-        return edit
+        entry = self.item.entry
+        if keys := entry.get("not_valid"):
+            yield partial(not_valid, keys=keys, encoding=entry["encoding"])
+        if entry.get("incomplete"):
+            yield lambda statement: b"" if _OF_AIDS.match(statement) else statement
+        if self._destination.login.superuser and beyond_load_role(entry["superuser"]) != entry["superuser"]:
+            yield self._publications
 
     @property
-    def _guard(self) -> str:
+    def resumed(self) -> bytes:
+        """As in `content.Database`."""
+        return f"{WIDEN}\n".encode()
+
+    @property
+    def has_findings(self) -> bool:
+        """Whether `FINDINGS` can be asked."""
+        return self._destination.login.superuser and has_tables(self.item)
+
+    @property
+    def _attempts(self) -> bool:
+        """Whether the section ``rights`` may name what the database lacks."""
+        return self._target.leave_out or not self.item.one_moment
+
+    @property
+    def guard(self) -> str:
         """Sessions find the database by its name, and a user may have given that to another one."""
         exposed = self.item.loaded_as != self.item.new_name and not self._destination.disposable
         return require_loading(self._context.run.id) if exposed else ""
 
     def _script(
         self, script: str, what: str, *, database: str = "", settings: Sequence[str] = SETTINGS
-    ) -> None:
+    ) -> str:
         """Run a script as superuser."""
-        script = f"{self._guard}\n{script}" if database else script
+        script = f"{self.guard}\n{script}" if database else script
         asked = (self._context, self._destination, self._algorithm, script, what)
-        run_as_superuser(*asked, database=database, settings=settings)
+        return run_as_superuser(*asked, database=database, settings=settings)
 
     def _load_script(self, script: str, what: str) -> None:
         """Run a script as the loading role, with the settings of the application."""
@@ -131,10 +168,11 @@ class DatabaseLoader:
         asked = (self._context, self._load_login, script)
         run_script(*asked, what=what, algorithm=self._algorithm, database=database, settings=LOAD_SETTINGS)
 
-    def _alone(self) -> contextlib.AbstractContextManager[object]:
+    def _alone(self, *others: DatabaseLoader) -> contextlib.AbstractContextManager[object]:
         """Around what may change objects of the whole server. The script of an extension may do anything."""
-        extended = any(row["name"] != "plpgsql" for row in self.item.entry["extensions"])
-        return self._shared.lock if self._tablespaces or extended else contextlib.nullcontext()
+        extensions = {row["name"] for one in (self, *others) for row in one.item.entry["extensions"]}
+        shares = len(self._target.tablespaces) > 1 or extensions - {"plpgsql"}
+        return self._shared.lock if shares else contextlib.nullcontext()
 
     def create(self, *, rows: bool = True) -> None:
         """Create the empty database and its loading role. Without `rows`, only definitions will be loaded."""
@@ -143,7 +181,7 @@ class DatabaseLoader:
             aids = ["BEGIN;", *install(item, destination.login.user, privileged=True, rows=rows), "COMMIT;"]
         else:
             aids = role.prepare(item, self._tablespaces, rows=rows)
-        script = "SET search_path = pg_catalog;\n" + (role.create(run) if role else "")
+        script = f"SET search_path = pg_catalog;\n{_NO_WAIT}" + (role.create(run) if role else "")
         script += create_database(item, run, destination.server.major, role.name if role else None)
         script += prepare_database(destination.login, item) + inside(destination.login, item.loaded_as, aids)
         self.begun = True
@@ -160,81 +198,141 @@ class DatabaseLoader:
         # TimescaleDB merges the rows of its catalog by a trigger
         quiet = [] if self.role or timescale.uses(item) else [NO_TRIGGERS]
         options = ["synchronous_commit=off", *self._target.sessions.settings, *quiet]
-        counts = item.entry["counts"]
-        lockable = counts is not None and sum(counts.values()) * self._target.sessions.count < _LOCKABLE
+        objects = item.entry["counts"]
+        lockable = objects is not None and sum(objects.values()) * self._target.sessions.count < _LOCKABLE
         whole = stream.alone and destination.disposable and lockable
         asked = (context, destination, self._load_login, item.loaded_as, options)
-        argv = replay_command(*asked, skipped=stream.skipped, whole=whole, first=self._guard)
-        stall = context.tuning.stall_seconds * (1 + stream.work // _PATIENCE)
+        argv = replay_command(*asked, skipped=stream.skipped, whole=whole, first=self.guard)
+        reports = [self._report.encode()] if self._target.leave_out else []
         try:
-            feed_section(
-                replace(context, tuning=replace(context.tuning, stall_seconds=stall)),
+            output = feed_section(
+                patient(context, stream.work),
                 self._load_login,
                 argv,
-                stream.chunks,
+                chain(stream.chunks, reports),
                 what=f"the load of database {item.dumped_as}",
                 algorithm=Algorithm(item.section.algorithm) if stream.known else self._algorithm,
                 known=stream.known,
                 short=stream.short,
             )
         except RunFailed as error:
-            if self.role is None or error.hint or not is_of_rights(error.message):
-                raise
-            raise RunFailed(
-                error.message,
-                hint="it was loaded by an unprivileged role; --as-superuser runs all code in the dump as"
-                " superuser: only if you trust everyone who could write to that database",
-                code=error.code,
-            ) from error
+            raise self.with_hint(error) from error.__cause__
+        if reports:
+            self._take_report(output)
+
+    def with_hint(self, error: RunFailed) -> RunFailed:
+        """The failure of the content, with what helps if a right was missing."""
+        if self.role is None or error.hint or not is_of_rights(error.message):
+            return error
+        hint = f"it was loaded by an unprivileged role; {superuser_hint(self._destination)}"
+        return RunFailed(error.message, hint=hint, code=error.code)
 
     def define(self, definitions: bytes) -> None:
         """Create a database of a disposable server from a dump without data, with the rights of a load."""
         self.create(rows=False)
-        script = b"".join(edited([unwrapped(definitions)], self.edit or bytes))
-        self._replay(script, f"defining {self.name}", [] if self.role else [NO_TRIGGERS], LOAD_SETTINGS)
-
-    def set_sequences(self, script: bytes) -> None:
-        """Replay the section ``sequences``."""
-        self._replay(script, f"the load of sequences {self.item.dumped_as}", [], SETTINGS)
-
-    def _replay(self, script: bytes, what: str, options: Sequence[str], settings: Sequence[str]) -> None:
-        context, login = self._context, self._load_login
-        argv = replay_command(
-            context,
-            self._destination,
-            login,
-            self.item.loaded_as,
-            options,
-            settings=settings,
-            first=self._guard,
+        context, login, what = self._context, self._load_login, f"defining {self.name}"
+        script, quiet = (
+            edited([unwrapped(definitions)], self.edit or bytes),
+            [] if self.role else [NO_TRIGGERS],
         )
-        feed_section(context, login, argv, [script], what=what, algorithm=self._algorithm, short=True)
+        argv = replay_command(context, self._destination, login, self.item.loaded_as, quiet)
+        feed_section(context, login, argv, script, what=what, algorithm=self._algorithm, short=True)
 
-    def finish(self, rights: bytes) -> None:
-        """The last section of a database. CHECKs and ANALYZE call functions of the dump, so they run before
-        the owners are restored; materialized views are refreshed afterwards.
+    def finish(self, *others: DatabaseLoader) -> None:
+        """Give this database and the `others` to their owners and count their objects, in one stream."""
+        batch, login = (self, *others), self._destination.login
+        asked = [one.item.loaded_as for one in batch if one.has_findings]
+        findings = dict(zip(asked, printable(query_each(self._context, login, FINDINGS, asked)), strict=True))
+        script = ""
+        for one in batch:
+            # with -W, psql asks for the password at each \connect
+            script += f"{connect(one.item.loaded_as)}\n{login.feed}{one.guard}\n" if script else ""
+            # its last commit waits for the disk and the standbys, for all before it
+            script += _NO_WAIT + one.last_steps(findings.get(one.item.loaded_as, _NO_FINDINGS))
+            script += f"RESET synchronous_commit;\n{properties(one.item, login)}"
+        what = f"the owners, rights and settings of {', '.join(one.name for one in batch)}"
+        try:
+            with self._alone(*others):
+                output = self._script(script, what, database=self.item.loaded_as)
+        except RunFailed as error:
+            raise counts.explained(error, *(one.item for one in batch)) from error.__cause__
+        for one in batch:
+            one.finished(output)
+
+    def last_steps(self, findings: Mapping[str, Any]) -> str:
+        """Do what needs a session of its own, and return the script for the rest. CHECKs and ANALYZE call
+        functions of the dump, so they run before the owners are restored; materialized views are refreshed
+        afterwards.
         """
-        item, role, name = self.item, self.role, self.item.loaded_as
+        item, role, name, login = self.item, self.role, self.item.loaded_as, self._destination.login
         self._switch_off()
-        noted = self._noted()
-        if noted["checked"]:
+        if findings["checked"]:
             self._load_script(RUN_CHECKS, f"evaluating the CHECK constraints of {name}")
-            noted = self._noted()
-        if self._target.analyse:
-            # Only where autovacuum is off: otherwise it collects the statistics within a minute, and the
-            # restore need not wait for the pages that ANALYZE writes a second time.
-            self._load_script("ANALYZE;\n", f"analyzing {name}")
-        self._grant(rights)
-        self._refresh(noted)
+            for what in printable(query(self._context, login, FINDINGS, database=name))["broken"]:
+                text = f"{item.name}: {what}; the rows are kept as dumped"
+                self._context.reporter.emit(Warned("restore.check", text))
+        self._analyse()
+        script = (WRAPPERS_BACK if self.has_findings else "") + self.rights() + unconverted(login)
+        if findings["views"]:
+            self._refresh(script)
+            script = unconverted(login)
         superuser = self._target.swap_context.superuser
-        script = unconverted(self._destination.login)
-        script += with_maintain(self._target.source_major, self._destination.server.major)
-        script += role.hand_over(item, superuser) if role else "\n".join([*remove(superuser), ""])
-        script += properties(item, self._destination.login)
-        with self._alone():
-            self._script(script, f"the owner, rights and settings of {item.name}", database=name)
-        self._check_counts()
-        self._context.reporter.emit(StepDone("restore", f"database {item.name}: loaded, digest verified"))
+        script += self._publications.completion
+        if role:
+            script += role.hand_over(item, superuser)
+        else:
+            script += "\n".join([*remove(superuser, tables=self.has_findings), ""])
+        return script + self.comparison()
+
+    def _analyse(self) -> None:
+        # Only where autovacuum is off: otherwise it collects the statistics within a minute, and the
+        # restore need not wait for the pages that ANALYZE writes a second time.
+        if self._target.analyse:
+            self._load_script("ANALYZE;\n", f"analyzing {self.item.loaded_as}")
+
+    def rights(self, edit: Edit = bytes) -> str:
+        """The script for the `sections`, which are SQL of ours, with `edit` applied to its statements."""
+        target, first = self._target, self.sections.pop("sequences", b"")
+        text = normalized_rights(self.sections.pop("rights"))
+        if self._attempts:
+            first += attempts.procedure(denied=target.leave_out)
+            text = b"".join(edited([text], attempts.public_first))
+        attempted = attempts.attempted_right if self._attempts else bytes
+        text = self._rights(text, lambda statement: attempted(edit(statement)))
+        return decoded(first + text) + with_maintain(target.source_major, self._destination.server.major)
+
+    def _rights(self, section: bytes, edit: Edit) -> bytes:
+        return b"".join(edited([section], edit))
+
+    def comparison(self) -> str:
+        """The script that counts the objects, and prints what `finished` reads."""
+        return counts.compare(self.item, whole=not self._notes) + self._report
+
+    @property
+    def _report(self) -> str:
+        return attempts.report(self.item.new_name) if self._attempts else ""
+
+    def _take_report(self, output: str) -> None:
+        if self._attempts:
+            self._notes.extend(attempts.reported(output, self.item.new_name))
+
+    def finished(self, output: str) -> None:
+        """Report the database as loaded, with what the `output` of its last session says."""
+        self._take_report(output)
+        name, expected, reporter = self.name, self.item.entry["counts"], self._context.reporter
+        code, words = "restore.catalog", "differs from the catalog of the backup"
+        if self._target.leave_out:
+            code, words = "restore.left_out", "left out"
+        notes = list(dict.fromkeys(self._notes))
+        for note in notes:
+            reporter.emit(Warned(code, f"{name}: {words}: {note}"))
+        if notes:
+            self.check = f"{name}: {words}: {some(notes)}"
+        elif expected is None:
+            self.check = f"{name}: the dump has no object counts to compare"
+        else:
+            self.check = f"{name}: {sum(expected.values())} objects of {len(expected)} kinds, as dumped"
+        reporter.emit(StepDone("restore", f"database {name}: loaded, digest verified"))
 
     def _switch_off(self) -> None:
         """The loading role changes the jobs, because their table may have triggers of the dump."""
@@ -242,48 +340,22 @@ class DatabaseLoader:
         if not item.copy:
             return
         context, name = self._context, item.loaded_as
-        if item.uses(CRON):
+        if item.uses(CRON) and query(context, self._load_login, copies.HAS_JOBS, database=name):
             jobs = query(context, self._load_login, copies.ACTIVE_JOBS, database=name)
             self._load_script(copies.stop_jobs(item), f"switching off the jobs of {item.name}")
             self.switched_off += [copies.start_jobs(item, jobs)] if jobs else []
+        if self.role:  # it can create no subscription
+            return
         if found := printable(query(context, self._destination.login, copies.SUBSCRIPTIONS, database=name)):
             what = f"switching off the subscriptions of {item.name}"
             self._script(ANY_BYTES + copies.WITHOUT_SLOTS, what, database=name)
             self.switched_off += [copies.start_subscription(item, one, context.run.job) for one in found]
 
-    def _grant(self, rights: bytes) -> None:
-        """Replay the owners and privileges, which are SQL of ours."""
-        item, login, text = self.item, self._destination.login, normalized_rights(rights)
-        argv = psql(self._context, login, item.loaded_as, NO_TRIGGERS)
-        feed_section(
-            self._context,
-            login,
-            replaying(argv, skipped=0, fed=bool(login.feed)),
-            [WRAPPERS_BACK.encode(), text],
-            what=f"the load of rights {item.dumped_as}",
-            algorithm=self._algorithm,
-            short=True,
-        )
-
-    def _noted(self) -> Mapping[str, Any]:
-        """What the triggers have recorded during the load."""
-        login, name = self._destination.login, self.item.loaded_as
-        found: Mapping[str, Any] = query(self._context, login, FINDINGS, database=name)
-        return printable(found)
-
-    def _refresh(self, noted: Mapping[str, Any]) -> None:
-        """Refresh materialized views with the rights of their owners; report each that fails."""
+    def _refresh(self, rights: str) -> None:
+        """Restore the `rights`, and refresh materialized views as their owners; report each that fails."""
         item, name, login = self.item, self.item.loaded_as, self._destination.login
-        for what in noted["broken"]:
-            text = f"{item.name}: {what}; the rows are kept as dumped"
-            self._context.reporter.emit(Warned("restore.check", text))
-        if not noted["views"]:
-            return
-        self._script(
-            unconverted(login) + enable_refresh(self.role.name if self.role else "", item.entry["owner"]),
-            f"preparing the views of {name}",
-            database=name,
-        )
+        script = rights + enable_refresh(self.role.name if self.role else "", item.entry["owner"])
+        self._take_report(self._script(script + self._report, f"the rights of {item.name}", database=name))
         self._load_script(refresh(analyse=self._target.analyse), f"refreshing the views of {name}")
         for view in query(self._context, login, UNPOPULATED, database=name):
             shown = printable(view)
@@ -295,24 +367,3 @@ class DatabaseLoader:
                     f" after fixing that, run REFRESH MATERIALIZED VIEW {shown}"
                 )
                 self._context.reporter.emit(Warned("restore.view", text))
-
-    def _check_counts(self) -> None:
-        item, expected = self.item, self.item.entry["counts"]
-        if expected is None:
-            self.check = f"{item.name}: the dump has no object counts to compare"
-            return
-        counts = read_counts(self._context, self._destination.login, item.loaded_as)
-        if (of_extensions := item.entry.get(EXTENSION_INDEXES)) is not None:
-            counts["indexes"] += of_extensions - counts[EXTENSION_INDEXES]
-        wrong = [
-            f"{kind}: {counts.get(kind)} instead of {number}"
-            for kind, number in expected.items()
-            if counts.get(kind) != number
-        ]
-        if wrong:
-            raise Unproven(
-                f"database {item.name} was loaded, but its object counts differ from the dump:"
-                f" {'; '.join(wrong)}",
-                code="restore.counts",
-            )
-        self.check = f"{item.name}: {sum(expected.values())} objects of {len(expected)} kinds, as dumped"

@@ -8,14 +8,17 @@ from collections.abc import Iterable
 from hasteward import InvalidInput, Manifest, Refused, RestoreOptions
 from hasteward_sql.postgresql.collect.waits import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
+from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.replay import restricts
 from hasteward_sql.postgresql.restore.target import Destination, Item, LiveDatabase, Survey, Texts
 
-_AS_SUPERUSER = (
-    "--as-superuser runs all code in the dump as superuser: only if you trust everyone who could write to it"
-)
+
+def superuser_hint(destination: Destination) -> str:
+    """How to load as superuser, and what that means."""
+    flag = "--as-superuser (in a job: as_superuser = true)" if destination.disposable else "--as-superuser"
+    return f"{flag} runs all code in the dump as superuser: only if you trust everyone who could write to it"
 
 
 def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
@@ -174,7 +177,9 @@ def check_needs(
     if options.as_superuser:
         note = "AS SUPERUSER: all code in the dump runs with superuser rights, in this database and in others"
         return [note] if destination.login.superuser else []
-    _check_role(destination, found, items)
+    check_restricts(destination)
+    if destination.login.superuser or not options.force:
+        _check_role(destination, found, items)
     return []
 
 
@@ -184,20 +189,17 @@ def check_restricts(destination: Destination) -> None:
         raise Refused(
             f"psql of PostgreSQL {destination.client.text} has no \\restrict, so commands in the dump could"
             " run programs",
-            hint=f"{destination.texts.update}; or {_AS_SUPERUSER}",
+            hint=f"{destination.texts.update}; or {superuser_hint(destination)}",
             code="restore.unrestricted",
         )
 
 
 def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) -> None:
-    check_restricts(destination)
-    hint = _AS_SUPERUSER
-    if not destination.login.superuser:
-        hint = (
-            f"give a superuser with --db-user; or --as-superuser, if {destination.login.user} may create them"
-        )
+    login, hint = destination.login, superuser_hint(destination)
+    if not login.superuser:
+        hint = f"--force leaves out those that {login.user} is denied; or give a superuser with --db-user"
     for item in items:
-        reasons = item.entry["superuser"]
+        reasons = beyond_load_role(item.entry["superuser"]) if login.superuser else item.entry["superuser"]
         if reasons:
             reasons = [*reasons, *_extensions(found, item)]
             raise Refused(

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from hasteward import (
     EngineContext,
     Piece,
@@ -31,6 +29,8 @@ from hasteward_sql.postgresql.restore.target import Item, Target
 
 #: creating and finishing a database take about as long as loading so many bytes of rows
 _DATABASE_WORK = 16 * 1024 * 1024
+#: so many small databases are finished by one stream
+_BATCH = 8
 
 
 def _spans(item: Item) -> list[Span]:
@@ -38,8 +38,22 @@ def _spans(item: Item) -> list[Span]:
     return [] if timescale.uses(item) else recorded(item.entry.get("spans", ()), item.section.length)
 
 
-def _work(item: Item) -> int:
+def item_work(item: Item) -> int:
+    """The work of loading its content, as `facts.spans` counts it."""
     return work_of(_spans(item)) or item.section.length
+
+
+def _finish(workers: Workers, batch: dict[DatabaseLoader, Piece]) -> None:
+    """Take the databases out of `batch`, and finish them when its pieces have ended."""
+    databases = list(batch)
+
+    def finish() -> None:
+        databases[0].finish(*databases[1:])
+        workers.advance(len(databases) * _DATABASE_WORK)
+
+    if batch:
+        workers.start(finish, after=batch.values())
+    batch.clear()
 
 
 class Loader:
@@ -76,13 +90,13 @@ class Loader:
         wanted = {f"{kind}:{name}" for name in databases for kind in ("database", "sequences", "rights")}
         wanted.update(target.role_keys)
         sizes = {one.key: one.length for one in source.manifest.sections if one.key in wanted}
-        work = sum(_work(item) + _DATABASE_WORK for item in target.items)
+        work = sum(item_work(item) + _DATABASE_WORK for item in target.items)
         about = sum(item.section.length for item in target.items)
         if self._context.tuning.parallel or any(map(_spans, target.items)):
             self._context.reporter.emit(
                 StepDone("restore", f"up to {counted(target.sessions.count, 'session')}")
             )
-        count, last = 0, dict[str, Piece]()
+        count, loaded, quick = 0, dict[DatabaseLoader, Piece](), dict[DatabaseLoader, Piece]()
         with Workers(
             self._context, target.sessions.count, stop=self._stop, work=work, about=about
         ) as workers:
@@ -91,10 +105,19 @@ class Loader:
                 if section.key in target.role_keys:
                     self._one_role(section, stored)
                     continue
-                if not last:
-                    self._complete_roles()
-                name = section.name
-                last[name] = self._start(workers, databases[name], section, stored, last.get(name))
+                database = databases[section.name]
+                if section.kind == "database":
+                    if not loaded:
+                        self._complete_roles()
+                    loaded[database] = self._start(workers, database, section, stored)
+                    continue
+                database.sections[section.kind] = b"".join(map(bytes, stored))
+                if section.kind == "rights":
+                    batch = quick if self._is_quick(database.item) else {}
+                    batch[database] = loaded[database]
+                    if batch is not quick or len(batch) == _BATCH:
+                        _finish(workers, batch)
+            _finish(workers, quick)
         if count != len(sizes):
             raise Unproven(f"the snapshot delivered {count} of {len(sizes)} sections")
         self.checks += [one.check for one in self._databases if one.check]
@@ -104,29 +127,21 @@ class Loader:
             self.script("".join(map(drop_role, names)), f"dropping role {names[0]}")
 
     def _start(
-        self,
-        workers: Workers,
-        database: DatabaseLoader,
-        section: Section,
-        stored: SectionBytes,
-        after: Piece | None,
+        self, workers: Workers, database: DatabaseLoader, section: Section, stored: SectionBytes
     ) -> Piece:
-        """Start the work on a section of a database; `after` is the last piece of that database."""
-        if after is None:
-            created, item = workers.start(database.create), database.item
-            # one session that was not asked for still goes by stages, which tell the progress
-            if self._context.tuning.parallel != 1 and (spans := _spans(item)):
-                return StagedLoad(workers, database, stored, created).start(spans)
-            return load_whole(workers, database, section, stored, after=created, work=_work(item))
-        text = b"".join(map(bytes, stored))
-        if section.kind == "sequences":
-            return workers.start(partial(database.set_sequences, text), after=[after])
+        """Start to create a database and to load its content; returns the last piece of that."""
+        created, item = workers.start(database.create), database.item
+        # one session that was not asked for still goes by stages, which tell the progress
+        if self._context.tuning.parallel != 1 and (spans := _spans(item)):
+            return StagedLoad(workers, database, stored, created).start(spans)
+        return load_whole(workers, database, section, stored, after=created, work=item_work(item))
 
-        def finish() -> None:
-            database.finish(text)
-            workers.advance(_DATABASE_WORK)
-
-        return workers.start(finish, after=[after])
+    def _is_quick(self, item: Item) -> bool:
+        """Whether it is finished together with others. To go from one to the next takes two connections,
+        which only a superuser is sure to get.
+        """
+        views = (item.entry["counts"] or {}).get("materialized_views")
+        return self._destination.login.superuser and views == 0 and item_work(item) < _DATABASE_WORK
 
     def _one_role(self, section: Section, stored: SectionBytes) -> None:
         script = self._role_script(b"".join(map(bytes, stored)))

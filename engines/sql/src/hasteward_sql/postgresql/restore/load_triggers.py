@@ -29,15 +29,14 @@ _ONLY_OURS = """BEGIN
     RETURN;
   END IF;"""
 
+_SCHEMA = f"CREATE SCHEMA {SCHEMA};\nGRANT USAGE ON SCHEMA {SCHEMA} TO PUBLIC;"
 _TABLES = f"""
-CREATE SCHEMA {SCHEMA};
 CREATE TABLE {SCHEMA}.views (n serial, id oid, space name, name name);
 CREATE TABLE {SCHEMA}.broken (what text);
 CREATE TABLE {SCHEMA}.checked (id oid PRIMARY KEY, shown boolean NOT NULL);
 CREATE TABLE {SCHEMA}.extensions (n serial, name name, space name, version text, made boolean);
 CREATE TABLE {SCHEMA}.wrappers (id oid, acl aclitem[], back text);
 CREATE TABLE {SCHEMA}.lent (there text, back text);
-GRANT USAGE ON SCHEMA {SCHEMA} TO PUBLIC;
 GRANT SELECT, INSERT ON {SCHEMA}.views, {SCHEMA}.broken TO PUBLIC;
 GRANT SELECT ON {SCHEMA}.checked TO PUBLIC;
 GRANT USAGE ON SEQUENCE {SCHEMA}.views_n_seq TO PUBLIC;
@@ -257,16 +256,23 @@ def _function(name: str, arguments: str, returns: str, body: str, *, superuser: 
     return f"{head} AS {literal(body)};"
 
 
+def has_tables(item: Item) -> bool:
+    """Whether the triggers may have anything to record. Their tables cost as much as a small load."""
+    return bool(item.entry["extensions"]) or item.may_have("functions") or item.may_have("materialized_views")
+
+
 def install(item: Item, role: str, *, privileged: bool = False, rows: bool = True) -> list[str]:
     """Statements for a superuser in the empty database that `role` will load, which is a superuser too if
     `privileged`. Without `rows`, only definitions will be loaded.
     """
     extensions = item.entry["extensions"]
     widen = _WIDEN.replace("$extensions", _path(dict.fromkeys(row["schema"] for row in extensions)))
-    lines = [_TABLES, _function("widen", "", "void", widen.replace("$path", _path(item.search_path)))]
+    lines = [_SCHEMA, _function("widen", "", "void", widen.replace("$path", _path(item.search_path)))]
+    if tables := has_tables(item):
+        lines.append(_TABLES)
     # a superuser lets the dump create its extensions, but that does not say in which version
-    early = not privileged or timescale.uses(item)
-    wanted = {"path": True, "checks": rows, "views": rows, "schemas": early}
+    early = tables and (not privileged or timescale.uses(item))
+    wanted = {"path": True, "checks": tables and rows, "views": tables and rows, "schemas": early}
     triggers = [one for one in _TRIGGERS if wanted[one[0]]]
     if early:
         quoted = literal(identifier(role))
@@ -361,13 +367,12 @@ def refresh(views: Iterable[str] = (), *, analyse: bool = False) -> str:
     )
 
 
-def remove(superuser: str, *, lent: bool = False) -> list[str]:
+def remove(superuser: str, *, lent: bool = False, tables: bool = True) -> list[str]:
     """Statements for a superuser: restore the original owners, revoke memberships and drop these triggers."""
-    lines = [
-        *_DROP_TRIGGERS,
-        f"UPDATE pg_class c SET relchecks = {_COUNTED} FROM {SCHEMA}.checked WHERE id = c.oid;",
-    ]
-    if lent:
+    lines = [*_DROP_TRIGGERS]
+    if tables:
+        lines.append(f"UPDATE pg_class c SET relchecks = {_COUNTED} FROM {SCHEMA}.checked WHERE id = c.oid;")
+    if tables and lent:
         to = literal(identifier(superuser))
         lines += [
             f"SELECT back FROM {SCHEMA}.lent \\gexec",

@@ -1,13 +1,11 @@
-"""A restore by a role that is no superuser, as managed services have it.
+"""Plans a restore by a role that is no superuser, as managed services have it.
 
-That role loads the dump itself, and gives each object to its owner as far as it is a member of that owner.
 What it cannot do is found out first, and is named in the plan.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -16,24 +14,19 @@ from hasteward import (
     Refused,
     RestoreOptions,
     RestoreSource,
-    StepDone,
 )
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import query
-from hasteward_sql.postgresql.facts.encoding import decoded, printable
-from hasteward_sql.postgresql.facts.ownership import normalized_rights
-from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.server_settings import settings_sql
-from hasteward_sql.postgresql.facts.statements import NAME, Edit, Part, parts, unquoted
-from hasteward_sql.postgresql.restore.database import DatabaseLoader
-from hasteward_sql.postgresql.restore.load import Loader
-from hasteward_sql.postgresql.restore.maintain import with_maintain
-from hasteward_sql.postgresql.restore.sql import create_database, prepare_database, properties
+from hasteward_sql.postgresql.facts.statements import parts
+from hasteward_sql.postgresql.restore.empty import EmptyDatabase, loads_at_once, template_for
+from hasteward_sql.postgresql.restore.owner_load import owner_in
 from hasteward_sql.postgresql.restore.target import Item, Survey, Target
 
 #: `alters`: since PostgreSQL 16, CREATEROLE gives no right over existing roles
 _ABILITIES = """
-SELECT json_build_object('createdb', rolcreatedb, 'createrole', rolcreaterole,
+SELECT json_build_object('createrole', rolcreaterole,
  'acts_as', array(SELECT rolname FROM pg_roles WHERE pg_has_role(oid, 'USAGE')),
  'superusers', array(SELECT rolname FROM pg_roles WHERE rolsuper),
  'alters', array(SELECT r.rolname FROM pg_roles r WHERE me.rolcreaterole AND NOT r.rolsuper
@@ -42,29 +35,7 @@ SELECT json_build_object('createdb', rolcreatedb, 'createrole', rolcreaterole,
  'sets', array(SELECT name FROM pg_settings WHERE context = 'user') || '{role}')
 FROM pg_roles me WHERE rolname = current_user
 """
-#: A superuser alone may name the first and the last two, even with NO.
-_ATTRIBUTES = re.compile(
-    rb"WITH (?:NO)?SUPERUSER( \w*INHERIT \w*CREATEROLE \w*CREATEDB \w*LOGIN) \w*REPLICATION \w*BYPASSRLS"
-)
 _RESERVED = ("superuser", "replication", "bypassrls")
-_OWNER = re.compile(
-    rb"(?:ALTER .* OWNER TO (%s);|ALTER DEFAULT PRIVILEGES FOR ROLE (%s) .*)\n" % (NAME, NAME), re.DOTALL
-)
-#: up to PostgreSQL 14 it belongs to the bootstrap superuser, in the new database too
-_OF_PUBLIC = b"ALTER SCHEMA public OWNER TO "
-#: The new owner of an object needs CREATE on its schema, and the privileges come later. Nobody else can
-#: connect meanwhile.
-_OPEN_SCHEMAS = """
-SELECT string_agg(format('GRANT CREATE ON SCHEMA %I TO PUBLIC;', nspname), '') AS open,
- string_agg(format('REVOKE CREATE ON SCHEMA %I FROM PUBLIC;', nspname), '') AS close FROM pg_namespace
-WHERE nspname !~ '^pg_' AND pg_has_role(nspowner, 'USAGE')
- AND NOT has_schema_privilege('public', oid, 'CREATE') \\gset
-\\if :{?open}
-:open
-\\endif
-"""
-_CLOSE_SCHEMAS = "\\if :{?close}\n:close\n\\endif\n"
-_FOR_SUPERUSERS = ("SET session_replication_role", "RESET session_replication_role", "SELECT set_config(")
 
 
 def owned_only(found: Survey, options: RestoreOptions, wanted: Sequence[str]) -> list[str]:
@@ -80,7 +51,6 @@ class _Abilities:
     """
 
     user: str
-    createdb: bool
     createrole: bool
     acts_as: list[str]
     superusers: list[str]
@@ -89,27 +59,44 @@ class _Abilities:
 
 
 def within_rights(
-    context: EngineContext, target: Target, source: RestoreSource, found: Survey, *, force: bool
+    context: EngineContext,
+    target: Target,
+    source: RestoreSource,
+    found: Survey,
+    *,
+    force: bool,
+    empty: EmptyDatabase | None,
 ) -> tuple[Target, list[str]]:
-    """`target` without what the login cannot do, and notes for the plan that name that."""
+    """`target` without what the login cannot do, and notes for the plan that name that. `empty` is the
+    database to fill in place.
+    """
     login = target.swap_context.destination.login
-    may, new = _Abilities(login.user, **query(context, login, _ABILITIES)), target.new_roles
-    _check_creates(may, new)
-    owners = {item.entry["owner"] for item in target.items}
-    for _, stored in source.read([f"rights:{item.dumped_as}" for item in target.items]):
-        owners.update(filter(None, (_owner_in(text) for _, text in parts(stored))))
-    foreign = owners - {*may.acts_as, *new, "pg_database_owner"}
+    may = _Abilities(login.user, **query(context, login, _ABILITIES))
+    if not found.createdb and not empty:
+        raise _no_database(may, target.items)
     notes = [
         f"{may.user} is not a superuser: the dump runs with its rights",
         "privileges on objects of the system and of extensions stay as the server gives them",
     ]
+    owners = set() if empty else {item.entry["owner"] for item in target.items}
+    absent = set(() if may.createrole else target.new_roles)
+    needed = {role for item in target.items for role in item.entry.get("roles", ())}
+    for _, stored in source.read([f"rights:{item.dumped_as}" for item in target.items]):
+        rights = b"".join(map(bytes, stored))
+        owners.update(filter(None, (owner_in(text) for _, text in parts([rights]))))
+        needed.update(role for role in absent if identifier(role).encode() in rights)
+    if absent:
+        notes.append(_check_roles(may, absent, needed | owners, force=force))
+        target = _without_roles(target, absent)
+    new = target.new_roles
+    foreign = owners - {*may.acts_as, *new, "pg_database_owner"}
     notes += _check_owners(may, foreign, replaces=not force and any(item.live for item in target.items))
-    notes += [
-        f"extension {row['name']} is not trusted: the load fails unless the server lets {may.user} create it"
-        for item in target.items
-        for row in item.entry["extensions"]
-        if not found.extensions[row["name"]]
-    ]
+    based = []
+    for item in target.items:
+        base = empty or template_for(context, login, found, item, force=force)
+        based.append(replace(base.under(item), template="template1") if base else item)
+        notes += _base_notes(item, base, in_place=bool(empty)) if base else ()
+        notes += _denied_notes(may, found, item, base, force=force)
     lost: list[str] = []
     roles = [role for role in source.manifest.catalog.get("roles", []) if role["name"] in new]
     lost += [f"{word.upper()} of role {role['name']}" for role in roles for word in _RESERVED if role[word]]
@@ -120,7 +107,7 @@ def within_rights(
             _settable(may, role["settings"] or (), f"role {role['name']}", lost), role["name"]
         )
     ]
-    items = tuple(_item(may, item, new, foreign, lost) for item in target.items)
+    items = tuple(_item(may, item, new, foreign, lost) for item in based)
     grants = _grants(may, target, owners, lost)
     lost += ["settings for all roles, and grants on parameters"] if target.swap_context.more else []
     notes += [f"not restored, because {may.user} may not: {'; '.join(lost)}"] if lost else []
@@ -132,22 +119,80 @@ def within_rights(
         role_keys=tuple(key for key in target.role_keys if key.startswith("role:")),
         grants=grants,
         foreign=frozenset(foreign),
+        leave_out=force,
+        in_place=bool(empty),
     )
     return limited, notes
 
 
-def _check_creates(may: _Abilities, new_roles: Sequence[str]) -> None:
-    if not may.createdb:
-        lacks, needs = "CREATEDB", "a restore loads into new databases"
-    elif new_roles and not may.createrole:
-        lacks, needs = "CREATEROLE", f"the roles {some(new_roles)} are missing"
-    else:
-        return
-    raise Refused(
-        f"{may.user} is not a superuser and lacks {lacks}, but {needs}",
-        hint=f"give another role with --db-user, or have this run: ALTER ROLE {identifier(may.user)} {lacks}",
+def _lacks(may: _Abilities, attribute: str, needs: str, otherwise: str) -> Refused:
+    return Refused(
+        f"{may.user} is not a superuser and lacks {attribute}, but {needs}",
+        hint=f"{otherwise}, give another role with --db-user, or have this run:"
+        f" ALTER ROLE {identifier(may.user)} {attribute}",
         code="restore.not_superuser",
     )
+
+
+def _no_database(may: _Abilities, items: Sequence[Item]) -> Refused:
+    item, hint = items[0], "have an empty database created and name it with --as"
+    if items[1:]:
+        why, hint = "only one at a time is filled in place", "name one with --database"
+    elif item.live is None:
+        why = f"there is no empty {item.name} to fill in place"
+    elif not loads_at_once(item):
+        why, hint = f"the extensions or subscriptions of {item.name} need that", "restore tables with --table"
+    else:
+        why = f"{item.name} is not an empty one that it may fill in place"
+    return _lacks(may, "CREATEDB", f"a restore loads into new databases, and {why}", hint)
+
+
+def _check_roles(may: _Abilities, absent: set[str], needed: set[str], *, force: bool) -> str:
+    """On a shared server, most roles are those of other customers."""
+    if (missed := sorted(absent & needed)) and not force:
+        raise _lacks(
+            may, "CREATEROLE", f"the roles {some(missed)} are missing", "leave them out with --force"
+        )
+    names = some([*missed, *sorted(absent - needed)])
+    return f"{may.user} lacks CREATEROLE, so these roles and their privileges are left out: {names}"
+
+
+def _without_roles(target: Target, absent: set[str]) -> Target:
+    def without(item: Item) -> Item:
+        gone = absent - {item.entry["owner"]}
+        grants = [grant for grant in item.entry["grants"] or () if grant["grantee"] not in gone]
+        return replace(item, entry={**item.entry, "grants": grants})
+
+    return replace(target, new_roles=(), role_keys=(), grants=(), items=tuple(map(without, target.items)))
+
+
+def _base_notes(item: Item, base: EmptyDatabase, *, in_place: bool) -> Iterator[str]:
+    if not in_place:
+        yield f"{item.name} is created from template1, which has {', '.join(sorted(base.extensions))}"
+    if not base.has_locale_of(item):
+        was = f"{item.entry['encoding']}, {item.entry['icu_locale'] or item.entry['collate']}"
+        yield f"{item.name} has another encoding or locale than in the backup ({was})"
+    if base.default_privileges:
+        yield f"the default privileges that {item.name} has already apply to the restored objects too"
+
+
+def _denied_notes(
+    may: _Abilities, found: Survey, item: Item, base: EmptyDatabase | None, *, force: bool
+) -> Iterator[str]:
+    lacking = (row["name"] for row in item.entry["extensions"] if not (base and base.has(row)))
+    untrusted = [f"extension {name}" for name in lacking if not found.extensions[name]]
+    if force:
+        denied = "; ".join([*untrusted, *item.entry["superuser"]]) or "nothing"
+        yield (
+            f"FORCED: what {may.user} cannot create in {item.name} is left out with what depends on it, but"
+            f" no table and no row security; expected: {denied}"
+        )
+        return
+    for name in untrusted:
+        yield (
+            f"{name} is not trusted: the load fails unless the server lets {may.user} create it;"
+            " --force then leaves it out"
+        )
 
 
 def _check_owners(may: _Abilities, foreign: Collection[str], *, replaces: bool) -> list[str]:
@@ -171,10 +216,13 @@ def _settable(may: _Abilities, entries: Sequence[str], of: str, lost: list[str])
 
 
 def _item(may: _Abilities, item: Item, new: Sequence[str], foreign: Collection[str], lost: list[str]) -> Item:
-    settings = []
+    settings, roles = (
+        [],
+        {may.user, *may.alters, *new, *([] if item.live and not item.live.owned else [None])},
+    )
     for one in item.entry["settings"]:
         of = f"role {one['role']} in {item.name}" if one["role"] else f"database {item.name}"
-        allowed = may if one["role"] in {None, may.user, *may.alters, *new} else replace(may, sets=[])
+        allowed = may if one["role"] in roles else replace(may, sets=[])
         settings.append({**one, "config": _settable(allowed, one["config"], of, lost)})
     owner = may.user if item.entry["owner"] in foreign else item.entry["owner"]
     # the owner grants in the place of whoever did, and keeps what a former owner had
@@ -205,68 +253,3 @@ def _grants(
         else:
             lost.append(f"the membership of {row['member']} in {row['role']}")
     return tuple(grants)
-
-
-def _owner_in(statement: bytes) -> str:
-    """The role whose rights this statement of the section ``rights`` needs; "" if it names none."""
-    found = None if statement.startswith(_OF_PUBLIC) else _OWNER.fullmatch(statement)
-    return printable(decoded(unquoted(found[1] or found[2])[0])) if found else ""
-
-
-def rights_script(section: bytes, foreign: Collection[str]) -> str:
-    """The section ``rights`` for the login that has loaded the content, and so may grant on all of it."""
-    lines = []
-    for part, statement in parts([normalized_rights(section)]):
-        text, owner = decoded(statement), _owner_in(statement)
-        if part is not Part.STATEMENT or owner in foreign or text.startswith(_FOR_SUPERUSERS):
-            continue
-        if not owner and text.startswith(("ALTER ", "DO ", "GRANT ", "REVOKE ", "SET LOCAL ")):
-            text = f"DO {literal(f'BEGIN {text} EXCEPTION WHEN insufficient_privilege THEN NULL; END')};\n"
-        lines.append(text)
-    begin = lines.index("BEGIN;\n")
-    grants = (at for at, line in enumerate(lines) if re.match("DO E?'BEGIN (?:GRANT|REVOKE) ", line))
-    end = next(grants, len(lines))
-    return "".join([*lines[:begin], _OPEN_SCHEMAS, *lines[begin:end], _CLOSE_SCHEMAS, *lines[end:]])
-
-
-class _OwnedDatabase(DatabaseLoader):
-    """Loaded as the login itself. It can create no event trigger, so the content runs as in plain psql."""
-
-    resumed = b""
-
-    def create(self, *, rows: bool = True) -> None:  # noqa: ARG002  only a scratch server has no rows
-        item, login = self.item, self._destination.login
-        script = create_database(item, self._context.run.id, self._destination.server.major, login.user)
-        self.begun = True
-        with self._alone():
-            self._script(script + prepare_database(login, item), f"creating {item.name}")
-
-    @property
-    def edit(self) -> Edit:
-        # an extension that a managed service has created for us is not ours to comment on
-        edit = super().edit or bytes
-        return lambda statement: b"" if statement.startswith(b"COMMENT ON EXTENSION ") else edit(statement)
-
-    def finish(self, rights: bytes) -> None:
-        item, target, login, name = self.item, self._target, self._destination.login, self.item.loaded_as
-        self._switch_off()
-        if target.analyse:
-            self._load_script("ANALYZE;\n", f"analyzing {name}")
-        script = rights_script(rights, target.foreign)
-        script += with_maintain(target.source_major, self._destination.server.major)
-        self._script(script, f"the load of rights {item.dumped_as}", database=name)
-        self._check_counts()
-        # from here on we cannot connect to it either
-        script = f"ALTER DATABASE {identifier(name)} CONNECTION LIMIT 0;\n"
-        script += f"ALTER DATABASE {identifier(name)} OWNER TO {identifier(item.entry['owner'])};\n"
-        self._script(script + properties(item, login), f"the owner, rights and settings of {item.name}")
-        self._context.reporter.emit(StepDone("restore", f"database {item.name}: loaded, digest verified"))
-
-
-class OwnerLoader(Loader):
-    """Loads as a login that is no superuser."""
-
-    database_loader = _OwnedDatabase
-
-    def _role_script(self, stored: bytes) -> bytes:
-        return _ATTRIBUTES.sub(rb"WITH\1", stored)

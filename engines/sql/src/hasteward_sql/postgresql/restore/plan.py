@@ -74,6 +74,28 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
     )
 
 
+def fill_plan(name: str, facts: RestoreFacts) -> Plan:
+    """The same for an empty database that is filled in place."""
+    roles = f"create the missing roles {', '.join(facts.new_roles)}, " if facts.new_roles else ""
+    fill = (
+        f"in one transaction: {roles}fill the empty database {name}, and verify its digest and object counts"
+    )
+    return Plan(
+        title=restore_title(facts.place, facts.snapshot, facts.member, facts.finished),
+        steps=(
+            *leftover_steps(facts.leftovers),
+            Step(fill, Reversal.FORWARD_ONLY),
+            Step("wait until the replicas have replayed the change"),
+        ),
+        gives_up=(f"the empty database {name} (undo cannot empty it again)",),
+        notes=(
+            f"this login cannot replace {name}, which keeps its owner and privileges",
+            *facts.notes,
+        ),
+        verb="fills",
+    )
+
+
 def restore_title(place: str, snapshot: str, member: str, finished: str) -> str:
     """The title of the plan."""
     return f"restore {place} from snapshot {snapshot[:8]} (dumped from {member}, finished {finished})"

@@ -21,10 +21,11 @@ from hasteward_sql.postgresql.facts.encoding import ANY_BYTES
 from hasteward_sql.postgresql.facts.marks import load_mark
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
-from hasteward_sql.postgresql.restore.load_triggers import install, remove
+from hasteward_sql.postgresql.restore.load_triggers import has_tables, install, remove
 from hasteward_sql.postgresql.restore.target import Destination, Item
 
-_ITERATIONS = 4096
+#: Iterations slow down guessing, and every login. Nobody guesses 192 random bits.
+_ITERATIONS = 1
 
 
 def scram(password: str, salt: bytes) -> str:
@@ -75,7 +76,7 @@ class LoadRole:
         """Statements for a superuser at the end: owners get their objects, this role keeps nothing."""
         name, new = identifier(self.name), identifier(item.loaded_as)
         lines = [
-            *remove(superuser, lent=True),
+            *remove(superuser, lent=True, tables=has_tables(item)),
             "BEGIN;",
             f"REASSIGN OWNED BY {name} TO {identifier(item.entry['owner'])};",
             f"DROP OWNED BY {name};",

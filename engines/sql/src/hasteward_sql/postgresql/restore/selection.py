@@ -31,11 +31,11 @@ def select_databases(
     counts = databases.get(_POSTGRES, {}).get("counts", {})
     if counts and any(role["name"] == _POOLER for role in manifest.catalog.get("roles", [])):
         counts = {**counts, "functions": max(0, counts["functions"] - 1)}
-    if options.databases or not _has_content(counts):
+    if options.databases or not has_content(counts):
         return options
     others = [name for name in databases if name not in BUILTIN_DATABASES]
     live = found.databases.get(_POSTGRES)
-    if others and live and (not live.owned or _has_content(read_counts(context, login, _POSTGRES))):
+    if others and live and (not live.owned or has_content(read_counts(context, login, _POSTGRES))):
         return options
     return replace(options, databases=(*others, _POSTGRES))
 
@@ -74,6 +74,6 @@ def expected_counts(manifest: Manifest, name: str) -> Mapping[str, int] | None:
     return {kind: number for kind, number in counts.items() if kind not in {"indexes", "schemas"}}
 
 
-def _has_content(counts: Mapping[str, Any] | None) -> bool:
+def has_content(counts: Mapping[str, Any] | None) -> bool:
     """There are no counts if objects were created or dropped during the dump, so it may hold some."""
     return counts is None or any(number for kind, number in counts.items() if kind not in _IGNORED)

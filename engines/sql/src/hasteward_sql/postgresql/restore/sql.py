@@ -54,7 +54,7 @@ def create_database(item: Item, run: str, major: int, load_role: str | None = No
     """Create a database with our mark in its comment. Only superusers and `load_role` can connect to it."""
     entry = item.entry
     clauses = [
-        f"CREATE DATABASE {identifier(item.new_name)} TEMPLATE template0",
+        f"CREATE DATABASE {identifier(item.new_name)} TEMPLATE {item.template}",
         f"ENCODING {literal(entry['encoding'])}",
         f"LC_COLLATE {literal(entry['collate'])} LC_CTYPE {literal(entry['ctype'])}",
         f"OWNER {identifier(load_role or entry['owner'])}",
@@ -105,16 +105,19 @@ def unconverted(login: Login) -> str:
     )
 
 
-def prepare_database(login: Login, item: Item) -> str:
+def prepare_database(login: Login, item: Item, *, leave_out: bool = False) -> str:
     """Give the new database its name and settings before its content is loaded.
 
-    Its mark identifies it to the next run, whatever its name is.
+    Its mark identifies it to the next run, whatever its name is. With `leave_out`, an extension may fail
+    here; the load then tries again, and reports it.
     """
     script, name = "", identifier(item.new_name)
     for row in item.entry["extensions"]:
         if test_name := TEST_DATABASE.get(row["name"]):
             script += f"ALTER DATABASE {name} RENAME TO {identifier(test_name)};\n"
-            script += inside(login, test_name, [f"CREATE EXTENSION {identifier(row['name'])};"])
+            create = f"CREATE EXTENSION {identifier(row['name'])};"
+            lines = ["\\set ON_ERROR_STOP 0", create, "\\set ON_ERROR_STOP 1"] if leave_out else [create]
+            script += inside(login, test_name, lines)
             script += inside(login, login.home, [f"ALTER DATABASE {identifier(test_name)} RENAME TO {name};"])
     if item.loaded_as != item.new_name:
         script += f"ALTER DATABASE {name} RENAME TO {identifier(item.loaded_as)};\n"
@@ -123,8 +126,12 @@ def prepare_database(login: Login, item: Item) -> str:
 
 def _settings(item: Item) -> list[str]:
     """Settings of the database, and of roles in it. The content may depend on them, so they come first."""
-    name = identifier(item.loaded_as)
-    lines = [f"ALTER DATABASE {name} RESET ALL;"]
+    return [f"ALTER DATABASE {identifier(item.loaded_as)} RESET ALL;", *settings_of(item.loaded_as, item)]
+
+
+def settings_of(database: str, item: Item) -> list[str]:
+    """Add the settings of `item` to those of `database`."""
+    name, lines = identifier(database), []
     for setting in item.entry["settings"]:
         owner = f"DATABASE {name}"
         if setting["role"] is not None:
@@ -194,9 +201,9 @@ def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, noted: Swap) 
 def _checks(exchange: Exchange) -> Iterator[str]:
     live, incoming = exchange.outgoing, exchange.incoming
     if incoming is not None:
-        yield _unchanged(incoming.name, incoming.oid)
+        yield unchanged(incoming.name, incoming.oid)
     if live is not None:
-        yield _unchanged(exchange.name, live.oid)
+        yield unchanged(exchange.name, live.oid)
         yield require(
             f"NOT EXISTS (SELECT FROM pg_replication_slots WHERE datoid = {live.oid}"  # noqa: S608  quoted
             f" UNION ALL SELECT FROM pg_subscription WHERE subdbid = {live.oid} AND subenabled"
@@ -204,7 +211,7 @@ def _checks(exchange: Exchange) -> Iterator[str]:
             f"database {live.name} has got a logical slot, subscription or prepared transaction meanwhile",
         )
     elif incoming is not None and incoming.name != exchange.name:
-        yield _unchanged(exchange.name, 0)
+        yield unchanged(exchange.name, 0)
 
 
 def swap_record(exchanges: Sequence[Exchange], run: str, job: str, *, undo: bool, keep: bool) -> Swap:
@@ -224,7 +231,7 @@ def _rename_live(one: Exchange, mark: _Mark, noted: Swap) -> list[str]:
         _end_sessions(live.oid),
         f"ALTER DATABASE {identifier(one.name)} RENAME TO {old};",
         # only the rename locks it
-        _unchanged(one.old_name, live.oid),
+        unchanged(one.old_name, live.oid),
         mark(one.old_name, kept_mark(Kept(one.old_name, one.name, successor, live.template, noted))),
     ]
     return [*lines, f"ALTER DATABASE {old} IS_TEMPLATE false;"] if live.template else lines
@@ -236,7 +243,7 @@ def _rename_incoming(one: Exchange, mark: _Mark) -> list[str]:
         return []
     comment = "NULL" if incoming.comment is None else literal(incoming.comment)
     lines = [
-        _unchanged(incoming.name, incoming.oid),
+        unchanged(incoming.name, incoming.oid),
         _end_sessions(incoming.oid),
         *(
             [f"ALTER DATABASE {identifier(incoming.name)} RENAME TO {name};"]
@@ -259,11 +266,11 @@ def set_aside(database: LiveDatabase, name: str, application: str) -> str:
         f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = {database.oid}"  # noqa: S608  quoted
         f" AND (application_name = {literal(application)} OR usename IN ({roles}));\n"
         f"BEGIN;\nALTER DATABASE {identifier(database.name)} RENAME TO {identifier(name)};\n"
-        f"{_unchanged(name, database.oid)}\nCOMMIT;\n"
+        f"{unchanged(name, database.oid)}\nCOMMIT;\n"
     )
 
 
-def _unchanged(name: str, oid: int) -> str:
+def unchanged(name: str, oid: int) -> str:
     """Fail if the database is no longer the one that the plan showed."""
     named = f"coalesce((SELECT oid FROM pg_database WHERE datname = {literal(name)}), 0)"  # noqa: S608  quoted
     return require(f"{oid} = {named}", f"database {name} was created, dropped or replaced meanwhile")

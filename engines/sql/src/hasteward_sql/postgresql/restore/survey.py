@@ -54,6 +54,7 @@ SELECT json_build_object(
     ORDER BY d.datname) FROM pg_database d),
  'roles', (SELECT json_object_agg(rolname, shobj_description(oid, 'pg_authid')) FROM pg_roles),
  'superuser', pg_get_userbyid(10),
+ 'createdb', (SELECT rolsuper OR rolcreatedb FROM pg_roles WHERE rolname = user),
  'extensions', (SELECT coalesce(json_object_agg(v.name, v.trusted OR NOT v.superuser), '{}')
     FROM pg_available_extension_versions v JOIN pg_available_extensions e
     ON e.name = v.name AND e.default_version = v.version),
@@ -121,6 +122,7 @@ def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Su
         records=tuple(map(Record.of, document["records"])),
         holders=document["holders"],
         replica_notes=_replica_notes(document),
+        createdb=document["createdb"],
     )
 
 

@@ -39,7 +39,7 @@ _STANDBY_SECONDS = 60.0
 _IN_USE = "55006"
 #: object in use, lock not available, deadlock: everything was rolled back
 _RETRYABLE = (_IN_USE, "55P03", "40P01")
-_ROLE, _ENDER = "swap", "ender"
+SWAPPER, _ENDER = "swap", "ender"
 
 #: $1 connection string, $2 SQL of the session ender, $3 its application name, then the login options. The
 #: swap itself arrives on stdin. With a password, that is the first line; both psql processes need it, and the
@@ -92,9 +92,9 @@ def run_as_superuser(
     *,
     database: str = "",
     settings: Sequence[str] = SETTINGS,
-) -> None:
-    """Run a script as superuser, without event triggers."""
-    run_script(
+) -> str:
+    """Run a script as superuser, without event triggers; returns the end of its output."""
+    return run_script(
         context,
         destination.login,
         script,
@@ -162,9 +162,11 @@ def swap_session(context: EngineContext, swap_context: SwapContext, names: Colle
         yield
 
 
-def swapped(context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange]) -> bool:
-    """Whether the transaction was committed. Ends its session if it still exists, then reads the record."""
-    name = literal(application_name(context, _ROLE))
+def committed(context: EngineContext, swap_context: SwapContext) -> bool | None:
+    """Whether the transaction of the `SWAPPER` was committed; None if the server does not answer. Ends that
+    session if it still exists, then reads the record.
+    """
+    name = literal(application_name(context, SWAPPER))
     login = swap_context.destination.login
     end = "SELECT to_json(count(pg_terminate_backend(pid))) FROM pg_stat_activity WHERE application_name = "
     stored = f"SELECT to_json(coalesce({OWN_RECORD}, ''))"
@@ -182,6 +184,13 @@ def swapped(context: EngineContext, swap_context: SwapContext, exchanges: Sequen
         if remaining:
             continue
         return bool(record == swap_context.record.mark)
+    return None
+
+
+def swapped(context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange]) -> bool:
+    """Whether the swap was `committed`. Raises SwapUnknown."""
+    if (done := committed(context, swap_context)) is not None:
+        return done
     moved = ", ".join(one.name for one in exchanges)
     texts = swap_context.destination.texts
     raise SwapUnknown(
@@ -228,9 +237,9 @@ def _try(
     context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange], record: Swap
 ) -> None:
     login = swap_context.destination.login
-    name = application_name(context, _ROLE)
+    name = application_name(context, SWAPPER)
     argv = [
-        *environment(context, *login.settings, "lock_timeout=30s", role=_ROLE, login=login),
+        *environment(context, *login.settings, "lock_timeout=30s", role=SWAPPER, login=login),
         *("sh", "-c", _SCRIPT, "swap"),
         conninfo(swap_context.session_database),
         session_ender(name) if swap_context.spare_connection else "",

@@ -153,6 +153,8 @@ class Survey:
     holders: Sequence[Mapping[str, Any]] = ()
     #: for a plan: the replicas that may not follow a swap
     replica_notes: tuple[str, ...] = ()
+    #: whether our login may create databases
+    createdb: bool = True
 
     @property
     def record(self) -> Record:
@@ -177,6 +179,16 @@ class Item:
     live: LiveDatabase | None
     search_path: tuple[str, ...] = ()
     copy: bool = False
+    template: str = "template0"
+
+    @property
+    def one_moment(self) -> bool:
+        """Whether `entry` and the section ``rights`` were read in the snapshot of the dump."""
+        return bool(self.entry.get("one_moment"))
+
+    def may_have(self, kind: str) -> bool:
+        """False if the dump is known to have no objects of this counted kind."""
+        return not self.one_moment or (self.entry["counts"] or {}).get(kind) != 0
 
     @property
     def dumped_as(self) -> str:
@@ -253,7 +265,8 @@ class SwapContext:
 @dataclass(frozen=True, slots=True)
 class Target:
     """Everything that the restore needs. `foreign` are owners whose objects stay with a login that is no
-    superuser, and `role_settings` the statements that it runs in place of those sections.
+    superuser, and `role_settings` the statements that it runs in place of those sections. Such a login may
+    `leave_out` what it cannot create, and may fill an empty database `in_place`.
     """
 
     swap_context: SwapContext
@@ -271,6 +284,8 @@ class Target:
     role_settings: tuple[str, ...] = ()
     foreign: frozenset[str] = frozenset()
     sessions: Sessions = field(default_factory=Sessions)
+    leave_out: bool = False
+    in_place: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,8 @@ from hasteward_sql.postgresql.restore.target import LiveDatabase
 
 #: The aids hold statements that are run here, so they count only if a superuser has made them.
 _AIDS = f"""
-SELECT json_build_object('lent', to_regproc('{AIDS_SCHEMA}.give') IS NOT NULL, 'there', EXISTS (SELECT
+SELECT json_build_object('lent', to_regproc('{AIDS_SCHEMA}.give') IS NOT NULL,
+ 'tables', to_regclass('{AIDS_SCHEMA}.checked') IS NOT NULL, 'there', EXISTS (SELECT
  FROM pg_namespace JOIN pg_roles r ON r.oid = nspowner WHERE nspname = '{AIDS_SCHEMA}' AND rolsuper))
 """  # noqa: S608  constants
 #: only what the load has set
@@ -40,7 +41,7 @@ def unmark(held: Exclusive, database: LiveDatabase) -> None:
         aids = query(held.context, login, _AIDS, database=database.name)
         lines.insert(0, unconverted(login))
         if aids["there"]:
-            lines += remove(found.superuser, lent=aids["lent"])
+            lines += remove(found.superuser, lent=aids["lent"], tables=aids["tables"])
         for role in map(identifier, database.load_roles):
             lines += [f"REASSIGN OWNED BY {role} TO {identifier(owner)};", f"DROP OWNED BY {role};"]
     lines.append(_OPEN.format(database.oid))

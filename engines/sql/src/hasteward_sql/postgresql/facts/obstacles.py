@@ -1,0 +1,37 @@
+"""What stands in the way of restoring a database with the login that backs it up. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from hasteward_sql.formatting import some
+
+
+def beyond_load_role(objects: Iterable[str]) -> list[str]:
+    """Of the `objects` that only a superuser can create, those that need ``--as-superuser``. A publication
+    has no code, and the restore completes it (`restore.publications`).
+    """
+    return [name for name in objects if not name.startswith("publication ")]
+
+
+def obstacles(
+    database: str, objects: Iterable[str], lacks: Mapping[str, Any] | None
+) -> Iterator[tuple[str, str]]:
+    """Code and text of each warning. `objects` and `lacks` are as in `Ownership`."""
+    if lacks is None:
+        if needed := beyond_load_role(objects):
+            text = "has objects that only a superuser can create, so its restore needs --as-superuser"
+            yield "dump.superuser", f"database {database} {text}: {some(needed)}"
+        return
+    restore = f"a restore of database {database} by {lacks['user']}"
+    if denied := [*objects, *(f"extension {name}" for name in lacks["extensions"])]:
+        text = "needs --force and leaves these out, unless the server lets that role create them"
+        yield "dump.superuser", f"{restore} {text}: {some(denied)}"
+    if lacks["createdb"]:
+        yield "dump.restore_rights", f"{restore} needs an empty database, because that role lacks CREATEDB"
+    elif lacks["database"]:
+        yield "dump.restore_rights", f"{restore} cannot replace it, because it belongs to another role"
+    elif lacks["owners"]:
+        text = "needs --force, and gives that role what these own"
+        yield "dump.restore_rights", f"{restore} {text}: {some(lacks['owners'])}"
