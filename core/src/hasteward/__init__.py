@@ -152,10 +152,12 @@ if TYPE_CHECKING:
     from hasteward.kit.steps import StepHandler as StepHandler
     from hasteward.kit.steps import walk as walk
     from hasteward.kit.streaming import Captured as Captured
+    from hasteward.kit.streaming import Download as Download
     from hasteward.kit.streaming import Question as Question
     from hasteward.kit.streaming import capture as capture
     from hasteward.kit.streaming import capture_each as capture_each
     from hasteward.kit.streaming import download as download
+    from hasteward.kit.streaming import start_download as start_download
     from hasteward.kit.streaming import upload as upload
     from hasteward.kit.workers import Feed as Feed
     from hasteward.kit.workers import Piece as Piece
@@ -278,7 +280,7 @@ _HOMES = {
         "Helper Mount Scratch SecretMount end_helper helper_pod is_helper manifest start_helper"
     ),
     # commands and streams, with proof
-    "kit.streaming": "Captured Question capture capture_each download upload",
+    "kit.streaming": "Captured Download Question capture capture_each download start_download upload",
     "kit.sections": "SectionWriter require_end",
     "kit.coprocess": "Coprocess coprocess",
     "kit.orphans": "end_orphans",

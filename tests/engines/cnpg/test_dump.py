@@ -29,8 +29,8 @@ GIB = 1024**3
 Dump = Callable[..., Stored]
 
 
-def creating(argv: Sequence[str]) -> bool:
-    return any("--create" in word for word in argv)
+def dumping(argv: Sequence[str]) -> bool:
+    return "pg_dump" in argv and "dbname='app'" in argv
 
 
 @pytest.mark.parametrize(
@@ -41,40 +41,40 @@ def creating(argv: Sequence[str]) -> bool:
         ("echo CREATE DATABASE app", Unproven, "proof.end_marker"),
     ],
 )
-def test_how_a_database_is_created_is_proven_as_its_content_is(
+def test_a_sound_catalog_does_not_hide_that_pg_dump_has_failed(
     single: LocalKubernetes, small: Server, dump: Dump, script: str, error: type[HastewardError], code: str
 ) -> None:
     def broken(_: Any, argv: Sequence[str]) -> Sequence[str]:
-        if not creating(argv):
+        if not dumping(argv):
             return argv
         at = argv.index("pg_dump")
         return [*argv[:at], "sh", "-c", script]
 
     single.rewrites.append(broken)
 
-    with pytest.raises(error, match="the dump of create app") as caught:
+    with pytest.raises(error, match="the dump of database app") as caught:
         dump(single)
     assert caught.value.code == code
 
 
-def test_the_memory_that_a_dump_may_use_binds_every_pg_dump_of_it(
+def test_the_memory_that_a_dump_may_use_binds_pg_dump(
     single: LocalKubernetes, small: Server, dump: Dump, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     choosing = importlib.import_module("hasteward_cnpg.dump.choose")
     monkeypatch.setattr(choosing, "free_memory", lambda *_: Known(8 * GIB, "cgroup"))
 
     def limit(_: Any, argv: Sequence[str]) -> Sequence[str]:
-        if not creating(argv):
+        if not dumping(argv):
             return argv
         at = argv.index("pg_dump")
         return [*argv[:at], "sh", "-c", 'ulimit -v; exec "$@"', "sh", *argv[at:]]
 
     single.rewrites.append(limit)
 
-    text = dump(single).section_text("create:app")
+    text = dump(single).section_text("database:app")
 
     assert text.splitlines()[0] == str(4 * GIB // 1024)
-    assert "CREATE DATABASE app" in text
+    assert "dump complete" in text
 
 
 def planned(api: LocalKubernetes, instance: int | None = None) -> tuple[str, list[str]]:

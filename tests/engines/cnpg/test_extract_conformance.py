@@ -87,15 +87,14 @@ class ScratchServer:
         if pod not in self.started:
             return Result(b"", b"connection to server on socket failed", 2)
         if "pg_dump" in words:
-            return Result(self.held[pod] + b"\n-- PostgreSQL database dump complete\n--\n")
+            dump = self.held[pod].replace(b"\0", b"") + b"\n-- PostgreSQL database dump complete\n--\n"
+            return Result(dump + b"\0" + json.dumps([*ANSWERS, True])[1:-1].encode())
         for sql, answer in ALONE.items():
             if sql.strip() in words:
                 return Result(json.dumps(answer).encode())
         if b"pg_locks" in stdin:  # after a stall; no lock is held
             return Result(json.dumps({"standbys": None, "locks": []}).encode())
-        asked = stdin.count(b";\n")
-        assert asked in {0, 2, 5}  # 0: the caller was killed
-        return Result(b"\0".join(json.dumps(answer).encode() for answer in ANSWERS[:asked]) + b"\0")
+        return Result()
 
 
 @functools.cache

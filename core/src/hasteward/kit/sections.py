@@ -9,9 +9,10 @@ from functools import partial
 from hasteward.domain.errors import Unproven
 from hasteward.domain.events import StepDone
 from hasteward.domain.manifest import MAX_PARTS, Section
-from hasteward.kit.streaming import download, is_scratch
+from hasteward.kit.streaming import Download, is_scratch, start_download
 from hasteward.ports.context import DumpSink, EngineContext
 from hasteward.ports.host import Place
+from hasteward.streams.divided import Divided
 from hasteward.streams.parts import PartsDigest
 from hasteward.streams.proof import Algorithm, Tail, TailDigest
 
@@ -156,30 +157,46 @@ class SectionWriter:
         out (see `Section.closing`). `title` returns a name for the heading lines of an SQL dump, so that
         damage can be reported by table. `watch` is shown the bytes, unless no manifest will be stored.
         """
+        what, algorithm = f"the dump of {kind} {name}".rstrip(), self._algorithm
+        with start_download(
+            self._context, pod, argv, what=what, algorithm=algorithm, memory_limit=memory_limit, feed=feed
+        ) as started:
+            return self.receive(
+                kind, name, started, end_marker=end_marker, closing=closing, title=title, watch=watch
+            )
+
+    def receive(
+        self,
+        kind: str,
+        name: str,
+        started: Download,
+        *,
+        end_marker: bytes,
+        closing: _Closing | None = None,
+        title: _Title | None = None,
+        watch: _Write | None = None,
+        appendix: _Write | None = None,
+    ) -> str:
+        """Like `stream`, for a command that is running. With `appendix`, the section ends before the first
+        zero byte, and that function gets what follows it, under the same proof.
+        """
 
         def write(data: bytes | memoryview) -> None:
             self._sink.write(data)
             if watch and not self._sink.reads:
                 watch(data)
 
-        what = f"the dump of {kind} {name}".rstrip()
-        offset = self._sink.position
+        offset, digest = self._sink.position, self._digest(started.place, title)
         self._sink.begin(kind, name)
-        digest = self._digest(pod, title)
-        proof = download(
-            self._context,
-            pod,
-            argv,
-            write,
-            what=what,
-            algorithm=self._algorithm,
-            memory_limit=memory_limit,
-            feed=feed,
-            digest=digest,
-        )
-        require_end(what, pod, digest.tail, end_marker)
-        self._add((kind, name, offset, proof.length), digest, closing)
-        self._context.reporter.emit(StepDone("dump", f"{kind} {name}: {proof.length} bytes, digest compared"))
+        if appendix is None:
+            proof = started.finish(write, digest)
+        else:
+            divided = Divided(digest, write, appendix)
+            proof = started.finish(divided.write, divided)
+        require_end(started.what, started.place, digest.tail, end_marker)
+        length = self._sink.position - offset
+        self._add((kind, name, offset, length), digest, closing)
+        self._context.reporter.emit(StepDone("dump", f"{kind} {name}: {length} bytes, digest compared"))
         return proof.said
 
     @contextlib.contextmanager

@@ -74,6 +74,12 @@ class TailDigest:
         digest.update(self.tail[: len(self.tail) - without])
         return digest.hexdigest()
 
+    def fork(self) -> TailDigest:
+        """A plain digest of the same bytes, which goes on by itself."""
+        other = TailDigest(Algorithm.SHA256)
+        other._digest, other.tail = self._digest.copy(), self.tail
+        return other
+
 
 class Tail(TailDigest):
     """Only the last bytes, for a stream whose content is compared in another way. Its digest is empty."""
@@ -89,6 +95,10 @@ class Tail(TailDigest):
         """No digest."""
         del without
         return ""
+
+    def fork(self) -> TailDigest:
+        """No digest either."""
+        return Tail()
 
 
 @dataclass(frozen=True, slots=True)

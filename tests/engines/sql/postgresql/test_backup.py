@@ -23,11 +23,11 @@ from hasteward_sql.postgresql.restore.selection import expected_counts
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
 
-@pytest.mark.parametrize("moment", ["--help", "--create", "--no-owner"])
+@pytest.mark.parametrize("moment", ["--help", "--no-owner"])
 def test_a_database_that_is_dropped_meanwhile_is_left_out_and_all_others_are_saved(
     app: Postgres, keeper: Any, moment: str
 ) -> None:
-    """`moment` is the command before which it is dropped: the first, the one for its name, or its dump."""
+    """`moment` is the command before which it is dropped: one before all dumps, or its own."""
     app.psql("CREATE DATABASE brief STRATEGY file_copy")
     app.psql("CREATE TABLE t AS SELECT 1 AS n", "brief")
     app.psql("CREATE DATABASE later STRATEGY file_copy")
@@ -118,7 +118,7 @@ def test_the_superuser_may_have_another_name_and_there_may_be_no_database_postgr
         shop.stop()
 
 
-def test_the_database_postgres_is_restored_though_a_table_was_created_during_its_dump(
+def test_the_database_postgres_is_restored_though_a_table_was_created_just_before_its_dump(
     app: Postgres, keeper: Any
 ) -> None:
     def create(argv: Sequence[str]) -> None:
@@ -131,7 +131,6 @@ def test_the_database_postgres_is_restored_though_a_table_was_created_during_its
         keeper.backup()
     finally:
         app.psql("DROP TABLE IF EXISTS late", "postgres")
-    assert "dump.counts" in keeper.reporter.warnings()
     keeper.host, keeper.approval.answer = alive, False
 
     keeper.restore()

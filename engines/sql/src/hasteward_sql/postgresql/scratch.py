@@ -38,10 +38,11 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_globals
-from hasteward_sql.postgresql.collect.client import Login, one_line, run_script
+from hasteward_sql.postgresql.collect.client import Login, environment, one_line, run_script
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
-from hasteward_sql.postgresql.dump.databases import content_argv
+from hasteward_sql.postgresql.dump.create import Creation
+from hasteward_sql.postgresql.dump.stream import content_argv
 from hasteward_sql.postgresql.facts.configuration import RECORDED, configuration_line, like_the_source
 from hasteward_sql.postgresql.facts.errors import is_of_rows, what_to_provide
 from hasteward_sql.postgresql.facts.inventory import Blocks, Columns, DumpInventory
@@ -132,6 +133,7 @@ class PostgresScratch:
     blocks: Blocks = field(default_factory=dict)
     columns: Columns = field(default_factory=dict)
     _target: Target | None = None
+    _entries: Mapping[str, Any] = field(default_factory=dict)
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every database, including ``postgres`` and ``template1``."""
@@ -174,7 +176,9 @@ class PostgresScratch:
             name: WithoutRows(tuple(one["emptied"])) for name, one in stored.items() if "emptied" in one
         }
         choice = replace(choose_databases(found).only(list(stored)), excluded=(), without_rows=emptied)
+        choice = replace(choice, unlogged_rows=not _is_of_standby(self.manifest))
         writer, catalog = write(self.context, source, sink, found, choice)
+        self._entries = catalog["databases"]
         return DumpProof("", self.server.release.text, writer.sections, catalog)
 
     def inventory(self) -> DumpInventory:
@@ -198,6 +202,8 @@ class PostgresScratch:
         if self.rejected:
             _check_written_alike(was, now, self.rejected)
         for item in self._target.items:
+            if self._created_alike(item.name):
+                same |= stored.properties[item.name] | restored.properties[item.name]
             defined = stored.definitions[item.name]
             names = defined.names | restored.definitions[item.name].names
             if doubtful := [name for name in names if was.get(name) != now.get(name)]:
@@ -207,11 +213,20 @@ class PostgresScratch:
                 same.update(name for name in doubtful if meant.get(name) == now.get(name))
         return same
 
+    def _created_alike(self, name: str) -> bool:
+        """By the manifests: in older backups, some version of pg_dump has worded how it is created."""
+        was, now = (
+            sorted(Creation(name, entries[name], self.server.release.major).sql().splitlines())
+            for entries in (self.manifest.catalog["databases"], self._entries)
+        )
+        return was == now
+
     def _dumped(self, target: Target, item: Item) -> DumpInventory:
         """The database with the definitions of `item`, under the name of `item`."""
         login, found = self.server.login, self.inventory()
         found.begin("database", item.name)
-        argv = [*content_argv(self.context, item.new_name, item.entry["encoding"], login), *login.options]
+        pg_dump = content_argv(item.new_name, item.entry["encoding"])
+        argv = [*environment(self.context, login=login), *pg_dump, *login.options]
         what, algorithm = f"the dump of the definitions of {item.name}", target.swap_context.algorithm
         download(self.context, login.place, argv, found.write, what=what, algorithm=algorithm)
         return found
@@ -311,6 +326,11 @@ def _started(answer: Captured, major: int) -> list[str]:
         hint = what_to_provide(said, _TEXTS.setting)
         raise RunFailed(f"the scratch server did not start: {said}", hint=hint, code="scratch.start")
     return lines
+
+
+def _is_of_standby(manifest: Manifest) -> bool:
+    """Older backups of a cluster do not say so, but only those of a standby have sections of sequences."""
+    return bool(manifest.catalog.get("standby")) or any(one.kind == "sequences" for one in manifest.sections)
 
 
 def _superuser(manifest: Manifest) -> str:

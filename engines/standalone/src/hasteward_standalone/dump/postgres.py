@@ -46,7 +46,6 @@ def dump(
     )
     writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
     require_not_swapped(context, login, found, databases)
-    catalog |= {"standby": server.in_recovery}
     return DumpProof(str(login), server.release.text, writer.sections, catalog)
 
 

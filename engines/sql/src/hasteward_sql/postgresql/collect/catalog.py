@@ -19,6 +19,8 @@ from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PR
 
 #: seconds; the statistics of a large catalog take long
 _SECONDS = 60
+#: objects of initdb have lower oids
+FIRST_OWN_OID = 16384
 
 #: Our session overrides some settings, and its database may: for those, the value in the files counts.
 _IN_FILES = """(SELECT f.setting FROM pg_file_settings f
@@ -49,6 +51,7 @@ SELECT json_build_object(
  'superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
  'settings', (SELECT s.setconfig FROM pg_db_role_setting s WHERE s.setrole = 0 AND s.setdatabase = 0),
  'configuration', {_CONFIGURATION}, 'records', {RECORDS},
+ 'keywords', array(SELECT word FROM pg_get_keywords() WHERE catcode <> 'U'),
  'memberships', (SELECT coalesce(json_agg(to_jsonb(m) || jsonb_build_object('role', g.rolname,
     'member_name', u.rolname, 'grantor_name', b.rolname) ORDER BY g.rolname, u.rolname, b.rolname), '[]')
     FROM pg_auth_members m JOIN pg_authid g ON g.oid = m.roleid JOIN pg_authid u ON u.oid = m.member
@@ -73,6 +76,7 @@ SELECT json_build_object(
     'bytes', {BYTES_OF_D},
     'owned', pg_has_role(datdba, 'USAGE'),
     'acl', d.datacl::text[],
+    'labels', (SELECT json_agg(ARRAY[provider, label]) FROM pg_shseclabel WHERE objoid = d.oid),
     'grants', (SELECT json_agg(json_build_object(
         'grantor', pg_get_userbyid(a.grantor),
         'grantee', CASE WHEN a.grantee = 0 THEN NULL ELSE pg_get_userbyid(a.grantee) END,
@@ -100,87 +104,55 @@ FROM pg_parameter_acl p, aclexplode(p.paracl) a WHERE a.grantee <> 10
 """
 _PARAMETERS_FROM = 15
 
-_OWN = (
-    "NOT EXISTS (SELECT FROM pg_depend e"
-    " WHERE e.classid = '{0}'::regclass AND e.objid = {1} AND e.deptype = 'e')"
-)
+#: the schemas of users, and the members of extensions; as lists they need no join, which is slow to plan
+_LISTS = f"""WITH s AS (SELECT oid FROM pg_namespace WHERE {USER_SCHEMA}),
+ e AS (SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_extension'::regclass AND deptype = 'e')"""  # noqa: S608  constants
 
 
-def _count(kind: str, source: str, where: str) -> str:
-    return f"'{kind}', (SELECT count(*) FROM {source} WHERE {where})"  # noqa: S608  constants of this file
+def _own(catalog: str, oid: str = "oid") -> str:
+    return f"('{catalog}'::regclass, {oid}) NOT IN (TABLE e)"
 
 
-def _relations(kind: str, letters: str) -> str:
-    return _count(
-        kind,
-        "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace",
-        f"c.relkind IN ({letters}) AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'c.oid')}",
-    )
+def of_users(schema: str) -> str:
+    """A condition for objects in the schemas ``s``. It lets an index skip the thousands of initdb."""
+    return f"oid >= {FIRST_OWN_OID} AND ({schema} IN (TABLE s)) IS TRUE"
 
 
-_INDEX_SOURCE = (
-    "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_index i ON i.indexrelid = c.oid"
-)
-#: pg_dump skips invalid indexes, except those of partitioned tables
-_COUNTED_INDEX = f"(i.indisvalid OR c.relkind = 'I') AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'c.oid')}"
-_INDEXES = _count("indexes", _INDEX_SOURCE, _COUNTED_INDEX)
-#: Those among them on tables of extensions. No dump holds them: a restore gets what the extension's version
-#: creates, and none that a user added.
+#: Indexes on tables of extensions. No dump holds them: a restore gets what the extension's version creates,
+#: and none that a user added.
 EXTENSION_INDEXES = "extension_indexes"
-_OF_EXTENSIONS = _count(
-    EXTENSION_INDEXES, _INDEX_SOURCE, f"{_COUNTED_INDEX} AND NOT {_OWN.format('pg_class', 'i.indrelid')}"
-)
-#: "public" is counted even if it was dropped: every new database has it, and a dump does not drop it
-_SCHEMAS = _count(
-    "schemas",
-    "(SELECT oid, nspname FROM pg_namespace WHERE nspname <> 'public' UNION ALL SELECT 0, 'public') n",
-    f"{USER_SCHEMA} AND {_OWN.format('pg_namespace', 'n.oid')}",
-)
-
-#: object counts per kind, without the members of extensions
+#: ``r`` are the relations, and ``i`` the indexes. OFFSET forces lookups by index, whatever the statistics.
+_COUNTED = {
+    "tables": "r WHERE relkind IN ('r','p','f')",
+    "indexes": "i",
+    EXTENSION_INDEXES: f"i WHERE NOT {_own('pg_class', 'indrelid')}",
+    "views": "r WHERE relkind = 'v'",
+    "materialized_views": "r WHERE relkind = 'm'",
+    "sequences": "r WHERE relkind = 'S'",
+    "functions": f"pg_proc WHERE {of_users('pronamespace')} AND {_own('pg_proc')}",
+    "triggers": "r, LATERAL (SELECT FROM pg_trigger WHERE tgrelid = r.oid AND NOT tgisinternal OFFSET 0) t",
+    "constraints": f"pg_constraint WHERE contype IN ('c','f','p','u','x') AND {of_users('connamespace')}"
+    f" AND {_own('pg_class', 'conrelid')}",
+    "types": f"pg_type WHERE {of_users('typnamespace')} AND {_own('pg_type')} AND typelem = 0"  # noqa: S608  constants
+    " AND typtype IN ('b','c','d','e','r')"
+    " AND (typrelid = 0 OR (SELECT relkind FROM pg_class c WHERE c.oid = typrelid) = 'c')",
+    # "public" is counted even if it was dropped: every new database has it, and a dump does not drop it
+    "schemas": f"(SELECT nspname FROM pg_namespace WHERE {USER_SCHEMA} AND {_own('pg_namespace')}"  # noqa: S608  constants
+    " UNION SELECT 'public') n",
+    "event_triggers": f"pg_event_trigger WHERE {_own('pg_event_trigger')}",
+    "large_objects": "pg_largeobject_metadata",
+    "extensions": "pg_extension",
+}
+#: Object counts per kind, without the members of extensions. pg_dump skips invalid indexes, except those of
+#: partitioned tables.
 COUNTS = f"""
-SELECT json_build_object(
- {_relations("tables", "'r','p','f'")},
- {_INDEXES},
- {_OF_EXTENSIONS},
- {_relations("views", "'v'")},
- {_relations("materialized_views", "'m'")},
- {_relations("sequences", "'S'")},
- {
-    _count(
-        "functions",
-        "pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace",
-        f"{USER_SCHEMA} AND {_OWN.format('pg_proc', 'p.oid')}",
-    )
-},
- {
-    _count(
-        "triggers",
-        "pg_trigger t JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace",
-        f"NOT t.tgisinternal AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'c.oid')}",
-    )
-},
- {
-    _count(
-        "constraints",
-        "pg_constraint k JOIN pg_namespace n ON n.oid = k.connamespace",
-        f"k.contype IN ('c','f','p','u','x') AND {USER_SCHEMA} AND {_OWN.format('pg_class', 'k.conrelid')}",
-    )
-},
- {
-    _count(
-        "types",
-        "pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace LEFT JOIN pg_class c ON c.oid = t.typrelid",
-        "t.typelem = 0 AND t.typtype IN ('b','c','d','e','r') AND (c.oid IS NULL OR c.relkind = 'c')"
-        f" AND {USER_SCHEMA} AND {_OWN.format('pg_type', 't.oid')}",
-    )
-},
- {_SCHEMAS},
- {_count("event_triggers", "pg_event_trigger v", _OWN.format("pg_event_trigger", "v.oid"))},
- {_count("large_objects", "pg_largeobject_metadata", "true")},
- {_count("extensions", "pg_extension", "true")})
-"""
-
+SELECT ({_LISTS},
+ r AS (SELECT oid, relkind FROM pg_class WHERE {of_users("relnamespace")} AND {_own("pg_class")}),
+ i AS (SELECT indrelid FROM r, LATERAL (SELECT * FROM pg_index WHERE indexrelid = r.oid OFFSET 0) x
+  WHERE indisvalid OR relkind = 'I')
+ SELECT json_build_object(
+  {", ".join(f"'{kind}', (SELECT count(*) FROM {rows})" for kind, rows in _COUNTED.items())}))
+"""  # noqa: S608  constants
 
 #: bytes of the largest tables as of the last VACUUM or ANALYZE, because measuring them would take locks
 SIZES = f"""
@@ -198,7 +170,7 @@ class Globals:
 
     `settings` are ``name=value`` entries for all roles. `garbled` names texts that were written from a
     database of another encoding: psql drops the bytes that are no UTF-8. `configuration` has the settings of
-    the server on which a load depends. `records` are those of its restores.
+    the server on which a load depends. `records` are those of its restores. `keywords` need quotes as names.
     """
 
     roles: tuple[Mapping[str, Any], ...]
@@ -211,6 +183,7 @@ class Globals:
     garbled: tuple[str, ...] = ()
     configuration: Mapping[str, str] = field(default_factory=dict)
     records: tuple[str, ...] = ()
+    keywords: frozenset[str] = frozenset()
 
 
 def read_globals(context: EngineContext, login: Login) -> Globals:
@@ -228,6 +201,7 @@ def read_globals(context: EngineContext, login: Login) -> Globals:
         garbled=tuple(what for what, stored in document.get("texts") or () if not _is_utf8(stored)),
         configuration=document.get("configuration") or {},
         records=tuple(document.get("records", ())),
+        keywords=frozenset(document.get("keywords", ())),
     )
 
 

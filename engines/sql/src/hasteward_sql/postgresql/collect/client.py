@@ -281,6 +281,11 @@ def _set_in_session(login: Login, seconds: int) -> str:
     return "".join(f"{set_clause(one)};\n" for one in settings)
 
 
+def read_only_session(login: Login, seconds: int) -> str:
+    """Statements that make a session with our usual settings read-only, and limit each query to `seconds`."""
+    return _set_in_session(login, seconds) or "".join(f"{set_clause(one)};\n" for one in _read_only(seconds))
+
+
 def _checked(login: Login, answer: Captured) -> Captured:
     if answer.exit_status != 0:
         message = one_line(_PROMPT.sub("", answer.stderr)) or "no message"
@@ -366,11 +371,11 @@ def _documents(login: Login, answer: Captured, count: int) -> list[Any]:
 
 def feed_script(
     context: EngineContext, login: Login, argv: list[str], script: str, *, what: str, algorithm: Algorithm
-) -> None:
-    """Run a program with a script on standard input, after the password."""
+) -> str:
+    """Run a program with a script on standard input, after the password. Returns the last that it printed."""
     given = login.with_password([encoded(script)])
     with _without_prompt():
-        upload(context, login.place, argv, given, what=what, algorithm=algorithm, short=True)
+        return upload(context, login.place, argv, given, what=what, algorithm=algorithm, short=True).said
 
 
 def feed_section(
@@ -383,13 +388,13 @@ def feed_section(
     algorithm: Algorithm,
     known: str = "",
     short: bool = False,
-) -> None:
+) -> str:
     """Run a program with `chunks` on standard input; the password is on a file descriptor of its own. `known`
     and `short` are as in `upload`.
     """
     asked = (context, login.place, argv, chunks)
     with _without_prompt():
-        upload(*asked, what=what, algorithm=algorithm, feed=login.feed, known=known, short=short)
+        return upload(*asked, what=what, algorithm=algorithm, feed=login.feed, known=known, short=short).said
 
 
 def run_script(
@@ -402,7 +407,7 @@ def run_script(
     database: str = "",
     options: tuple[str, ...] = (),
     settings: Sequence[str] = SETTINGS,
-) -> None:
+) -> str:
     """Run a script that changes something. Raises RunFailed with the server's message."""
     argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
-    feed_script(context, login, argv, script, what=what, algorithm=algorithm)
+    return feed_script(context, login, argv, script, what=what, algorithm=algorithm)

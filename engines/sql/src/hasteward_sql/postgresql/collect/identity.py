@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward import EngineContext, Identity, attempt
 from hasteward_sql.postgresql.collect.client import Login, query, query_each
 from hasteward_sql.postgresql.facts.marks import read_mark
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX
 
 #: written by initdb; physical copies share it, pg_upgrade creates a new one
 SYSTEM = "system-identifier"
@@ -33,7 +33,10 @@ def read_identity(context: EngineContext, login: Login) -> Identity:
     """Query the server. Raises as `query` does if it does not answer."""
     facts = query(context, login, _SERVER)
     names = [str(row["name"]) for row in facts["databases"] if not _ours(str(row["name"]), row["comment"])]
-    data = attempt(f"the tables in {login}", lambda: any(query_each(context, login, _HOLDS, names)))
+    names.sort(key=BUILTIN_DATABASES.__contains__)
+    # each database takes a session, and the first one mostly decides
+    batches = (query_each(context, login, _HOLDS, batch) for batch in (names[:1], names[1:]))
+    data = attempt(f"the tables in {login}", lambda: any(map(any, batches)))
     return Identity({SYSTEM: str(facts["system"])}, data)
 
 

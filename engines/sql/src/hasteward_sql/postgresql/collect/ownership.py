@@ -8,19 +8,11 @@ separately, so that an unprivileged role can load the content.
 
 from __future__ import annotations
 
-from typing import Any
-
-from hasteward import EngineContext
-from hasteward_sql.postgresql.collect.catalog import COUNTS, LASTING_GRANT, SIZES, USER_SCHEMA
-from hasteward_sql.postgresql.collect.client import Login, Query, json_queries
+from hasteward_sql.postgresql.collect.catalog import COUNTS, FIRST_OWN_OID, LASTING_GRANT, SIZES, USER_SCHEMA
 from hasteward_sql.postgresql.collect.extension_tables import MEMBERS
-from hasteward_sql.postgresql.facts.encoding import printable
-from hasteward_sql.postgresql.facts.ownership import Key, Ownership, parse_owners, parse_ownership
 from hasteward_sql.postgresql.names import AIDS_TRIGGER
 
-_SECONDS = 120
-#: objects of initdb have lower oids
-_FIRST_OWN_OID = 16384
+_PG_CATALOG = 11
 _PUBLICATION_SCHEMAS_FROM = 15
 
 _HERE = "(SELECT oid FROM pg_database WHERE datname = current_database())"
@@ -33,15 +25,19 @@ _SPACES = (
     f" WHERE nspname = 'pg_catalog' OR {USER_SCHEMA})"
 )
 #: members of extensions
-_MEMBERS = "e AS (SELECT classid c, objid o FROM pg_depend WHERE deptype = 'e')"
+_MEMBERS = (
+    "e AS (SELECT classid c, objid o FROM pg_depend"
+    " WHERE refclassid = 'pg_extension'::regclass AND deptype = 'e')"
+)
 
 
 def _in_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, where: str = "true") -> str:
     """One branch of the object list: kind as in ALTER and GRANT, owner, privileges."""
     rights = f"{prefix}acl" if acl else "NULL"
     return (
-        f"SELECT {kind}, '{catalog}'::regclass, o.oid, {prefix}owner, {rights}, own FROM {catalog} o"
-        f" JOIN n ON n.oid = {prefix}namespace WHERE {where}"
+        f"SELECT {kind}, '{catalog}'::regclass, o.oid, {prefix}owner, {rights},"
+        f" o.oid >= {FIRST_OWN_OID} AND {prefix}namespace <> {_PG_CATALOG} FROM {catalog} o"
+        f" WHERE ({prefix}namespace IN (SELECT oid FROM n)) IS TRUE AND {where}"
     )
 
 
@@ -49,7 +45,7 @@ def _without_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, 
     """The same for objects without a schema."""
     rights = f"{prefix}acl" if acl else "NULL"
     return (
-        f"SELECT '{kind}', '{catalog}'::regclass, oid, {prefix}owner, {rights}, oid >= {_FIRST_OWN_OID}"
+        f"SELECT '{kind}', '{catalog}'::regclass, oid, {prefix}owner, {rights}, oid >= {FIRST_OWN_OID}"
         f" FROM {catalog} WHERE {where}"
     )
 
@@ -57,7 +53,7 @@ def _without_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, 
 _OF_TABLES = "relkind IN ('r','p','v','m','f','S') AND relpersistence <> 't'"
 _OF_TYPES = (
     "typtype IN ('b','c','d','e','r') AND typinput <> 'array_in'::regproc AND"
-    " (typrelid = 0 OR EXISTS (SELECT FROM pg_class c WHERE c.oid = typrelid AND relkind = 'c'))"
+    " (typrelid = 0 OR (SELECT relkind FROM pg_class c WHERE c.oid = typrelid) = 'c')"
 )
 #: a "public" that was made anew has no ACL, but a restore finds the one of initdb, which is open to everybody
 _SCHEMA_ACL = "coalesce(nspacl, CASE nspname WHEN 'public' THEN acldefault('n', nspowner) END)"
@@ -94,11 +90,12 @@ _WITHOUT = (
     _without_schema("SUBSCRIPTION", "pg_subscription", "sub", where=_DUMPED_SUBSCRIPTION),
 )
 _HEAD = f"WITH {_SPACES}, {_MEMBERS}, t(kind, class, id, owner, acl, own) AS ("
-#: a procedure is named with its OUT parameters too, because two procedures may differ in those alone
+#: A procedure is named with its OUT parameters too, because two procedures may differ in those alone. A large
+#: object may have been unlinked since the snapshot.
 _NAME = (
     "CASE kind WHEN 'PROCEDURE' THEN (SELECT format('%s.%I(%s)', pronamespace::regnamespace, proname,"
     " pg_get_function_identity_arguments(oid)) FROM pg_proc WHERE oid = id)"
-    " ELSE (pg_identify_object(class, id, 0)).identity END"
+    " WHEN 'LARGE OBJECT' THEN id::text ELSE (pg_identify_object(class, id, 0)).identity END"
 )
 #: without sequences owned by a column, which get the owner of their table
 _OWNERS = f"""
@@ -116,8 +113,9 @@ _GRANTS = (
 )
 _RIGHTS = f"""
 , c AS (SELECT kind, class, id, owner, acl, 0 AS sub, NULL AS col FROM t UNION ALL
- SELECT kind, class, id, owner, attacl, attnum, quote_ident(attname) FROM t JOIN pg_attribute
- ON attrelid = id AND class = 'pg_class'::regclass WHERE NOT attisdropped)
+ SELECT 'TABLE', 'pg_class'::regclass, attrelid, relowner, attacl, attnum, quote_ident(attname)
+ FROM pg_attribute JOIN pg_class r ON r.oid = attrelid
+ WHERE NOT attisdropped AND {_OF_TABLES} AND (relnamespace IN (SELECT oid FROM n)) IS TRUE)
 SELECT json_build_object('rights', (SELECT coalesce(json_agg(json_build_object('kind', kind, 'name',
  {_NAME}, 'owner', pg_get_userbyid(owner), 'column', col, 'before',
  (SELECT coalesce(json_agg(DISTINCT pg_get_userbyid(grantee)), '[]') FROM aclexplode(initprivs)
@@ -130,7 +128,7 @@ SELECT json_build_object('rights', (SELECT coalesce(json_agg(json_build_object('
  FROM pg_default_acl),
  'named', array(SELECT rolname FROM pg_roles WHERE oid IN (SELECT unnest(polroles) FROM pg_policy
  UNION ALL SELECT umuser FROM pg_user_mappings)
- OR 'role=' || rolname IN (SELECT unnest(proconfig) FROM pg_proc WHERE oid >= {_FIRST_OWN_OID})))
+ OR 'role=' || rolname IN (SELECT unnest(proconfig) FROM pg_proc WHERE oid >= {FIRST_OWN_OID})))
 """
 
 
@@ -143,7 +141,7 @@ def _identified(word: str, catalog: str, where: str = "true") -> str:
     name = f"(pg_identify_object('{catalog}'::regclass, oid, 0)).identity"
     return (
         f"SELECT '{catalog}'::regclass, oid, '{word} ' || {name} FROM {catalog} x"
-        f" WHERE oid >= {_FIRST_OWN_OID} AND {where}"
+        f" WHERE oid >= {FIRST_OWN_OID} AND {where}"
     )
 
 
@@ -183,7 +181,7 @@ _SUPERUSERS = (
     " WHERE typtype = 'b' AND typinput <> 'array_in'::regproc OR typtype = 'p'",
     "SELECT 'pg_cast'::regclass, oid, format('cast from %s to %s', castsource::regtype, casttarget::regtype)"
     " FROM pg_cast k WHERE castmethod = 'b' OR NOT EXISTS (SELECT FROM pg_type t WHERE t.oid IN (castsource,"
-    f" casttarget) AND t.oid >= {_FIRST_OWN_OID} AND NOT EXISTS (SELECT FROM e WHERE o = t.oid))",
+    f" casttarget) AND t.oid >= {FIRST_OWN_OID} AND NOT EXISTS (SELECT FROM e WHERE o = t.oid))",
     _identified("operator class", "pg_opclass"),
     _identified(
         "operator family", "pg_opfamily", "NOT EXISTS (SELECT FROM pg_opclass WHERE opcfamily = x.oid)"
@@ -204,7 +202,7 @@ _SUPERUSERS = (
     " JOIN pg_foreign_data_wrapper w ON w.oid = srvfdw JOIN pg_proc p ON p.oid = fdwvalidator"
     " WHERE proname = 'file_fdw_validator'",
     "SELECT classoid, objoid, format('security label of provider %s', provider) FROM pg_seclabel"
-    f" WHERE objoid >= {_FIRST_OWN_OID}",
+    f" WHERE objoid >= {FIRST_OWN_OID}",
 )
 _SCHEMA_PUBLICATIONS = (
     "SELECT 'pg_publication'::regclass, p.oid, format('publication %I', pubname)"
@@ -215,15 +213,29 @@ _EXTENSIONS = f"""
  'config', extconfig IS NOT NULL, 'outside', nspname IN ('public', 'pg_catalog')
  OR EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_namespace'::regclass AND objid = n.oid
  AND deptype = 'e')) ORDER BY x.oid), '[]')
- FROM pg_extension x JOIN pg_namespace n ON n.oid = extnamespace WHERE x.oid >= {_FIRST_OWN_OID})
+ FROM pg_extension x JOIN pg_namespace n ON n.oid = extnamespace WHERE x.oid >= {FIRST_OWN_OID})
+"""
+#: Null for a superuser. Nobody restores a database of initdb that has no tables, so nothing lacks there.
+_LACKS = f"""
+(SELECT json_build_object('user', rolname, 'createdb', used AND NOT rolcreatedb,
+ 'database', used AND NOT pg_has_role(datdba, 'USAGE'),
+ 'extensions', array(SELECT DISTINCT name FROM pg_available_extension_versions
+   WHERE used AND installed AND superuser AND NOT trusted ORDER BY 1),
+ 'owners', array(SELECT o.rolname FROM pg_roles o WHERE used AND NOT o.rolsuper
+   AND NOT pg_has_role(o.oid, 'USAGE') AND o.oid IN (SELECT refobjid FROM pg_shdepend
+     WHERE dbid = d.oid AND deptype = 'o') ORDER BY 1))
+ FROM pg_roles, pg_database d, LATERAL (SELECT d.oid >= {FIRST_OWN_OID}
+   OR EXISTS (SELECT FROM pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind = 'r')) u(used)
+ WHERE rolname = current_user AND NOT rolsuper AND datname = current_database())
 """
 
 
-def _superusers(branches: tuple[str, ...]) -> str:
+def _superusers(branches: tuple[str, ...], lacks: str) -> str:
     return (
         f"WITH {_MEMBERS} SELECT json_build_object('superuser', (SELECT coalesce(json_agg(DISTINCT w), '[]')"
-        f" FROM ({' UNION ALL '.join(branches)}) x(c, o, w) WHERE o >= {_FIRST_OWN_OID}"
-        f" AND (c::oid, o) NOT IN (SELECT c, o FROM e)), 'extensions', {_EXTENSIONS}, 'members', {MEMBERS})"
+        f" FROM ({' UNION ALL '.join(branches)}) x(c, o, w) WHERE o >= {FIRST_OWN_OID}"
+        f" AND (c::oid, o) NOT IN (SELECT c, o FROM e)), 'extensions', {_EXTENSIONS}, 'members', {MEMBERS},"
+        f" 'lacks', {lacks})"
     )
 
 
@@ -231,52 +243,16 @@ def _objects(branches: tuple[str, ...]) -> str:
     return f"{_HEAD}{' UNION ALL '.join(branches)})"
 
 
-def statements(major: int) -> dict[str, str]:
-    """The statements by what they return."""
+def statements(major: int, *, superuser: bool = False) -> dict[str, str]:
+    """The statements by what they return. A `superuser` is not asked what it lacks."""
     newer = (_SCHEMA_PUBLICATIONS,) if major >= _PUBLICATION_SCHEMAS_FROM else ()
     return {
         "owners": _objects(_WITH_RIGHTS + _WITHOUT) + _OWNERS,
         "rights": _objects(_WITH_RIGHTS) + _RIGHTS,
-        "superuser": _superusers(_SUPERUSERS + newer),
+        "superuser": _superusers(_SUPERUSERS + newer, "NULL" if superuser else _LACKS),
     }
 
 
-#: object counts, and owners
-Before = tuple[dict[str, int], dict[Key, str]]
-
-
-#: the state after the dump of a database, with table sizes; and the state before the next one, if any
-After = tuple[dict[str, int], Ownership, dict[str, int], Before | None]
-
-
-def before_query(context: EngineContext, login: Login, database: str, major: int) -> Query[Before]:
-    """What is read before the content of a database and compared afterwards."""
-    asked = json_queries(context, login, [(database, _before(major))], seconds=_SECONDS)
-    return asked.map(lambda found: _parse(found[0]))
-
-
-def after_query(
-    context: EngineContext, login: Login, database: str, major: int, *, following: str
-) -> Query[After]:
-    """The same again, with privileges, extensions and superuser-only objects. It also reads the state before
-    the dump of the `following` database, to save an exec.
-    """
-    asked = {"counts": COUNTS} | statements(major) | {"sizes": SIZES}
-    of_next = [(following, _before(major))] if following else []
-
-    def parse(found: list[list[Any]]) -> After:
-        answers = dict(zip(asked, found[0], strict=True))
-        before = _parse(found[1]) if following else None
-        return dict(answers["counts"]), parse_ownership(answers), dict(printable(answers["sizes"])), before
-
-    wanted = [(database, list(asked.values())), *of_next]
-    return json_queries(context, login, wanted, seconds=_SECONDS).map(parse)
-
-
-def _before(major: int) -> tuple[str, str]:
-    return COUNTS, statements(major)["owners"]
-
-
-def _parse(found: list[Any]) -> Before:
-    counts, owners = found
-    return dict(counts), parse_owners(owners)
+def catalog_statements(major: int, *, superuser: bool) -> dict[str, str]:
+    """All that a backup reads about a database."""
+    return {"counts": COUNTS} | statements(major, superuser=superuser) | {"sizes": SIZES}

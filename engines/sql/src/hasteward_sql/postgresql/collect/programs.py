@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 
 from hasteward import DependencyError, EngineContext, Refused, capture
-from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.collect.client import Login, psql
 from hasteward_sql.postgresql.facts.release import Release
 
 OLDEST = 14
+_IS_WRAPPER = """trap 'exit 143' TERM
+w() { p=$(command -v "$1"); case $(exec readlink -f "$p") in */pg_wrapper) ;; *) false ;; esac; }
+"""
+_IF_WRAPPED = 'w psql && w pg_dump && [ -x "$0/psql" ] && [ -x "$0/pg_dump" ] && exec "$@"'
 #: Prints a folder and the versions of its psql and pg_dump on each line. The first folder is "", for the
 #: PATH; the others, where Debian, Red Hat, Alpine and `make install` put them, only if $1 is set.
 #: Debian's wrapper on the PATH takes four times as long as psql. If a host is named, it chooses no cluster
 #: and just runs the newest version, so that folder takes its place.
-_LIST = r"""trap 'exit 143' TERM
-w() { p=$(command -v "$1"); case $(exec readlink -f "$p") in */pg_wrapper) ;; *) false ;; esac; }
-if [ -n "$1" ]; then
+_LIST = r"""if [ -n "$1" ]; then
   set -- /usr/lib/postgresql/*/bin/ /usr/pgsql-*/bin/ /usr/libexec/postgresql*/ /usr/local/pgsql/bin/
 elif [ -n "$2$PGHOST" ] && w psql && w pg_dump; then
   d=$(trap : TERM; ls -v /usr/lib/postgresql/*/bin/psql | tail -n 1); set -- "${d%psql}"
@@ -59,14 +62,28 @@ def choose_programs(context: EngineContext, login: Login, major: int = 0) -> tup
     )
 
 
+def without_wrapper(context: EngineContext, login: Login, major: int) -> Login:
+    """If `login` goes through Debian's wrapper: the programs behind it, and the server that it chooses."""
+    if login.programs:
+        return login
+    folder, ask = f"/usr/lib/postgresql/{major}/bin", [*psql(context, login, ""), "-c", r"\echo :PORT :HOST"]
+    argv = ["sh", "-c", _IS_WRAPPER + _IF_WRAPPED, folder, *ask]
+    answer = capture(context, login.place, argv, feed=login.feed)
+    if found := re.fullmatch(r"(\d+) (.+)\n", answer.stdout.decode("utf-8", "surrogateescape")):
+        variables = (*login.variables, f"PGPORT={found[1]}", f"PGHOST={found[2]}")
+        return replace(login, programs=folder, variables=variables)
+    return login
+
+
 def _installed(context: EngineContext, login: Login, which: str) -> list[tuple[str, Release, int]]:
-    answer = capture(context, login.place, ["sh", "-c", _LIST, "sh", which, login.host or login.address.host])
+    host = login.host or login.address.host
+    answer = capture(context, login.place, ["sh", "-c", _IS_WRAPPER + _LIST, "sh", which, host])
     found = []
     for line in answer.stdout.decode("utf-8", "replace").splitlines():
-        folder, psql, pg_dump = line.split("\t")
-        if client := _VERSION.search(psql):
+        folder, of_psql, of_pg_dump = line.split("\t")
+        if client := _VERSION.search(of_psql):
             # a restore needs no pg_dump, and a backup says that it is missing
-            dumper = _VERSION.search(pg_dump) or client
+            dumper = _VERSION.search(of_pg_dump) or client
             release = Release(client[1], int(client[2]) * 10000 + int(client[3] or 0))
             found.append((folder, release, int(dumper[2])))
     return found

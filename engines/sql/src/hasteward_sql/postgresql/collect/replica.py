@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hasteward import EngineContext, RunFailed
-from hasteward_sql.postgresql.collect.client import Login, Query, json_query, query, query_each
+from hasteward_sql.postgresql.collect.client import Login, query, query_each
 from hasteward_sql.postgresql.facts.encoding import printable
 
 _UNLOGGED = """
@@ -46,7 +46,7 @@ def _of_one(context: EngineContext, login: Login, database: str) -> list[str]:
         return []
 
 
-def positions_query(context: EngineContext, primary: Login, database: str) -> Query[list[Position]]:
+def read_positions(context: EngineContext, primary: Login, database: str) -> list[Position]:
     """Schema, name and last value of every used sequence, from the primary."""
-    asked = json_query(context, primary, _SEQUENCES, database=database)
-    return asked.map(lambda rows: [(str(schema), str(name), int(value)) for schema, name, value in rows])
+    rows = query(context, primary, _SEQUENCES, database=database)
+    return [(str(schema), str(name), int(value)) for schema, name, value in rows]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -25,6 +27,8 @@ FROM pg_roles r WHERE r.rolname = current_user
 """
 #: PgBouncer's answer to these settings, unless it is told to ignore them
 _POOLER = "unsupported startup parameter"
+#: the server, or a pooler, does not let this user into this database
+_CLOSED = re.compile(r'pg_hba\.conf|denied for database|database ".*" does not exist|no such database')
 _TOO_OLD = 'unrecognized configuration parameter "idle_session_timeout"'
 
 
@@ -60,13 +64,13 @@ def connect(context: EngineContext, login: Login) -> Server:
                 hint="pg_dumpall, piped into restic by hand, until the server is upgraded",
                 code="sql.too_old",
             ) from error
-        if hint := connection_hint(error.message, login.place, given=bool(login.password)):
+        hint = connection_hint(error.message, login.place, given=bool(login.password))
+        closed = _CLOSED.search(error.message)
+        if not (other := _log_in_elsewhere(context, login) if closed or not hint else None):
+            own = f"name a database that {login.user} may connect to: --auth-database NAME" if closed else ""
+            hint = "; or ".join(filter(None, (hint, own))) or error.hint
             raise RunFailed(error.message, hint=hint, code=error.code) from error
-        try:
-            # the database "postgres" may have been dropped; template1 always exists
-            login, facts = _log_in(context, replace(login, home=BUILTIN_DATABASES[1]))
-        except HastewardError:
-            raise error from None
+        login, facts = other
     release = Release(str(facts["version"]), int(facts["number"]))
     if dumps < release.major:
         folder, client, _ = choose_programs(context, login, release.major)
@@ -86,6 +90,14 @@ def state_of(context: EngineContext, login: Login) -> tuple[bool, str]:
     """Whether the server behind a connected `login` is in recovery now, and its system identifier."""
     facts = query(context, login, _SQL)
     return bool(facts["recovery"]), str(facts["system"])
+
+
+def _log_in_elsewhere(context: EngineContext, login: Login) -> tuple[Login, Any] | None:
+    """The database "postgres" may have been dropped, and a shared server may open only the user's own."""
+    for home in dict.fromkeys((BUILTIN_DATABASES[1], login.user)):
+        with suppress(HastewardError):
+            return _log_in(context, replace(login, home=home))
+    return None
 
 
 def _log_in(context: EngineContext, login: Login) -> tuple[Login, Any]:

@@ -8,6 +8,7 @@ their order replay with plain psql.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from hasteward import (
@@ -21,9 +22,10 @@ from hasteward import (
     Warned,
     end_orphans,
 )
+from hasteward_sql.parallel import machine_question, read_machine, sessions
 from hasteward_sql.postgresql.collect.catalog import Globals, parameters_query
-from hasteward_sql.postgresql.collect.client import Login, Query, environment, one_line, run_each
-from hasteward_sql.postgresql.collect.ownership import before_query
+from hasteward_sql.postgresql.collect.client import Login, Query, environment, json_query, one_line, run_each
+from hasteward_sql.postgresql.collect.programs import without_wrapper
 from hasteward_sql.postgresql.dump.catalog import catalog_entry
 from hasteward_sql.postgresql.dump.databases import DatabaseWriter, Source
 from hasteward_sql.postgresql.dump.selection import Choice, choose_databases, select
@@ -40,6 +42,17 @@ from hasteward_sql.postgresql.facts.without_rows import shown
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
 __all__ = ["Choice", "Source", "choose_databases", "select", "write"]
+
+#: so few databases do not repay the queries that speed up many
+_FEW = 4
+_WIDEST = 4
+#: free connections for our role, and the bytes of the shared buffers
+_CAPACITY = """
+SELECT json_build_array(least(current_setting('max_connections')::int
+  - current_setting('superuser_reserved_connections')::int - (SELECT count(datid) FROM pg_stat_activity),
+  nullif(rolconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity WHERE usename = rolname)),
+ pg_size_bytes(current_setting('shared_buffers'))) FROM pg_roles WHERE rolname = session_user
+"""
 
 
 def write(
@@ -66,23 +79,53 @@ def write(
         reporter.emit(Warned("dump.unlogged", text))
     writer = SectionWriter(context, sink, found.algorithm)
     _write_globals(context, writer, found)
-    login, major = source.login, source.release.major
+    login, major, width = source.login, source.release.major, 1
+    if len(choice.databases) > _FEW:
+        login = without_wrapper(context, login, major)
+        width = _width(context, login)
     options = _options_query(context, login)
     parameters = parameters_query(context, login, major)
-    first = before_query(context, login, choice.names[0], major) if choice.databases else None
-    run_each(context, options, parameters, first)
-    databases = DatabaseWriter(context, source, writer, options.result(), choice.without_rows)
-    entries = databases.write(choice.databases, first) if first else {}
+    run_each(context, options, parameters)
+    databases = DatabaseWriter(
+        context,
+        replace(source, login=login),
+        writer,
+        found,
+        options=[*options.result(), *([] if choice.unlogged_rows else ["--no-unlogged-table-data"])],
+        without_rows=choice.without_rows,
+        width=width,
+    )
+    entries = databases.write(choice.databases)
     rights = parameters.result() if parameters else []
     # last, so that a replay loads the content without these settings
     writer.text("everybody", "", everybody_sql(found.settings, rights, found.superuser))
     excluded = [*choice.excluded, *databases.gone]
     catalog = catalog_entry(found, rights) | {"databases": entries, "excluded": excluded}
+    catalog["standby"] = source.in_recovery
     if emptied := {name: one.tables for name, one in choice.without_rows.items() if name in entries}:
         catalog["without_rows"] = {name: list(map(shown, tables)) for name, tables in emptied.items()}
     if choice.unseen:
         catalog["unseen"] = list(choice.unseen)
     return writer, catalog
+
+
+def _width(context: EngineContext, login: Login) -> int:
+    """How many databases to dump side by side. A full pooler would let them wait for each other."""
+    if login.pooled:
+        return 1
+    capacity = json_query(context, login, _CAPACITY)
+    measured = Query(machine_question(login.place), lambda answer: answer)
+    run_each(context, capacity, measured)
+    connections, buffers = capacity.result()
+    machine = read_machine(context, login.place, measured.result(), buffers=buffers)
+    # each has two sessions; and one of them mostly waits for its turn, which needs no core
+    return sessions(
+        0,
+        replace(machine, cores=min(_WIDEST, (machine.cores or 1) + 1)),
+        connections=connections // 2,
+        busy=False,
+        sort_bytes=0,
+    )
 
 
 def _write_globals(context: EngineContext, writer: SectionWriter, found: Globals) -> None:

@@ -16,6 +16,7 @@ JSON::
                           "not_valid": [[schema, table, foreign key into one of them], ...],
                           "roles": [role that its content and rights name, ...],
                           "incomplete": true, only if it had traces of a load, see `dump.incomplete`,
+                          "one_moment": whether all this was read in the snapshot of its dump,
                           "superuser": [what only a superuser can create, ...],
                           "extensions": [{"name", "version", "schema", "config": has tables whose rows are
                           dumped, "outside": its schema is there before the content is}, ...]}},
@@ -27,10 +28,11 @@ JSON::
      "memberships": [{"role", "member", "grantor", "admin", "inherit", "set"}, ...],
      "without_rows": {NAME: [SCHEMA.TABLE whose rows were excluded, ...]}, only if there are any,
      "unseen": [what was not dumped, ...], only if the login was no superuser,
+     "standby": whether the server was one, so that unlogged tables have no rows,
      "excluded": [NAME, ...], "tablespaces": [{"name", "owner", "location", "options"}, ...]}
 
-An engine may add facts about the server. `counts` is null when objects were created or dropped during the
-dump.
+An engine may add facts about the server. `counts` is null when objects were created or dropped during a
+dump that is not of one moment.
 """
 
 from __future__ import annotations
@@ -45,10 +47,8 @@ from hasteward_sql.postgresql.facts.ownership import Ownership
 _PROVIDERS = {"c": "libc", "i": "icu", "b": "builtin", "d": "libc"}
 
 
-def database_entry(
-    row: Mapping[str, Any], counts: dict[str, int] | None, ownership: Ownership
-) -> dict[str, Any]:
-    """One database; columns that this version does not have are null."""
+def database_entry(row: Mapping[str, Any]) -> dict[str, Any]:
+    """The properties of a database; columns that this version does not have are null."""
     return {
         "encoding": row["encoding_name"],
         "collate": row["datcollate"],
@@ -65,6 +65,12 @@ def database_entry(
         "comment": row["comment"],
         "settings": row["settings"],
         "bytes": row["bytes"],
+    }
+
+
+def content_entry(counts: dict[str, int] | None, ownership: Ownership) -> dict[str, Any]:
+    """What it contains."""
+    return {
         # beside the counts, because older releases compare every kind in them
         "counts": counts and {kind: number for kind, number in counts.items() if kind != EXTENSION_INDEXES},
         EXTENSION_INDEXES: counts and counts.get(EXTENSION_INDEXES),

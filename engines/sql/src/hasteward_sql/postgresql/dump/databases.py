@@ -1,4 +1,4 @@
-"""Dumps one database after the other. One that is dropped or renamed meanwhile is left out with a warning."""
+"""Dumps the databases in their order. One that is dropped or renamed meanwhile is left out with a warning."""
 
 # ruff: noqa: S608 - every name and value is quoted
 
@@ -6,54 +6,51 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import Any
 
 from hasteward import (
-    TAIL_BYTES,
-    Captured,
+    Download,
     EngineContext,
     HastewardError,
-    Question,
     RunFailed,
     SectionWriter,
+    SourceLost,
     Warned,
-    require_end,
+    start_download,
 )
 from hasteward_sql.formatting import some
-from hasteward_sql.postgresql.collect.client import (
-    Login,
-    Query,
-    environment,
-    one_line,
-    query,
-    run_each,
-)
+from hasteward_sql.postgresql.collect.catalog import Globals
+from hasteward_sql.postgresql.collect.changes import tables_sql
+from hasteward_sql.postgresql.collect.client import Login, query, query_all
 from hasteward_sql.postgresql.collect.extension_tables import rows_left_out
-from hasteward_sql.postgresql.collect.ownership import After, Before, after_query, before_query
-from hasteward_sql.postgresql.collect.replica import Position, positions_query
+from hasteward_sql.postgresql.collect.ownership import catalog_statements
+from hasteward_sql.postgresql.collect.replica import read_positions
 from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
-from hasteward_sql.postgresql.dump.catalog import database_entry
-from hasteward_sql.postgresql.dump.failures import explained
+from hasteward_sql.postgresql.dump.catalog import content_entry, database_entry
+from hasteward_sql.postgresql.dump.create import Creation
+from hasteward_sql.postgresql.dump.failures import explained, migration, no_second_session
 from hasteward_sql.postgresql.dump.incomplete import without_load
-from hasteward_sql.postgresql.dump.sql import SESSION, connect_sql, sequences_sql
-from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, printable
+from hasteward_sql.postgresql.dump.sql import connect_sql, sequences_sql
+from hasteward_sql.postgresql.dump.stream import CHANGED, SECONDS, answers, dump_command
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.grants import Row
 from hasteward_sql.postgresql.facts.inventory import title
-from hasteward_sql.postgresql.facts.ownership import Ownership, rights_sql
-from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
+from hasteward_sql.postgresql.facts.obstacles import obstacles
+from hasteward_sql.postgresql.facts.ownership import Ownership, parse_owners, parse_ownership, rights_sql
+from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.facts.spans import SpanRecorder
 from hasteward_sql.postgresql.facts.without_rows import WithoutRows
-from hasteward_sql.postgresql.names import AIDS_SCHEMA, BUILTIN_DATABASES, NEW_PREFIX
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 _END_MARKER = b"-- PostgreSQL database dump complete"
 _UNRESTRICT = re.compile(rb"\n(\\unrestrict [A-Za-z0-9]+\n)\n*\Z")
-_LIMITED = 'ulimit -v "$1" && shift && exec "$@"'
-#: Adds the tables on standard input, up to an empty line: the arguments of an exec are limited to 8 KiB.
-#: pg_dump reads them in the encoding of the dump.
-_WITHOUT_ROWS = (
-    'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-table-data=$t"; done; exec "$@"'
-)
+_ATTEMPTS = 8
+#: Bytes on disk. A dump that waits for its turn holds its locks, so it waits only behind small databases.
+_SMALL = 32 * 1024 * 1024
 #: for the spans of all databases together, because a manifest is read into memory
 _SPAN_BYTES = 3 * 1024 * 1024
 _PUBLIC = ("SCHEMA", "public")
@@ -78,119 +75,208 @@ class Source:
 
 
 @dataclass(frozen=True, slots=True)
-class _Prefetched:
-    """What was read about a database before its turn; None where it has to be read (again)."""
+class _Dumped:
+    """The spans of a database's content, and the answers about its catalog. `before` are those from before
+    the dump, unless the catalog was read in its snapshot.
+    """
 
-    before: Before | None = None
-    created: Query[bytes] | None = None
+    spans: list[str]
+    catalog: Row
+    before: Row | None = None
 
 
 class DatabaseWriter:
-    """Writes databases of one server into one dump."""
+    """Writes databases of one server into one dump; up to `width` small ones are dumped side by side."""
 
     def __init__(
         self,
         context: EngineContext,
         source: Source,
         writer: SectionWriter,
+        found: Globals,
+        *,
         options: Sequence[str],
         without_rows: Mapping[str, WithoutRows],
+        width: int,
     ) -> None:
         self._context = context
         self._source = source
         self._writer = writer
+        self._found = found
         self._options = options
         self._without_rows = without_rows
-        self._any_bytes: set[str] = set()
+        self._width = width
+        self._statements = catalog_statements(source.release.major, superuser=source.login.superuser)
+        self._running: dict[str, tuple[ExitStack, Download]] = {}
         self._room = _SPAN_BYTES
         self.gone: list[str] = []
 
-    def write(self, databases: Sequence[Mapping[str, Any]], first: Query[Before]) -> dict[str, Any]:
-        """Dump all of them and return their manifest entries. `first` was read before the first one's
-        content.
-
-        Between two databases, the queries about both run in parallel.
-        """
-        names = [str(row["datname"]) for row in databases]
-        self._any_bytes = {str(row["datname"]) for row in databases if row["encoding_name"] == "SQL_ASCII"}
-        created = self._create_query(names[0])
-        run_each(self._context, created)
-        prefetched = _Prefetched(_result_or_none(first), created)
+    def write(self, databases: Sequence[Row]) -> dict[str, Any]:
+        """Dump all of them and return their manifest entries."""
         entries: dict[str, Any] = {}
-        for row, following in zip(databases, [*names[1:], ""], strict=True):
-            name = str(row["datname"])
-            try:
-                with self._writer.together():
-                    entries[name], prefetched = self._write(row, prefetched, following)
-            except HastewardError as error:
-                if self._writer.torn or not self._is_gone(row):
-                    login = self._source.login
-                    told = explained(error, source=login, database=name, where=self._source.parameters)
-                    # a replica only replays a lock: the session that holds it is on the primary
-                    asked = (self._source.primary if self._source.in_recovery else None) or login
-                    raise with_what_it_waited_for(self._context, asked, told, name) from error
-                self._leave_out(name)
-                prefetched = _Prefetched()
+        try:
+            for place, row in enumerate(databases):
+                if entry := self._attempts(databases[place : place + self._width]):
+                    entries[str(row["datname"])] = entry
+        finally:
+            self._end_running()
         return entries
 
-    def _write(
-        self, row: Mapping[str, Any], prefetched: _Prefetched, following: str
-    ) -> tuple[dict[str, Any], _Prefetched]:
-        """Dump one database. Returns its manifest entry and what was read about the following one."""
+    def _attempts(self, rows: Sequence[Row]) -> dict[str, Any] | None:
+        """Dump the first of `rows`, and start on the others. Returns its entry; None if it is gone."""
+        row, writer = rows[0], self._writer
+        name, written = str(row["datname"]), len(writer.sections)
+        alone, left = False, _ATTEMPTS
+        while True:
+            try:
+                with writer.together():
+                    writer.text("create", name, self._create_sql(row))
+                    return self._finish(row, self._alone(row) if alone else self._in_snapshot(rows))
+            except HastewardError as error:
+                self._end_running()
+                left -= 1
+                changed, denied = migration(error), no_second_session(error)
+                if writer.torn or len(writer.sections) > written:
+                    raise self._explained(error, name, restart=bool(changed)) from error
+                if self._is_gone(row):
+                    self._leave_out(name)
+                    return None
+                if not left or not (changed or (denied and not alone)):
+                    raise self._explained(error, name) from error
+                if changed:
+                    self._warn("dump.again", f"the dump of database {name} begins again; {changed}")
+                elif self._width > 1:
+                    self._width = 1
+                else:
+                    alone = True
+                    text = f"database {name} gets one session at a time, so its catalog is read before and"
+                    self._warn("dump.one_session", f"{text} after its dump: {denied}")
+                rows = [row]
+
+    def _explained(self, error: HastewardError, name: str, *, restart: bool = False) -> HastewardError:
+        source = self._source
+        if restart:
+            hint = "run it again when the migration has ended, or allow a second connection to that database"
+            return SourceLost(f"database {name}: {migration(error)}", hint=hint, code="dump.changing")
+        told = explained(error, source=source.login, database=name, where=source.parameters)
+        # a replica only replays a lock: the session that holds it is on the primary
+        asked = (source.primary if source.in_recovery else None) or source.login
+        return with_what_it_waited_for(self._context, asked, told, name)
+
+    def _create_sql(self, row: Row) -> bytes:
+        name = str(row["datname"])
+        if name in BUILTIN_DATABASES:
+            return connect_sql(name)
+        creation = Creation(name, database_entry(row), self._source.release.major, self._found.keywords)
+        home = (one for one in self._found.databases if one["datname"] == self._source.login.home)
+        converted = any(one["encoding_name"] not in {"UTF8", "SQL_ASCII"} for one in home)
+        return creation.sql(row["labels"] or (), converted=converted)
+
+    def _in_snapshot(self, rows: Sequence[Row]) -> _Dumped:
+        for row in (rows[0], *takewhile(lambda row: (row["bytes"] or 0) <= _SMALL, rows)):
+            if row["datname"] not in self._running:
+                self._start(row, list(self._statements.values()))
+        spans, appendix = self._receive(str(rows[0]["datname"]))
+        catalog = dict(zip(self._statements, answers(self._source.login, appendix), strict=True))
+        # the server has no name for an object that was dropped since the snapshot
+        if nameless := [kind.lower() for kind, name, _ in catalog["owners"] if name is None]:
+            raise RunFailed(f"{CHANGED} {some(nameless)}")
+        return _Dumped(spans, catalog)
+
+    def _alone(self, row: Row) -> _Dumped:
+        """Without a second session, a table that was rewritten shows only after the dump."""
+        name, login = str(row["datname"]), self._source.login
+        tables = tables_sql(self._without_rows.get(name, WithoutRows()).tables)
+        asked = {"tables": f"SELECT to_json(array({tables}))", **self._statements}
+
+        def read() -> Row:
+            found = query_all(self._context, login, list(asked.values()), database=name, seconds=SECONDS)
+            return dict(zip(asked, found, strict=True))
+
+        before = read()
+        self._start(row, ())
+        spans, _ = self._receive(name)
+        after = read()
+        if changed := sorted({*before["tables"]} - {*after["tables"]}):
+            raise RunFailed(f"{CHANGED} {some([printable(table.partition(' ')[2]) for table in changed])}")
+        return _Dumped(spans, after, before)
+
+    def _start(self, row: Row, statements: Sequence[str]) -> None:
         context, source, name = self._context, self._source, str(row["datname"])
-        major = source.release.major
-        before, created = prefetched.before, prefetched.created
-        if before is None:
-            before = before_query(context, source.login, name, major).run(context)
-            created = self._create_query(name)
-            run_each(context, created)
-        spans = self._content(row, created)
-        asked = after_query(context, source.login, name, major, following=following)
-        positions = self._positions_query(name)
-        created = self._create_query(following)
-        run_each(context, asked, positions, created)
+        tables = self._without_rows.get(name, WithoutRows()).tables
+        command = dump_command(
+            context, source.login, row, self._options, without_rows=tables, statements=statements
+        )
+        download = start_download(
+            context,
+            command.place,
+            command.argv,
+            what=f"the dump of database {name}",
+            algorithm=self._found.algorithm,
+            memory_limit=source.memory_limit,
+            feed=command.feed,
+        )
+        stack = ExitStack()
+        self._running[name] = stack, stack.enter_context(download)
+
+    def _receive(self, name: str) -> tuple[list[str], bytes]:
+        """Write the content of a database; returns its spans, and what followed it."""
+        (stack, started), recorder, appendix = self._running.pop(name), SpanRecorder(), bytearray()
+        with stack:
+            self._writer.receive(
+                "database",
+                name,
+                started,
+                end_marker=_END_MARKER,
+                closing=closing_length,
+                title=title,
+                watch=recorder.write,
+                appendix=appendix.extend,
+            )
+        return list(map(str, recorder.spans())), bytes(appendix)
+
+    def _end_running(self) -> None:
+        with ExitStack() as every:
+            while self._running:
+                _, (stack, _) = self._running.popitem()
+                every.push(stack)
+
+    def _finish(self, row: Row, dumped: _Dumped) -> dict[str, Any]:
+        """Write the sections after the content, and return the manifest entry."""
+        source, name, catalog = self._source, str(row["datname"]), dumped.catalog
         if source.in_recovery:
-            self._sequences(positions, name)
-        after, ownership, sizes, upcoming = self._after(asked, name, following)
-        counts, owners = before
+            self._sequences(name)
+        ownership, counts = parse_ownership(catalog), catalog["counts"]
+        owners = parse_owners(dumped.before["owners"]) if dumped.before else ownership.owners
         if _PUBLIC not in ownership.owners:
             # a dropped "public" exists again in a new database and must not stay with the loading role
-            owner = "pg_database_owner" if major >= _DATABASE_OWNER_FROM else source.login.user
+            owner = "pg_database_owner" if source.release.major >= _DATABASE_OWNER_FROM else source.login.user
             owners = {**owners, _PUBLIC: owner}
         self._writer.text("rights", name, without_load(rights_sql(owners, ownership), row))
-        if counts != after:
-            text = (
-                f"objects of database {name} were created or dropped during its dump; their counts are not"
-                " recorded"
-            )
-            context.reporter.emit(Warned("dump.counts", text))
-        entry = database_entry(row, after if counts == after else None, ownership)
-        entry["sizes"] = sizes
+        if dumped.before and dumped.before["counts"] != counts:
+            text = f"objects of database {name} were created or dropped during its dump"
+            self._warn("dump.counts", f"{text}; their counts are not recorded")
+            counts = None
+        entry = database_entry(row) | content_entry(counts, ownership)
+        entry["one_moment"] = dumped.before is None
+        entry["sizes"] = printable(catalog["sizes"])
         entry["roles"] = printable(sorted({*owners.values(), *ownership.roles}))
         if "incomplete" in row:
             # pg_dump does not see the CHECKs that the load had put off
             entry |= {"incomplete": True, "counts": None}
-        if spans and (size := len(ascii(spans))) <= self._room:
-            entry["spans"] = spans
+        if dumped.spans and (size := len(ascii(dumped.spans))) <= self._room:
+            entry["spans"] = dumped.spans
             self._room -= size
         if emptied := self._without_rows.get(name):
             entry["emptied"] = printable(emptied.tables)
             entry["not_valid"] = printable([[*key.table, key.name] for key in emptied.keys])
         entry["left_out"] = self._report_missing(name, ownership)
-        return entry, _Prefetched(upcoming, created)
+        return entry
 
-    def _after(self, asked: Query[After], name: str, following: str) -> After:
-        """The results for both databases; if the query failed, only those of this one."""
-        try:
-            return asked.result()
-        except RunFailed:
-            if not following:
-                raise
-            major = self._source.release.major
-            query = after_query(self._context, self._source.login, name, major, following="")
-            return query.run(self._context)
+    def _warn(self, code: str, text: str) -> None:
+        self._context.reporter.emit(Warned(code, text))
 
-    def _is_gone(self, row: Mapping[str, Any]) -> bool:
+    def _is_gone(self, row: Row) -> bool:
         """Whether the database was dropped, renamed or closed; False if that cannot be read."""
         sql = (
             "SELECT to_json(NOT EXISTS (SELECT FROM pg_database WHERE datallowconn AND datconnlimit <> -2"
@@ -204,16 +290,15 @@ class DatabaseWriter:
     def _leave_out(self, name: str) -> None:
         self.gone.append(name)
         text = f"database {name} was dropped, renamed or closed during the backup and is not in it"
-        self._context.reporter.emit(Warned("dump.gone", text))
+        self._warn("dump.gone", text)
 
     def _report_missing(self, name: str, ownership: Ownership) -> list[str]:
         """Report what a restore cannot bring back, or only as superuser. Returns the tables whose rows are
         left out.
         """
-        context, reporter = self._context, self._context.reporter
         left_out: list[tuple[str, str]] = []
         if ownership.members:
-            left_out = rows_left_out(context, self._source.login, name, ownership.members)
+            left_out = rows_left_out(self._context, self._source.login, name, ownership.members)
         for table, extension in left_out:
             text = (
                 f"database {name}: pg_dump leaves out the rows of table {table}, because it belongs to"
@@ -221,114 +306,22 @@ class DatabaseWriter:
                 f" {extension}, which does not mark it as configuration; to include them:"
                 f" ALTER EXTENSION {extension} DROP TABLE {table}"
             )
-            reporter.emit(Warned("dump.extension_rows", text))
-        if ownership.superuser:
-            text = (
-                f"database {name} has objects that only a superuser can create, so its restore needs"
-                f" --as-superuser: {some(ownership.superuser)}"
-            )
-            reporter.emit(Warned("dump.superuser", text))
+            self._warn("dump.extension_rows", text)
+        for code, text in obstacles(name, ownership.superuser, ownership.lacks):
+            self._warn(code, text)
         return [table for table, _ in left_out]
 
-    def _create_query(self, name: str) -> Query[bytes] | None:
-        """The statements that create the database and connect to it; None for a database that every server
-        has.
-        """
-        if not name or name in BUILTIN_DATABASES:
-            return None
-        source = self._source
-        what = f"the dump of create {name}"
-
-        def parse(answer: Captured) -> bytes:
-            if answer.exit_status != 0:
-                message = (
-                    f"{what} in {source.login} exited with {answer.exit_status}: {one_line(answer.stderr)}"
-                )
-                raise RunFailed(message, code="dump.failed")
-            require_end(what, source.login.place, answer.stdout[-TAIL_BYTES:], _END_MARKER)
-            return answer.stdout
-
-        # with no schema selected, pg_dump writes only CREATE DATABASE, owner, privileges, comment, settings,
-        # \connect
-        only = ["--create", "--schema=pg_toast", "--exclude-schema=pg_toast"]
-        if name in self._any_bytes:
-            only.append("--encoding=SQL_ASCII")  # it reads the names of all objects nevertheless
-        argv = [*_pg_dump(self._context, source.login), *only, "-d", conninfo(name), *self._options]
-        if source.memory_limit:
-            argv = ["sh", "-c", _LIMITED, "sh", str(source.memory_limit // 1024), *argv]
-        return Query(Question(source.login.place, argv, source.login.feed), parse)
-
-    def _content(self, row: Mapping[str, Any], created: Query[bytes] | None) -> list[str]:
-        """Returns the spans of the content."""
-        source, writer, recorder = self._source, self._writer, SpanRecorder()
-        name, encoding = str(row["datname"]), str(row["encoding_name"])
-        if created is None:
-            writer.text("create", name, connect_sql(name))
-        else:
-            writer.text("create", name, without_load(created.result(), row), closing=closing_length)
-            writer.text("session", name, SESSION)
-        argv, feed = [*content_argv(self._context, name, encoding, source.login), *self._options], ""
-        if tables := self._without_rows.get(name, WithoutRows()).tables:
-            argv = ["sh", "-c", _WITHOUT_ROWS, "sh", *argv]
-            listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in tables)
-            feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
-        writer.stream(
-            "database",
-            name,
-            source.login.place,
-            argv,
-            end_marker=_END_MARKER,
-            memory_limit=source.memory_limit,
-            feed=feed + source.login.feed,
-            closing=closing_length,
-            title=title,
-            watch=recorder.write,
-        )
-        return list(map(str, recorder.spans()))
-
-    def _positions_query(self, name: str) -> Query[list[Position]] | None:
-        if not self._source.in_recovery or self._source.primary is None:
-            return None
-        return positions_query(self._context, self._source.primary, name)
-
-    def _sequences(self, asked: Query[list[Position]] | None, name: str) -> None:
+    def _sequences(self, name: str) -> None:
         """Sequence values are read after the content, so none is behind a value that the content uses."""
         try:
-            if asked is None:
+            if self._source.primary is None:
                 raise RunFailed("the primary is unknown")
-            positions = asked.result()
+            positions = read_positions(self._context, self._source.primary, name)
         except HastewardError as error:
             text = f"sequences of database {name} are those of the replica, up to 32 values ahead"
-            self._context.reporter.emit(Warned("dump.sequences", f"{text} ({error.message})"))
+            self._warn("dump.sequences", f"{text} ({error.message})")
             return
         self._writer.text("sequences", name, sequences_sql(positions))
-
-
-def content_argv(
-    context: EngineContext, database: str, encoding: str, login: Login | None = None
-) -> list[str]:
-    """The command that dumps the content of a database, without the options of the login."""
-    # Owners and privileges have their own section, so that an unprivileged role can load the content. The
-    # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
-    plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
-    return [
-        *_pg_dump(context, login),
-        *plain,
-        f"--exclude-schema={NEW_PREFIX}*",
-        f"--exclude-schema={AIDS_SCHEMA}",
-    ]
-
-
-def _pg_dump(context: EngineContext, login: Login | None) -> list[str]:
-    # server messages are parsed, so they must be in English
-    return [*environment(context, "lc_messages=C", login=login), "pg_dump"]
-
-
-def _result_or_none(asked: Query[Before]) -> Before | None:
-    try:
-        return asked.result()
-    except RunFailed:
-        return None  # it is read again at its turn, which shows whether the database is gone
 
 
 def closing_length(tail: bytes) -> int:

@@ -6,17 +6,48 @@ import re
 
 from hasteward import HastewardError, RunFailed
 from hasteward_sql.postgresql.collect.client import Login, one_line, without_prompt
+from hasteward_sql.postgresql.dump.stream import CHANGED
 from hasteward_sql.postgresql.facts.quoting import conninfo
 
 #: messages of the server for a row whose text exceeds 1 GB; "out of memory" alone has other causes too
 _TOO_LARGE = ("invalid memory alloc request size", "Cannot enlarge string buffer")
 _COPIED = re.compile(r"COPY (.+) \((.+)\) TO stdout")
+_CHANGED = re.compile(f"{CHANGED}.*")
+#: a function of the server has not found an object of the snapshot
+_VANISHED = re.compile(r"(?:cache lookup failed|could not open relation with OID).*")
+#: Connection limits of the server or a pooler; and a snapshot that cannot be exported, passed on or imported.
+_NO_SECOND_SESSION = re.compile(
+    r"(?:connection to server .* failed|query_wait_timeout|idle transaction timeout"
+    r"|permission denied for function pg_export_snapshot|/dev/fd/[05]|SET TRANSACTION SNAPSHOT).*"
+)
+
+
+def migration(error: HastewardError) -> str:
+    """What was changed under the dump, if that is why it has failed; otherwise ""."""
+    return _cause(_CHANGED, error) or _cause(_VANISHED, error)
+
+
+def no_second_session(error: HastewardError) -> str:
+    """The cause of a failure that a dump with fewer sessions may not have; otherwise ""."""
+    return _cause(_NO_SECOND_SESSION, error)
+
+
+def _cause(pattern: re.Pattern[str], error: HastewardError) -> str:
+    found = pattern.search(error.message) if isinstance(error, RunFailed) else None
+    return found[0] if found else ""
 
 
 def explained(error: HastewardError, *, source: Login, database: str, where: str) -> HastewardError:
     """The failure with a hint, if the cause is known; `where` names the place of the server settings."""
     if not isinstance(error, RunFailed):
         return error
+    if changed := migration(error):
+        return RunFailed(
+            f"database {database} was changed at each attempt to dump it; {changed}",
+            hint="run it again when the migration has ended; if a table is truncated all the time, leave out"
+            " its rows with --exclude-table-data",
+            code="dump.changing",
+        )
     if "conflict with recovery" in error.message:
         return RunFailed(
             error.message,

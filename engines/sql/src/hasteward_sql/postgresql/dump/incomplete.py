@@ -16,11 +16,6 @@ from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX
 
 _LOAD_ROLE = re.compile(rf'"{LOAD_ROLE_PREFIX}\w+"'.encode())
-_OF_THE_LOAD = re.compile(
-    rb"""^(?:COMMENT ON DATABASE .* IS '[{]"run": .*|ALTER DATABASE .* CONNECTION LIMIT = 0;"""
-    rb"""|ALTER DATABASE .* SET "timescaledb.restoring" .*)\n""",
-    re.MULTILINE,
-)
 
 
 def mark_of(row: Mapping[str, Any]) -> str | None:
@@ -58,7 +53,7 @@ def unmarked(row: Mapping[str, Any], record: Record, found: Globals) -> dict[str
 
 
 def without_load(section: bytes, row: Mapping[str, Any]) -> bytes:
-    """The section ``create`` or ``rights`` of a database, without traces of a load if it is `unmarked`."""
+    """The section ``rights`` of a database, without traces of a load if it is `unmarked`."""
     if "incomplete" not in row:
         return section
-    return _LOAD_ROLE.sub(lambda _: encoded(identifier(row["owner"])), _OF_THE_LOAD.sub(b"", section))
+    return _LOAD_ROLE.sub(lambda _: encoded(identifier(row["owner"])), section)

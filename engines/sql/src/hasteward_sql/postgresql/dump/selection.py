@@ -12,7 +12,7 @@ from typing import Any
 from hasteward import EngineContext, InvalidInput, Refused, RunFailed, Selection, Warned
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA, Globals, read_databases
-from hasteward_sql.postgresql.collect.client import Login, json_queries, query
+from hasteward_sql.postgresql.collect.client import Login, json_queries, query, query_all
 from hasteward_sql.postgresql.collect.lock import HOLDERS, require_free
 from hasteward_sql.postgresql.dump.incomplete import mark_of, unmarked
 from hasteward_sql.postgresql.facts.encoding import printable
@@ -36,13 +36,17 @@ _KEYS = """
 SELECT coalesce(json_agg(json_build_object('name', conname, 'table', conrelid, 'into', confrelid)
  ORDER BY conname), '[]') FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND convalidated
 """
-#: pg_dump fails on what is `denied`, and passes over what is `hidden`
+_DUMPED = (
+    f"{_RELATIONS} AND relkind IN ('r', 'p', 'S')"
+    f" AND ({_OWN} OR c.oid IN (SELECT unnest(extconfig) FROM pg_extension))"
+)
+#: pg_dump fails on what is `denied` and on the rows of what is `secured`, and passes over what is `hidden`
 _REACH = f"""
-SELECT json_build_object('denied', array(
-  SELECT c.oid::regclass::text {_RELATIONS} AND relkind IN ('r', 'p', 'S')
-   AND ({_OWN} OR c.oid IN (SELECT unnest(extconfig) FROM pg_extension))
-   AND (row_security_active(c.oid)
-     OR NOT (has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')))
+SELECT json_build_object(
+ 'secured', array(SELECT ARRAY[nspname, relname] {_DUMPED} AND row_security_active(c.oid) ORDER BY 1),
+ 'denied', array(
+  SELECT c.oid::regclass::text {_DUMPED}
+   AND NOT (has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'))
   UNION ALL SELECT 'large object ' || oid FROM pg_largeobject_metadata
    WHERE NOT pg_has_role(lomowner, 'USAGE') AND NOT EXISTS (SELECT FROM aclexplode(lomacl)
      WHERE privilege_type = 'SELECT' AND (grantee = 0 OR pg_has_role(grantee, 'USAGE'))) ORDER BY 1),
@@ -59,7 +63,7 @@ class Choice:
     """The databases to dump, template1 first as in pg_dumpall, and the names of those that cannot be dumped.
 
     `without_rows` is by database. `unseen` describes what the login may not read. `incomplete` are those
-    that a restore has marked as loading.
+    that a restore has marked as loading. Without `unlogged_rows`, the dump is like that of a standby.
     """
 
     databases: tuple[Mapping[str, Any], ...]
@@ -67,6 +71,7 @@ class Choice:
     without_rows: Mapping[str, WithoutRows] = field(default_factory=dict)
     unseen: tuple[str, ...] = ()
     incomplete: tuple[str, ...] = ()
+    unlogged_rows: bool = True
 
     @property
     def names(self) -> list[str]:
@@ -159,33 +164,43 @@ def _within_reach(context: EngineContext, login: Login, choice: Choice, selectio
         if mark_of(row) and row["datconnlimit"] == 0:
             unseen.append(f"database {name} (incomplete, and closed to all but superusers)")
             continue
-        try:
-            # the size is known if we have CONNECT
-            reach = (
-                printable(query(context, login, _REACH, database=name, seconds=_SECONDS))
-                if row["bytes"] is not None
-                else None
-            )
-        except RunFailed as error:
-            if "pg_hba.conf" not in error.message:
-                raise
-            reach = None
-        if reach and not reach["denied"]:
+        # the size is known if we have CONNECT
+        reach = None if row["bytes"] is None else _reach(context, login, name, selection.exclude_table_data)
+        denied = list(dict.fromkeys([*reach["denied"], *reach["secured"]])) if reach else []
+        if reach and not denied:
             readable.append(name)
             unseen += [f"{what} in database {name}" for what in reach["hidden"]]
             continue
-        why = f"may not read all of {some(reach['denied'])}" if reach else "may not connect to it"
+        why = f"may not read all of {some(denied)}" if reach else "may not connect to it"
         if row["owned"] or name in selection.databases:
+            role = identifier(login.user)
+            if reach and not reach["denied"]:
+                flags = " ".join(f"--exclude-table-data {shlex.quote(table)}" for table in denied)
+                remedy = f"ALTER ROLE {role} BYPASSRLS; or leave out the rows under row security: {flags}"
+            else:
+                remedy = f"GRANT pg_read_all_data TO {role} (row security needs BYPASSRLS)"
             raise Refused(
                 f"database {name} cannot be dumped whole: {login.user} {why}",
-                hint=f"GRANT pg_read_all_data TO {identifier(login.user)} (row security needs BYPASSRLS); or"
-                f" leave it out: --exclude-database {shlex.quote(name)}",
+                hint=f"{remedy}; or leave it out: --exclude-database {shlex.quote(name)}",
                 code="dump.rights",
             )
         unseen.append(f"database {name} ({login.user} {why})")
     text = f"{login.user} is not a superuser, so the backup lacks {'; '.join(unseen)}"
     context.reporter.emit(Warned("dump.unseen", text))
     return replace(choice.only(readable), unseen=tuple(unseen))
+
+
+def _reach(context: EngineContext, login: Login, name: str, patterns: Sequence[str]) -> dict[str, Any] | None:
+    """The answer to `_REACH`, without excluded rows; None if we may not connect."""
+    try:
+        reach, tables = query_all(context, login, (_REACH, _TABLES), database=name, seconds=_SECONDS)
+    except RunFailed as error:
+        if "pg_hba.conf" not in error.message:
+            raise
+        return None
+    excluded = without_rows(name, tables, (), patterns).tables
+    secured = [shown(table) for table in reach["secured"] if tuple(table) not in excluded]
+    return printable({**reach, "secured": secured})
 
 
 def _without_rows(

@@ -23,9 +23,6 @@ SET standard_conforming_strings = on;
 
 """
 
-#: after the \connect: the new database may have this setting already
-SESSION = b"SET default_transaction_read_only = off;\n\n"
-
 _ATTRIBUTES = (
     ("rolsuper", "SUPERUSER"),
     ("rolinherit", "INHERIT"),

@@ -85,6 +85,9 @@ class DumpInventory(LineInventory):
         super().__init__()
         #: by database
         self.definitions: dict[str, Definitions] = {}
+        #: by database, the names of what its manifest entry describes too
+        self.properties: dict[str, set[str]] = {}
+        self._described: set[str] = set()
         self._superuser, self._incomplete = superuser, incomplete
         self._blocks: Blocks = {} if blocks is None else blocks
         self._columns: Columns = {} if columns is None else columns
@@ -103,7 +106,7 @@ class DumpInventory(LineInventory):
         self._in_table = self._in_rows = False
         match kind:
             case "create":
-                self._read = self._properties
+                self._read, self._described = self._properties, self.properties.setdefault(name, set())
                 return ignored if name in self._incomplete else self._content
             case "database":
                 self._defined = self.definitions.setdefault(name, Definitions())
@@ -179,6 +182,8 @@ class DumpInventory(LineInventory):
         self._name, self._in_table, self._via_root = self._about + title(line), False, False
         if self._read == self._properties:
             self._thing = self._named(self._name)
+            if kind != b"SECURITY LABEL":
+                self._described.add(self._name)
         elif kind == b"TABLE DATA":
             self._in_table, self._read = True, self._around_rows
         elif kind == b"EVENT TRIGGER" and re.match(AIDS_TRIGGER.encode(), name):

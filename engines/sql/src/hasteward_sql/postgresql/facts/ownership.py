@@ -58,6 +58,8 @@ class Ownership:
     members: tuple[Row, ...] = ()
     #: roles that the content names: in policies, user mappings and the settings of functions
     named: tuple[str, ...] = ()
+    #: what the login lacks for a restore; None for a superuser
+    lacks: Row | None = None
 
     @property
     def roles(self) -> set[str]:
@@ -89,6 +91,7 @@ def parse_ownership(answers: Mapping[str, Any]) -> Ownership:
         extensions=tuple(printable(superuser["extensions"])),
         members=tuple(superuser.get("members", ())),
         named=tuple(rights.get("named", ())),
+        lacks=printable(superuser.get("lacks")),
     )
 
 

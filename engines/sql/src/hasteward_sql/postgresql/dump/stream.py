@@ -1,0 +1,102 @@
+"""The one stream of a database: the output of pg_dump, a zero byte, and the catalog of the same snapshot.
+
+A psql session exports its snapshot and reads the catalog, while pg_dump starts in that snapshot. The session
+locks no table: a migration would queue up behind it, and pg_dump behind the migration. Instead it looks for
+`collect.changes` at pg_dump's first line, when that has its locks and all definitions. Only then may rows
+pass, so a failed attempt is short; and a migration that waits for pg_dump's locks is not taken for a change.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from hasteward import EngineContext, Question, Unproven
+from hasteward_sql.postgresql.collect.changes import changes_sql
+from hasteward_sql.postgresql.collect.client import Login, environment, read_only_session
+from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, codec_of, decoded
+from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
+from hasteward_sql.postgresql.facts.without_rows import Name
+from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX
+
+#: for each statement about the catalog
+SECONDS: Final = 120
+#: begins the line of a failed attempt that names the objects
+CHANGED: Final = "rewritten, renamed or dropped meanwhile:"
+#: Adds the tables on standard input, up to an empty line: the arguments of an exec are limited to 8 KiB.
+#: pg_dump reads them in the encoding of the dump.
+_WITHOUT_ROWS = 'while IFS= read -r t && [ -n "$t" ]; do set -- "$@" "--exclude-table-data=$t"; done\n'
+#: Arguments: the psql command, the end of its script, the pg_dump command. Input: the password, then psql's.
+#: Descriptor 5 takes the snapshot's name back to pg_dump, or an empty line if psql has failed; 6 takes
+#: pg_dump's exit status. Every subshell has a trap, as `hasteward.streams.wrapper` demands.
+_IN_SNAPSHOT = r"""T() { trap 'exit 143' TERM; }; T
+q=$1 e=$2; shift 2
+IFS= read -r p
+exec 3>&1 4<&0
+r=$(T; : | {
+ T; exec 6>&1 5>/dev/fd/0
+ { T; read -r s && [ -n "$s" ] && printf '%s\n' "$p" | "$@" "--snapshot=$s"; echo $? >&6; } | {
+  T; c=$(T; { T; cat <&4; read -r l && echo "$l" >&3; printf %s "$e"; } | { T; eval "$q"; echo >&5; })
+  case $c in (*true) cat && printf '\0%s' "$c" ;; (*) false ;; esac
+ } >&3
+}) && exit "${r:-1}"
+"""
+_END = f"\\gset\n\\if :same\n\\echo true\n\\else\n\\warn {CHANGED} :changed\n\\endif\n"
+
+
+def content_argv(database: str, encoding: str) -> list[str]:
+    """The command that dumps the content of a database, without its environment and the login."""
+    # Owners and privileges have their own section, so that an unprivileged role can load the content. The
+    # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
+    plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
+    return ["pg_dump", *plain, f"--exclude-schema={NEW_PREFIX}*", f"--exclude-schema={AIDS_SCHEMA}"]
+
+
+def dump_command(
+    context: EngineContext,
+    login: Login,
+    row: Mapping[str, Any],
+    options: Sequence[str],
+    *,
+    without_rows: Sequence[Name],
+    statements: Sequence[str],
+) -> Question:
+    """The command that dumps the database `row`; without `statements` about the catalog, pg_dump alone."""
+    name, encoding = str(row["datname"]), str(row["encoding_name"])
+    listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in without_rows)
+    feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
+    if statements:
+        psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", conninfo(name)]
+        shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _END]
+        feed += f"{login.password}\n{login.feed}{_session(login, statements, without_rows)}"
+    else:
+        shell = [f'{_WITHOUT_ROWS}exec "$@"', "sh"]
+        feed += login.feed
+    # server messages are parsed, so they must be in English
+    argv = [*environment(context, "lc_messages=C", *login.settings, login=login), "sh", "-c", *shell]
+    return Question(login.place, [*argv, *content_argv(name, encoding), *options], feed)
+
+
+def _session(login: Login, statements: Sequence[str], without_rows: Sequence[Name]) -> str:
+    """The script of psql. Its last query is sent by `_END`, and gets a new snapshot."""
+    return "".join(
+        [
+            read_only_session(login, SECONDS),
+            ANY_BYTES,
+            "BEGIN ISOLATION LEVEL REPEATABLE READ;\nSELECT pg_export_snapshot() \\g /dev/fd/5\n",
+            f"PREPARE changes AS {changes_sql(without_rows)};\nEXECUTE changes('{{}}') \\gset\n",
+            *(f"{sql.strip()};\n\\echo ,\n" for sql in statements),
+            "COMMIT \\; EXECUTE changes(:'objects')\n",
+        ]
+    )
+
+
+def answers(login: Login, appendix: bytes) -> list[Any]:
+    """The answers to the statements, from what follows the zero byte."""
+    try:
+        *documents, _unchanged = json.loads(f"[{decoded(appendix)}]")
+    except ValueError as error:
+        raise Unproven(f"psql in {login} answered with something that is not JSON: {error}") from error
+    return documents
