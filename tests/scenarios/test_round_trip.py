@@ -13,8 +13,9 @@ from typing import Any
 import pytest
 import sweeps
 
+from hasteward_lab.conformance import Hasteward, copied
 from hasteward_lab.lab import Lab
-from hasteward_lab.programs import postgres_bin
+from hasteward_lab.programs import MissingError, postgres_bin
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
@@ -60,7 +61,7 @@ INSERT INTO shop.things (n, f, b, t, ts, iv, ip, j, x, a, r, m, p, e)
     ROW(i, 'p'::text)::shop.pair, i || '@example.org'
   FROM generate_series(1, @rows) i;
 CREATE INDEX ON shop.things USING gin (left(t, 40) gin_trgm_ops);
-CREATE TABLE shop.parts (id int, at date) PARTITION BY RANGE (at);
+CREATE TABLE shop.parts (id int, at date, n serial) PARTITION BY RANGE (at);
 CREATE TABLE shop.parts_25 PARTITION OF shop.parts FOR VALUES FROM ('2025-01-01') TO ('2026-01-01');
 CREATE TABLE shop.parts_26 PARTITION OF shop.parts FOR VALUES FROM ('2026-01-01') TO ('2027-01-01');
 INSERT INTO shop.parts SELECT i, date '2025-06-01' + i FROM generate_series(1, 500) i;
@@ -173,7 +174,7 @@ def assert_replicas_stream(lab: Any) -> None:
             "SELECT count(*) FROM pg_stat_replication"
             " WHERE state = 'streaming' AND replay_lsn = pg_current_wal_lsn()",
         )
-        if rows == "2":
+        if int(rows) == len(lab.pods) - 1:
             return
         time.sleep(0.1)
     raise AssertionError("the replicas do not stream")
@@ -202,6 +203,30 @@ def round_trip(lab: Any, hasteward: Any, where: tuple[str, ...]) -> None:
 @pytest.mark.long
 def test_everything_comes_back(filled: Any, hasteward: Any, where: tuple[str, ...]) -> None:
     round_trip(filled, hasteward, where)
+
+
+@pytest.mark.timeout(600)
+def test_everything_and_a_dropped_table_come_back_in_the_version_that_the_operator_ships(
+    template: Path, tmp_path: Path, where: tuple[str, ...]
+) -> None:
+    try:
+        programs = postgres_bin("18")
+    except MissingError as missing:
+        pytest.skip(str(missing))
+    with (
+        Lab.up(members=2, volume_size="768Mi", time_scale=0.1, postgres_bin=programs) as lab,
+        copied(template, Hasteward.on(lab, tmp_path)) as hasteward,
+    ):
+        assert lab.psql(lab.primary, "SHOW server_version").startswith("18.")
+        fill(lab, rows=200, repeat=2)
+        round_trip(lab, hasteward, where)
+        before = content(in_lab(lab))
+        lab.psql(lab.primary, "DROP TABLE shop.parts", "vault")
+
+        done = hasteward("restore", *where, "--database", "vault", "--table", "parts")
+
+        assert done.returncode == 0, done.stderr
+        assert content(in_lab(lab)) == before
 
 
 @pytest.mark.long
@@ -296,7 +321,7 @@ class fresh_server:  # noqa: N801 - used like a function
         import tempfile
 
         self.folder = Path(tempfile.mkdtemp(prefix="hw", dir="/tmp"))
-        self.bin = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda p: float(p.parent.name))
+        self.bin = Path(postgres_bin(None))
         self.ids = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] if os.getuid() == 0 else []
         if self.ids:
             os.chown(self.folder, 65534, 65534)

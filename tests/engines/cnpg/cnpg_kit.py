@@ -49,8 +49,9 @@ from hasteward.ports.kubernetes import (
 )
 from hasteward.streams.proof import Algorithm, new_digest
 from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_lab.programs import postgres_bin
 
-BIN = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
+BIN = Path(postgres_bin(None))
 PATH = f"{BIN}:/usr/bin:/bin"
 CLUSTER = ClusterRef("cnpg", "db", "pg")
 #: As in CloudNativePG: the superuser connects by socket, everyone else with a password.

@@ -98,7 +98,10 @@ def galera_scripts() -> str:
 
 
 def postgres_bin(chosen: str | None) -> str:
-    """The folder of the newest PostgreSQL of this machine, or of the chosen one (folder or major version)."""
+    """The folder of the newest PostgreSQL of this machine, or of the one (folder or major version) that is
+    chosen here or in HASTEWARD_POSTGRES_VERSION.
+    """
+    chosen = chosen or os.environ.get("HASTEWARD_POSTGRES_VERSION")
     if chosen and chosen.isdigit():
         return _of_major(chosen)
     if chosen:
@@ -112,9 +115,10 @@ def postgres_bin(chosen: str | None) -> str:
 
 
 def _of_major(major: str) -> str:
-    """Find a PostgreSQL major version in Debian's directory or in those listed in HASTEWARD_POSTGRES."""
+    """Find a PostgreSQL major version in Debian's directory, in HASTEWARD_POSTGRES, or in .tools."""
+    fetched = Path(__file__).parents[4] / f".tools/postgresql-{major}/bin"
     named = filter(None, os.environ.get("HASTEWARD_POSTGRES", "").split(":"))
-    for folder in (Path(f"/usr/lib/postgresql/{major}/bin"), *map(Path, named)):
+    for folder in (Path(f"/usr/lib/postgresql/{major}/bin"), *map(Path, named), fetched):
         if (folder / "initdb").exists() and _version(folder) == major:
             return str(folder.resolve())
     raise MissingError(

@@ -151,7 +151,7 @@ class PostgresCluster:
         if "imageCatalogRef" in cluster["spec"]:
             name = f"{self._image.name}-catalog"
         self._kubelet.add_image(replace(self._image, name=name))
-        major = Path(self._lab.postgres_bin).parent.name
+        major = Path(self._lab.postgres_bin).parent.name.removeprefix("postgresql-")
         return objects.Maker(cluster, name, int(major) if major.isdigit() else 0, self._level.version)
 
     def _build_image(self) -> Image:
@@ -168,7 +168,7 @@ class PostgresCluster:
             config.write_handshake(scratch, GATEWAY, self._door.port, self._token)
 
         binaries = self._lab.postgres_bin
-        major = Path(binaries).parent.name
+        major = Path(binaries).parent.name.removeprefix("postgresql-")
         own = str(Path(binaries).parent)
         binds = tuple(
             folder for folder in (own, prefix) if folder is not None and not folder.startswith("/usr/")
