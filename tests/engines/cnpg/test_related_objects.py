@@ -79,6 +79,10 @@ def test_what_does_no_harm_is_named_in_the_plan(api: FakeKubernetes) -> None:
         "Argo CD application shop manages the Cluster object pg",
         "Flux Kustomization flux-system/apps manages the Cluster object pg",
     ]
+    assert said[0].endswith(
+        "run afterwards: kubectl patch databases.postgresql.cnpg.io the-app -n db --subresource status"
+        """ --type merge -p '{"status":{"observedGeneration":0}}'"""
+    )
 
 
 @pytest.mark.parametrize(

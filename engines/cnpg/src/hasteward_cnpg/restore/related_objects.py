@@ -46,7 +46,7 @@ def _check_declared(cluster: ClusterRef, found: RelatedObjects, names: Sequence[
         if item.target in names and not item.wanted:
             raise Refused(
                 f"Database object {item.name} declares that database {item.target} must not exist:"
-                " the operator would drop the restored database",
+                " the operator would drop the restored database when it next applies the object",
                 hint=_delete("databases", item, cluster),
                 code="restore.declared_absent",
             )
@@ -54,8 +54,8 @@ def _check_declared(cluster: ClusterRef, found: RelatedObjects, names: Sequence[
         if item.database in names and item.wanted:
             raise Refused(
                 f"Subscription object {item.name} declares subscription {item.target} in database"
-                f" {item.database}: the operator would create it again, and its initial copy would write into"
-                " the restored database",
+                f" {item.database}: when the operator next applies the object, it would create the"
+                " subscription again, whose initial copy would write into the restored database",
                 hint=f"{_delete('subscriptions', item, cluster)}; create it again after the restore",
                 code="restore.declared_subscription",
             )
@@ -65,16 +65,26 @@ def _delete(plural: str, item: Declared, cluster: ClusterRef) -> str:
     return f"kubectl delete {plural}.postgresql.cnpg.io {item.name} -n {cluster.namespace}"
 
 
+def _reapply(plural: str, item: Declared, cluster: ClusterRef) -> str:
+    """The operator skips an object whose generation it has observed. Deleting it could drop the database."""
+    return (
+        f"kubectl patch {plural}.postgresql.cnpg.io {item.name} -n {cluster.namespace} --subresource status"
+        """ --type merge -p '{"status":{"observedGeneration":0}}'"""
+    )
+
+
 def _notes(cluster: ClusterRef, found: RelatedObjects, names: Sequence[str]) -> list[str]:
     notes = [
-        f"Database object {item.name} declares database {item.target}: the operator will apply the declared"
-        " owner and settings"
+        f"Database object {item.name} declares database {item.target}: the operator does not apply its owner,"
+        " settings, schemas and extensions again until the object changes. To have them applied, run"
+        f" afterwards: {_reapply('databases', item, cluster)}"
         for item in found.databases
         if item.target in names
     ]
     notes += [
         f"Publication object {item.name} declares publication {item.target} in database {item.database}:"
-        " its subscribers must recreate their subscriptions, because replication slots are not restored"
+        " its subscribers must recreate their subscriptions, because replication slots are not restored."
+        f" To have it applied again, run afterwards: {_reapply('publications', item, cluster)}"
         for item in found.publications
         if item.database in names
     ]
