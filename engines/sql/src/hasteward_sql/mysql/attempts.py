@@ -28,7 +28,9 @@ _ACCEPT_CREATED, _ACCEPT_ALTERED, _GIVE_UP = 2, 3, 5
 #: A schema, column, table, routine, view, trigger or event is gone, a table was rebuilt after the snapshot
 #: (1412), or Galera has aborted the transaction for DDL (1213).
 _CODES = "1049|1054|1146|1213|1305|1347|1356|1360|1412|1539|1932"
-_MIGRATED = re.compile(rf"error:? (?:{_CODES})\b|\((?:{_CODES})\)|Couldn't find table", re.IGNORECASE)
+_MIGRATED = re.compile(
+    rf"error:? (?:{_CODES})\b|\((?:{_CODES})\)|Couldn't find table|Error in field count", re.IGNORECASE
+)
 
 
 class _ChangedError(Unproven):

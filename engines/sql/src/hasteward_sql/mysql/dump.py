@@ -183,7 +183,7 @@ def _catalog(context: EngineContext, server: Server, done: Attempts) -> Catalog:
 
 def _entry(server: Server, saved: Saved) -> SchemaEntry:
     schema = saved.schema
-    return {
+    entry: SchemaEntry = {
         "charset": schema.charset,
         "collation": schema.collation,
         "bytes": schema.size,
@@ -196,5 +196,7 @@ def _entry(server: Server, saved: Saved) -> SchemaEntry:
         "versioned": list(schema.versioned),
         "without_rows": ignored(server, schema, only_rows=True),
         "counts": None if saved.changed else schema.counts,
-        **saved.spans,
     }
+    if saved.spans:
+        entry["head"], entry["spans"] = saved.spans["head"], saved.spans["spans"]
+    return entry

@@ -59,7 +59,7 @@ class Splitter:
             self._ended = unit.kind is Kind.COMMENT and END_MARKER in unit.data
             if not self._seen and (unit.kind is not Kind.COMMENT or b"\n-- Server version" in unit.data):
                 self._head.append(unit._replace(data=_FIRST_SCHEMA.sub(b"", unit.data)))
-            elif unit.kind is Kind.COMMENT and not words:
+            elif unit.kind is Kind.COMMENT and not words and unit.data.strip():
                 self.remarks += unit.data
             elif self._in_table:
                 yield self._schema, unit
