@@ -75,7 +75,7 @@ spec:
                   description: Database user; postgres or root if not given.
                   type: string
                 authDatabase:
-                  description: Database that holds dbUser, for mongo; admin if not given.
+                  description: 'Database to log in to: for mongo that of dbUser (admin), for postgres any (postgres).'
                   type: string
                 host:
                   description: Host of a database elsewhere; target is then a pod with its client programs.
@@ -108,6 +108,11 @@ spec:
                     type: string
                 excludePaths:
                   description: Patterns of the files in them that are left out.
+                  type: array
+                  items:
+                    type: string
+                mayBeEmpty:
+                  description: Those paths that are saved even if their files have gone.
                   type: array
                   items:
                     type: string

@@ -12,6 +12,10 @@ def of_compose(**labels: str) -> Container:
     return Container("f00_shop-db-1", labels=named)
 
 
+def of_swarm(task: str) -> Container:
+    return Container(task, labels={"com.docker.swarm.task.name": task})
+
+
 @pytest.mark.parametrize(
     ("container", "name"),
     [
@@ -20,6 +24,9 @@ def of_compose(**labels: str) -> Container:
         (of_compose(project="My_Shop", service="db.main"), "my-shop-db-main"),
         (of_compose(project="shop"), "f00-shop-db-1"),
         (of_compose(project="$(", service="ü"), "container"),
+        (of_swarm("shop_db.1.x7k2"), "shop-db"),
+        (of_swarm("shop_db.2.x7k2"), "shop-db-2"),
+        (of_swarm("shop_db.n0de.x7k2"), "shop-db"),
         (Container("a" * 62 + "_b"), "a" * 62),
     ],
 )

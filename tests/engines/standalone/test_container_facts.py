@@ -55,12 +55,14 @@ def test_a_wrong_label_is_refused(labels: dict[str, str], text: str) -> None:
         use_of(container("postgres", **labels))
 
 
-@pytest.mark.parametrize("option", ["db_host", "secret_file"])
+@pytest.mark.parametrize("option", ["db_host", "secret_name"])
 def test_a_host_or_password_of_another_cluster_never_reaches_a_container(option: str) -> None:
     with pytest.raises(InvalidInput, match="--container-login excludes"):
         choice({"db_type": "postgres", "container_login": True, option: "other"})
 
 
+BITNAMI = {"BITNAMI_APP_NAME": "any"}
+SHOP = {"POSTGRESQL_USERNAME": "shop", "POSTGRESQL_PASSWORD": "s"}
 APP = {"MYSQL_USER": "app", "MYSQL_PASSWORD": "a"}
 
 
@@ -76,9 +78,16 @@ APP = {"MYSQL_USER": "app", "MYSQL_PASSWORD": "a"}
         ("mysql", "", APP, ("", "")),
         ("mongo", "", {"MONGO_INITDB_ROOT_USERNAME": "m", "MONGO_INITDB_ROOT_PASSWORD": "p"}, ("m", "p")),
         ("mongo", "", {}, ("", "")),
+        ("postgres", "", SHOP, ("", "")),
+        ("postgres", "", BITNAMI | SHOP, ("shop", "s")),
+        ("postgres", "", BITNAMI | {"POSTGRESQL_PASSWORD": "p"}, ("postgres", "p")),
+        ("postgres", "", BITNAMI | SHOP | {"POSTGRES_POSTGRES_PASSWORD": "p"}, ("postgres", "p")),
+        ("postgres", "shop", BITNAMI | SHOP | {"POSTGRESQL_POSTGRES_PASSWORD": "p"}, ("shop", "s")),
+        ("mariadb", "", BITNAMI | {"MARIADB_ROOT_USER": "dba", "MARIADB_ROOT_PASSWORD": "r"}, ("dba", "r")),
+        ("mongo", "", BITNAMI | {"MONGODB_ROOT_PASSWORD": "r"}, ("root", "r")),
     ],
 )
-def test_the_login_is_that_of_the_official_image(
+def test_the_login_is_that_of_the_image(
     kind: str, user: str, variables: dict[str, str], login: tuple[str, str]
 ) -> None:
     assert login_of(DbType(kind), user, variables) == login

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 import standalone_kit
 from files_kit import *  # noqa: F403  fixtures
-from files_kit import busybox, exported, warned, write
+from files_kit import busybox, exported, texts, warned, write
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.verdict import VerdictResult
@@ -36,6 +36,15 @@ def app(site: Path) -> Iterator[sqlite3.Connection]:
 def rows(path: Path) -> list[str]:
     with closing(sqlite3.connect(path)) as connection:
         return [row[0] for row in connection.execute("SELECT v FROM t")]
+
+
+def far_away(tmp_path: Path, *programs: str) -> Any:
+    """Like `busybox`, on another kernel: this machine does not reach its files."""
+    machine, cat = busybox(tmp_path, *programs), tmp_path / "busybox/cat"
+    cat.unlink()
+    cat.write_text('#!/bin/sh\ncase $1 in */boot_id) echo other ;; *) exec /bin/cat "$@" ;; esac\n')
+    cat.chmod(0o755)
+    return machine
 
 
 def test_a_database_in_use_comes_back_whole_and_without_a_wal(
@@ -62,24 +71,23 @@ def test_a_database_in_use_comes_back_whole_and_without_a_wal(
 
 @pytest.mark.skipif(os.getuid() != 0, reason="other owners need root")
 @pytest.mark.parametrize("programs", [(), ("sqlite3", "setpriv")], ids=["python", "sqlite3"])
-def test_a_database_is_opened_as_its_owner(
+def test_a_database_is_copied_whether_or_not_its_owner_reaches_it(
     streamed: Any, site: Path, app: sqlite3.Connection, tmp_path: Path, programs: tuple[str, ...]
 ) -> None:
     app.execute("PRAGMA journal_mode=DELETE")
     app.close()
-    streamed.via = busybox(tmp_path, *programs) if programs else streamed.via
+    streamed.via = far_away(tmp_path, *programs) if programs else streamed.via
     os.chown(site / NAME, 65534, 65534)
     (site / "data").chmod(0o700)
 
-    streamed.backup()
-    assert "unable to open database" in warned(streamed, "files.sqlite")[0]
+    assert streamed.backup().sections == 2
     os.chown(site / "data", 65534, 65534)
     assert streamed.backup().sections == 2
 
 
 @pytest.mark.usefixtures("app")
 def test_without_sqlite_the_backup_and_the_restore_say_so(streamed: Any, site: Path, tmp_path: Path) -> None:
-    streamed.via = busybox(tmp_path)
+    streamed.via = far_away(tmp_path)
 
     streamed.backup()
     streamed.restore(into=str(tmp_path / "copy"))
@@ -91,6 +99,44 @@ def test_without_sqlite_the_backup_and_the_restore_say_so(streamed: Any, site: P
     assert rows(tmp_path / "copy" / NAME) == ["saved"]
     with pytest.raises(InvalidInput, match="nothing was restored"):
         streamed.restore(include_path=("*-wal",))
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="mounts and other owners need root")
+@pytest.mark.usefixtures("app")
+def test_the_host_copies_for_a_container_without_sqlite(streamed: Any, site: Path, tmp_path: Path) -> None:
+    (inside := tmp_path / "in side").mkdir()
+    mounted = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"')
+    streamed.via = standalone_kit.HostRef((*mounted, str(site), str(inside), *busybox(tmp_path).prefix))
+    streamed.options["path"] = (str(inside),)
+    for path in (files := set(site.rglob("*"))):
+        os.chown(path, 65534, 65534)
+    site.parent.chmod(0o700)
+
+    assert (streamed.backup().sections, streamed.reporter.warnings()) == (2, [])
+
+    assert {path: path.stat().st_uid for path in site.rglob("*")} == dict.fromkeys(files, 65534)
+    streamed.restore(into=str(tmp_path / "copy"))
+    assert rows(tmp_path / "copy" / NAME) == ["saved"]
+
+
+def test_a_database_without_a_copy_keeps_its_excluded_wal(either: Any, site: Path, tmp_path: Path) -> None:
+    """SQLite cannot open this one, so its copy fails."""
+    saved = {NAME: "SQLite format 3\0".ljust(512, "x"), f"{NAME}-wal": "saved"}
+    write(site, {**saved, "data/other-wal": "left out"})
+    either.options["exclude_path"] = ("*-wal", "*-shm")
+    either.backup()
+    assert len(warned(either, "files.sqlite")) == 1
+    assert "./data/other-wal" not in exported(either).getnames()
+    write(site, {f"{NAME}-wal": "live", f"{NAME}-shm": "live"})
+    live = texts(site)
+
+    either.restore()
+
+    assert texts(site) == {**saved, "data/other-wal": "left out"}
+    either.undo()
+    assert texts(site) == live
+    either.restore(into=str(tmp_path / "copy"))
+    assert texts(tmp_path / "copy") == saved
 
 
 @pytest.mark.usefixtures("app")
@@ -128,7 +174,7 @@ def test_a_backup_neither_recovers_a_database_nor_leaves_a_file_beside_it(
     streamed: Any, site: Path, tmp_path: Path, programs: tuple[str, ...]
 ) -> None:
     subprocess.run([sys.executable, "-c", CRASH], cwd=site, check=True)
-    streamed.via = busybox(tmp_path, *programs) if programs else streamed.via
+    streamed.via = far_away(tmp_path, *programs) if programs else streamed.via
     before = {path.name: path.read_bytes() for path in site.iterdir()}
     assert {"wal-wal", "alone-wal", "hot-journal"} < before.keys()
 

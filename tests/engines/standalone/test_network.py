@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -67,14 +68,15 @@ def far() -> Iterator[Any]:
     programs = postgres_kit.debian()
     if programs is None:
         pytest.skip("PostgreSQL is not installed: apt-get install postgresql")
-    server = postgres_kit.Postgres(programs, "local all all trust\nhostssl all all all scram-sha-256\n")
+    rules = f'local all all trust\nhostssl all "{HOST}" all cert\nhostssl all all all scram-sha-256\n'
+    server = postgres_kit.Postgres(programs, rules)
     try:
         make_certificate(Path(server.data), "server")
         key = Path(server.data) / "server.key"
         key.chmod(0o600)
         shutil.chown(key, server.user)
         server.program("pg_ctl", "-D", server.data, "stop")
-        server.settings = f"-c ssl=on -c listen_addresses=127.0.0.1,{HOST}"
+        server.settings = f"-c ssl=on -c ssl_ca_file=server.crt -c listen_addresses=127.0.0.1,{HOST}"
         server.start()
         server.psql(
             "CREATE DATABASE shop STRATEGY file_copy;\n\\connect shop\n"
@@ -138,9 +140,66 @@ def test_the_variables_of_libpq_are_honoured_here_and_refused_behind_a_prefix(
     with pytest.raises(InvalidInput, match=r"^PGSERVICE: set here, but not passed on"):
         keeper.backup()
     keeper.via = HostRef(("env", "PGSSLMODE=disable", "PGSERVICE=other"))
-    with pytest.raises(InvalidInput, match=r"^PGHOST, PGPORT, PGPASSWORD: set here") as caught:
+    with pytest.raises(InvalidInput, match=r"^PGHOST, PGPORT: set here") as caught:
         keeper.backup()
-    assert "--db-host, --db-port, --secret-file" in caught.value.hint
+    assert "--db-host, --db-port if needed" in caught.value.hint
+
+
+def test_only_a_variable_that_names_another_server_or_user_is_refused(
+    keeper: Steward, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, value in {"PGUSER": "postgres", "PGOPTIONS": "-c jit=off", "PGDATABASE": "shop"}.items():
+        monkeypatch.setenv(name, value)
+    keeper.via = HostRef(("env",))
+    keeper.backup()
+    assert "variable.unused" in keeper.reporter.warnings()
+
+    monkeypatch.setenv("PGUSER", "clerk")
+    monkeypatch.setenv("PGHOSTADDR", "127.0.0.1")
+    with pytest.raises(InvalidInput, match=r"^PGUSER, PGHOSTADDR: set here"):
+        keeper.backup()
+
+
+def test_postgresql_takes_a_client_certificate(far: Any, keeper: Steward, tmp_path: Path) -> None:
+    far.psql(f'CREATE ROLE "{HOST}" LOGIN SUPERUSER')
+    both = Path(shutil.copy(Path(far.data) / "server.pem", tmp_path))
+    both.chmod(0o600)
+    keeper.options |= {"db_user": HOST, "secret_file": None}
+
+    with pytest.raises(RunFailed, match="certificate") as caught:
+        keeper.backup()
+    assert "--db-cert" in caught.value.hint
+    with pytest.raises(InvalidInput, match="--db-key /nowhere cannot be read"):
+        keeper.backup(db_cert=str(both), db_key="/nowhere")
+    keeper.backup(db_cert=str(both))
+    keeper.restore(db_cert=keeper.options["db_ca"], db_key=str(both), keep_old=False)
+
+
+def test_verify_takes_the_cas_of_the_system_unless_libpq_has_its_own(keeper: Steward, tmp_path: Path) -> None:
+    system = ("env", f"HOME={tmp_path}", f"SSL_CERT_FILE={keeper.options.pop('db_ca')}")
+    keeper.via = HostRef(system)
+    keeper.backup(db_tls="verify")
+
+    for prefix in (system[:2], (*system, f"PGSSLROOTCERT={tmp_path}/other.crt")):
+        keeper.via = HostRef(prefix)
+        with pytest.raises(RunFailed, match="certificate verify failed"):
+            keeper.backup(db_tls="verify")
+
+
+def check_client_files(server: Any, steward: Steward, folder: Path, *prefix: str) -> None:
+    """With the system's CAs and a client certificate, beside an option file with another password."""
+    server.sql("CREATE USER saver IDENTIFIED BY 'wrong' REQUIRE X509; GRANT ALL ON *.* TO saver")
+    (folder / "home").mkdir()
+    # the rest of the file still counts
+    (folder / "home/.my.cnf").write_text(f"[client]\npassword=near\nport={steward.options['db_port']}\n")
+    via = HostRef(("env", f"HOME={folder}/home", f"SSL_CERT_FILE={folder}/server.crt", *prefix))
+    login = {"db_user": "saver", "secret_file": f"{folder}/wrong", "db_tls": "verify"}
+    other = replace(steward, via=via, options={**steward.options, **login, "db_ca": None, "db_port": None})
+
+    with pytest.raises(RunFailed, match="Access denied"):
+        other.backup()
+    other.backup(db_cert=f"{folder}/server.pem")
+    other.restore("shop", db_cert=f"{folder}/server.crt", db_key=f"{folder}/server.key", keep_old=False)
 
 
 def test_client_programs_that_are_too_old_give_way_to_installed_ones(
@@ -212,7 +271,7 @@ def test_mariadb_is_saved_restored_and_undone_over_tls(
         "--skip-name-resolve",
     )
     tls = (f"--ssl-cert={ca}", f"--ssl-key={tmp_path}/server.key", "--require-secure-transport")
-    server = MariaDB(tmp_path, options=(*network, *tls))
+    server = MariaDB(tmp_path, options=(*network, *tls, f"--ssl-ca={ca}"))
     steward = steward_of(tmp_path, "mariadb", port, ca)
     try:
         server.start()
@@ -237,10 +296,31 @@ def test_mariadb_is_saved_restored_and_undone_over_tls(
         assert server.sql("SELECT SUM(n) FROM shop.t") == "3\n"
         steward.undo(db_ca=None, db_tls="require")
         assert server.sql("SELECT COUNT(*) FROM shop.t") == "0\n"
+        server.sql("INSERT INTO shop.t VALUES (1)")
+        check_client_files(server, steward, tmp_path)
         steward.options = {"db_type": "mariadb"}
         monkeypatch.setenv("MYSQL_UNIX_PORT", str(server.socket))
         monkeypatch.setenv("MYSQL_PWD", PASSWORD)
         assert steward.backup().member == f"{server.socket} (from this host)"
+    finally:
+        server.stop()
+
+
+def test_a_container_whose_variable_is_not_the_password_of_its_root_is_saved(tmp_path: Path) -> None:
+    server = MariaDB(tmp_path)
+    via = HostRef((*server.prefix, "env", "MYSQL_ROOT_PASSWORD=remote"))
+    steward = Steward(local(tmp_path / "locks"), via, {"db_type": "mariadb", "container_login": True})
+    (tmp_path / "secret").write_text("changed")
+    try:
+        server.start()
+        server.sql("CREATE DATABASE shop; CREATE TABLE shop.t AS SELECT 1 AS n", password="")
+        steward.backup()
+
+        server.sql("ALTER USER root@localhost IDENTIFIED BY 'changed'", password="")
+        with pytest.raises(RunFailed, match="using password: YES"):
+            steward.backup()
+        steward.via = HostRef((*via.prefix, "MYSQL_PASSWORD_FILE=/nowhere"))
+        steward.backup(secret_file=str(tmp_path / "secret"))
     finally:
         server.stop()
 
@@ -251,7 +331,7 @@ def test_mysql_is_saved_and_restored_over_tls_by_its_own_programs(tmp_path: Path
     network = ("--skip-networking=0", f"--bind-address=127.0.0.1,{HOST}", f"--port={port}")
     steward = steward_of(tmp_path, "mysql", port, ca)
     try:
-        server.start(*network, f"--ssl-cert={ca}", f"--ssl-key={tmp_path}/server.key")
+        server.start(*network, f"--ssl-cert={ca}", f"--ssl-key={tmp_path}/server.key", f"--ssl-ca={ca}")
         word = PASSWORD.replace("\\", "\\\\").replace("'", "''")
         setup = (
             "CREATE DATABASE shop; CREATE TABLE shop.t AS SELECT 1 AS n; RENAME USER root@localhost TO root;"
@@ -270,5 +350,6 @@ def test_mysql_is_saved_and_restored_over_tls_by_its_own_programs(tmp_path: Path
         server.sql("DELETE FROM shop.t")
         steward.restore()
         assert server.sql("SELECT n FROM shop.t") == "1\n"
+        check_client_files(server, steward, tmp_path, f"PATH={server.path}:/usr/bin")
     finally:
         server.stop()

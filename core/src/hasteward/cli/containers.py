@@ -17,7 +17,8 @@ from hasteward.adapters.host.containers import list_containers
 from hasteward.app.state import StateFile
 from hasteward.cli.shared import CONTAINERS, NAMESPACE
 from hasteward.config.file import ConfigFile
-from hasteward.config.resolve import resolve_job
+from hasteward.config.resolve import resolve_job, without_flags
+from hasteward.config.setting import engine_settings
 from hasteward.config.tables import Table
 from hasteward.config.values import parse_boolean
 from hasteward.domain.container import LABEL_PREFIX, Container, ContainerUse
@@ -73,6 +74,7 @@ class Containers:
         now = {name: _to_remember(one, one.table) for name, one in found.items() if one.table}
         settled = {name for name, one in found.items() if one.state != "unlabelled"}
         gone = {name: row for name, row in before.items() if name not in settled}
+        gone = self._without_tasks(gone, [one for one in containers if one.slot and one.cluster_name in now])
         if remember and now | gone != before:
             self._remember(now | gone)
         for name, row in gone.items():
@@ -109,6 +111,17 @@ class Containers:
         """Do not miss it any more. Raises DependencyError."""
         self._memory.write({key: row for key, row in self._memory.read().items() if key != name})
 
+    def _without_tasks(self, gone: dict[str, Any], tasks: Sequence[Container]) -> dict[str, Any]:
+        """Earlier releases named a cluster after its task of Swarm. It has not gone if its slot is there."""
+        names, left = {task.slot: task.cluster_name for task in tasks}, {}
+        for old, row in gone.items():
+            if new := names.get(row["container"].rpartition(".")[0]):
+                command = f"hasteward restore -c {new} --from-cluster {row['values']['namespace']}/{old}"
+                self._run.warn("containers.renamed", f"{old} is now {new}; for an earlier backup: {command}")
+            else:
+                left[old] = row
+        return left
+
     def _require_engine(self) -> None:
         if not self._engines:
             raise InvalidInput(
@@ -125,7 +138,8 @@ class Containers:
         if not candidates:
             return next(filter(None, (self._left_out(name, one) for one in same)), None)
         seen = self._labelled(name, candidates[0], host)
-        if len(candidates) > 1:
+        # and Swarm keeps the tasks that have ended
+        if len({one.name if one.running else one.slot or one.name for one in candidates}) > 1:
             text = f"the containers {' and '.join(sorted(one.name for one in candidates))} are both {name}"
             hint = f"rename one, or give it the label {LABEL_PREFIX}exclude=true"
             seen = _troubled(seen, "invalid", InvalidInput(text, hint=hint, code="containers.label"))
@@ -151,9 +165,8 @@ class Containers:
             return _troubled(Seen(name, container.name, "", "", table), "invalid", error)
         via = self._via(container, use.user)
         given = {**use.options, **{key: container.items(label) for label, key in _SELECTION.items()}}
-        values = values | {
-            key: list(one) if isinstance(one, tuple) else one for key, one in given.items() if one
-        }
+        values = values | self._withheld(engine, use)
+        values |= {key: list(one) if isinstance(one, tuple) else one for key, one in given.items() if one}
         table = replace(table, values=values | {"engine": engine, "via": via})
         self._warn_of_labels(container, use)
         seen = Seen(name, container.name, use.what, "running", table)
@@ -161,6 +174,12 @@ class Containers:
             return seen
         text, hint = f"container {container.name} is not running", "start it"
         return _troubled(seen, "stopped", DependencyError(text, hint=hint, code="containers.stopped"))
+
+    def _withheld(self, engine: str, use: ContainerUse) -> dict[str, str]:
+        """Empty values that hide what is set for other clusters, such as their password."""
+        settings = engine_settings(self._run.plugins.options).get(engine, ())
+        shared = without_flags((one for one in settings if one.name in use.unshared), os.environ, self._file)
+        return {name: "" for name, value in shared.items() if value}
 
     def _via(self, container: Container, user: str = "") -> str:
         return shlex.join((*self.program, "exec", "-i", *(("--user", user) if user else ()), container.name))

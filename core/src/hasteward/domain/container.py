@@ -41,12 +41,20 @@ class Container:
         return self.labels.get(f"{_COMPOSE}oneoff", "").lower() == "true"
 
     @property
+    def slot(self) -> str:
+        """``SERVICE.SLOT`` for a task of Swarm, otherwise "". In a global service, SLOT is the node's id."""
+        return self.labels.get("com.docker.swarm.task.name", "").rpartition(".")[0]
+
+    @property
     def cluster_name(self) -> str:
-        """``PROJECT-SERVICE``, which outlives the container; without Compose, its own name."""
+        """``PROJECT-SERVICE``, which outlives the container; without Compose or Swarm, its own name."""
         project, service, number = (
             self.labels.get(_COMPOSE + name, "") for name in ("project", "service", "container-number")
         )
         name = f"{project}-{service}-{'' if number == '1' else number}" if project and service else self.name
+        if self.slot:
+            service, _, number = self.slot.rpartition(".")
+            name = f"{service}-{number}" if number.isdigit() and number != "1" else service
         return re.sub("[^a-z0-9]+", "-", name.lower()).lstrip("-")[:_LONGEST_NAME].rstrip("-") or "container"
 
 
@@ -55,6 +63,7 @@ class ContainerUse:
     """How an engine backs up a container. `what` is one word for a list, and `options` are its own.
 
     `labels` are the names of those that it reads. Commands run as `user`; by default as the container's.
+    The text options in `unshared` are not taken from the environment or the top of the configuration file.
     """
 
     what: str
@@ -62,3 +71,4 @@ class ContainerUse:
     is_database: bool = True
     labels: frozenset[str] = frozenset()
     user: str = ""
+    unshared: frozenset[str] = frozenset()

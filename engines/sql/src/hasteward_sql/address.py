@@ -48,8 +48,9 @@ class Address:
 
     @property
     def text(self) -> str:
-        """``db.example.com:5432``, ``[::1]:5432``, or the socket."""
-        host = f"[{self.host}]" if self.host.count(":") > 1 and "/" not in self.host else self.host
+        """``db.example.com:5432``, ``[::1]:5432``, the socket, or a list of members."""
+        ipv6 = self.host.count(":") > 1 and not {"/", ","} & set(self.host)
+        host = f"[{self.host}]" if ipv6 else self.host
         return f"{host or 'localhost'}:{self.port}" if self.port else host
 
     def seen_from(self, place: Place) -> str:

@@ -42,7 +42,7 @@ class StandaloneDatabaseSpec(BaseModel):
     auth_database: str = Field(
         default="",
         alias="authDatabase",
-        description="Database that holds dbUser, for mongo; admin if not given.",
+        description="Database to log in to: for mongo that of dbUser (admin), for postgres any (postgres).",
     )
     host: str = Field(
         "", description="Host of a database elsewhere; target is then a pod with its client programs."
@@ -63,6 +63,11 @@ class StandaloneDatabaseSpec(BaseModel):
     paths: tuple[str, ...] = Field((), description="Directories to save, for files.")
     exclude_paths: tuple[str, ...] = Field(
         default=(), alias="excludePaths", description="Patterns of the files in them that are left out."
+    )
+    may_be_empty: tuple[str, ...] = Field(
+        default=(),
+        alias="mayBeEmpty",
+        description="Those paths that are saved even if their files have gone.",
     )
 
     def options(self) -> dict[str, Value]:
@@ -86,6 +91,7 @@ class StandaloneDatabaseSpec(BaseModel):
             "db_key": self.key_file or None,
             "path": self.paths,
             "exclude_path": self.exclude_paths,
+            "may_be_empty": self.may_be_empty,
         }
 
 

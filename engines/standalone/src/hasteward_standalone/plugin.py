@@ -89,6 +89,7 @@ class StandaloneEngine(EngineSpec):
             },
             via=True,
             locks=True,
+            dropped_tables=True,
             local=is_local,
             selections={LAYOUTS[DbType.FILES].format: saved_folders},
         )
@@ -169,6 +170,10 @@ class StandaloneEngine(EngineSpec):
             from hasteward_sql.postgresql.export import export as export_postgresql
 
             return export_postgresql(source, sink, options)
+        if LAYOUTS[DbType.MONGO].reads(source.manifest.format):
+            from hasteward_standalone.dump.mongo_export import export as export_mongo
+
+            return export_mongo(source, sink, options)
         if options or not LAYOUTS[DbType.FILES].reads(source.manifest.format):
             return False
         from hasteward_standalone.dump.export import export

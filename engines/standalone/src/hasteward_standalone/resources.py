@@ -39,7 +39,7 @@ LAYOUTS = {
     DbType.MYSQL: _MYSQL,
     DbType.MARIADB: _MYSQL,
     DbType.MONGO: DumpLayout(
-        "mongodump.archive", "mongo-archive-1", features=frozenset({Feature.FROM_CLUSTER})
+        "mongodump.archive", "mongo-archive-1", features=frozenset(Feature) - {Feature.TABLE}
     ),
     DbType.FILES: DumpLayout(
         "files.tar", "tar-sections-1", tree_format="restic-tree-1", features=frozenset({Feature.FROM_CLUSTER})
@@ -107,11 +107,14 @@ OPTIONS = (
     ),
     OptionSpec("db_user", "Database user; postgres or root if not given.", metavar="NAME"),
     OptionSpec(
-        "auth_database", "Database that holds --db-user, for mongo; admin if not given.", metavar="NAME"
+        "auth_database",
+        "Database to log in to: for mongo that of --db-user (admin), for postgres any (postgres).",
+        metavar="NAME",
     ),
     OptionSpec(
         "db_host",
-        "Host or socket of the database; the client programs are this machine's, or those of --via or --pod.",
+        "Host or socket of the database; the client programs are this machine's, or those of --via or --pod."
+        " For mongo also the members: [SET/]HOST:PORT,HOST:PORT.",
         metavar="HOST",
     ),
     OptionSpec("db_port", "Port of the database.", Kind.INTEGER, metavar="PORT"),
@@ -135,6 +138,12 @@ OPTIONS = (
         " May be given several times.",
         Kind.LIST,
         metavar="PATTERN",
+    ),
+    OptionSpec(
+        "may_be_empty",
+        "A --path that is saved even if its files have gone, such as an inbox; may be given several times.",
+        Kind.LIST,
+        metavar="DIR",
     ),
     OptionSpec(
         "include_path",

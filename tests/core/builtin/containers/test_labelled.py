@@ -134,6 +134,32 @@ def test_a_container_that_has_gone_or_lost_its_label_is_missed_until_it_is_exclu
     assert machine.states() == {}
 
 
+def test_a_container_gets_the_password_of_a_flag_but_not_that_of_other_clusters(machine: Machine) -> None:
+    machine.configure('secret_file = "/other"\n')
+    machine.has(container("shop-db-1", policy="default"))
+
+    for flags, value in (((), ""), (("--secret-file", "/own"), "/own")):
+        rows = machine("config", "show", "-c", "shop-db", *flags)["data"]["settings"]
+        assert [one["value"] for one in rows if one["name"] == "secret_file"] == [value]
+
+
+def test_a_service_of_swarm_outlives_its_tasks(machine: Machine) -> None:
+    def task(name: str, status: str = "running") -> dict[str, Any]:
+        made = container(name, status=status, policy="default")
+        made["Config"]["Labels"]["com.docker.swarm.task.name"] = name
+        return made
+
+    machine.has(container("shop_db.1.aa", policy="default"))
+    assert machine.states() == {"shop-db-1-aa": "running"}  # as earlier releases remember it
+
+    machine.has(task("shop_db.1.aa", "exited"), task("shop_db.1.bb"))
+
+    assert "-c shop-db --from-cluster host7/shop-db-1-aa" in str(machine("get", "containers")["warnings"])
+    assert machine.states() == {"shop-db": "running"}
+    machine.has(task("shop_db.1.aa", "exited"), task("shop_db.1.bb", "exited"))
+    assert machine.states() == {"shop-db": "stopped"}
+
+
 def test_a_table_of_the_file_comes_before_a_container_of_its_name(machine: Machine) -> None:
     machine.configure('[clusters.shop-db]\nengine = "standalone"\nvia = "ssh db1"\n')
     machine.has(container("shop-db-1", policy="default"))

@@ -91,9 +91,14 @@ def find_parts(context: EngineContext, where: Place, folder: str, staying: Seque
     return Parts(folder, parts, tuple(str(PurePosixPath(folder, one)) for one in sorted(fixed)))
 
 
+def unescaped(path: str) -> str:
+    """A path of mountinfo, which has spaces and the like in octal."""
+    return _OCTAL.sub(lambda found: chr(int(found[1], 8)), path)
+
+
 def _below(real: str, lines: list[str]) -> list[str]:
     prefix = real.rstrip("/") + "/"
-    paths = [_OCTAL.sub(lambda found: chr(int(found[1], 8)), line.split(" ")[0]) for line in lines]
+    paths = [unescaped(line.split(" ")[0]) for line in lines]
     return [path.removeprefix(prefix) for path in paths if path.startswith(prefix) and path != prefix]
 
 

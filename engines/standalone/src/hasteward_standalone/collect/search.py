@@ -15,7 +15,7 @@ from hasteward import EngineContext, HostRef, Place
 from hasteward_standalone.collect.files import LOCK, MARKER, NEW, PREFIX, RECORD, ask
 from hasteward_standalone.facts.patterns import escaped
 
-_BOOT = "/proc/sys/kernel/random/boot_id"
+BOOT = "/proc/sys/kernel/random/boot_id"
 _OF_RESTIC = ("config", "data", "index", "keys", "locks", "snapshots")
 #: prints what each path is, and the path
 _LOOK = rf"""for p; do
@@ -30,7 +30,7 @@ _LOOK = rf"""for p; do
 done"""
 #: $2 is `_LOOK`; then the names to look at with slashes around them, and the same as tests of find, which
 #: minimal images lack. The output begins with the id of the running kernel.
-_SEARCH = rf"""printf '%s\0' "$(cat {_BOOT} 2>/dev/null)"
+_SEARCH = rf"""printf '%s\0' "$(cat {BOOT} 2>/dev/null)"
 [ -d "$1" ] || exit 0
 cd -- "$1" || exit
 look=$2 names=$3
@@ -84,7 +84,7 @@ def search(context: EngineContext, where: Place, folder: str) -> Found:
     tests += [word for identity in own for word in ("-o", "-inum", identity.partition(":")[2])]
     boot, *fields, _ = ask(context, where, _SEARCH, folder, _LOOK, f"/{'/'.join(names)}/", *tests).split("\0")
     with contextlib.suppress(OSError):
-        if boot and boot != Path(_BOOT).read_text(encoding="ascii").strip():
+        if boot and boot != Path(BOOT).read_text(encoding="ascii").strip():
             own = {}
     needed: set[str] = set()
     nested = set()

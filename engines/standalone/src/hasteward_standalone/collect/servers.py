@@ -2,41 +2,48 @@
 
 from __future__ import annotations
 
+import contextlib
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from hasteward import ClusterRef, EngineContext, InvalidInput, Place, capture
+from hasteward import ClusterRef, EngineContext, InvalidInput, Place, RunFailed, capture
+from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import login_hint
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.collect.server import Server, connect
 from hasteward_standalone.collect import password
+from hasteward_standalone.collect.tls import require_certificate, with_system_cas
 from hasteward_standalone.collect.variables import inherit
 from hasteward_standalone.facts import Choice
-from hasteward_standalone.facts.containers import LOGINS, RANDOM, login_of
+from hasteward_standalone.facts.containers import login_of, login_variables
 
 if TYPE_CHECKING:
     from hasteward_sql import mysql
     from hasteward_standalone.collect.mongo.client import Client
 
 #: Prints each variable that is named, or the content of its NAME_FILE, as the official images read them.
+#: If $1 is "given", we have a password, and the file of one need not be readable.
 _VARIABLES = r"""trap 'exit 143' TERM
+g=$1; shift
 for n; do
   eval "v=\${$n-} f=\${${n}_FILE-}"
-  [ -n "$v" ] || [ -z "$f" ] || v=$(exec cat -- "$f") || exit
+  [ -n "$v" ] || [ -z "$f" ] || v=$(exec cat -- "$f") || case $g$n in given*PASSWORD) v=- ;; *) exit 1 ;; esac
   printf '%s\0' "$v"
 done"""
 
 
 def _login(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> tuple[Choice, str]:
     """`wanted` with its user, and the password."""
+    require_certificate(context, where, wanted.address)
     if not wanted.container_login:
         return wanted, password(context, cluster, wanted)
-    names = [*filter(None, (name for pair in LOGINS[wanted.db_type] for name in pair)), *RANDOM]
-    done = capture(context, where, ["sh", "-c", _VARIABLES, "sh", *names])
+    names, given = login_variables(wanted.db_type), "given" if wanted.secret_file else "-"
+    done = capture(context, where, ["sh", "-c", _VARIABLES, "sh", given, *names])
     if done.exit_status:
         raise InvalidInput(f"the login of {where} cannot be read: {done.stderr.strip()}", code="secret.file")
     variables = dict(zip(names, done.stdout.decode(errors="surrogateescape").split("\0"), strict=False))
     user, secret = login_of(wanted.db_type, wanted.db_user, variables)
+    secret = password(context, cluster, wanted) if wanted.secret_file else secret
     return wanted.model_copy(update={"db_user": user}), secret
 
 
@@ -47,7 +54,12 @@ def postgresql_server(context: EngineContext, cluster: ClusterRef, wanted: Choic
     secret = variables.pop("PGPASSWORD", "") or secret
     login = Login(where, wanted.user, password=secret, address=wanted.address)
     home = variables.pop("PGDATABASE", login.home)
-    return connect(context, replace(login, home=home, variables=tuple(map("=".join, variables.items()))))
+    login = replace(
+        login, home=wanted.auth_database or home, variables=tuple(map("=".join, variables.items()))
+    )
+    return with_system_cas(
+        context, where, login.address, lambda address: connect(context, replace(login, address=address))
+    )
 
 
 def mysql_server(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> mysql.Server:
@@ -57,17 +69,34 @@ def mysql_server(context: EngineContext, cluster: ClusterRef, wanted: Choice, wh
     wanted, variables = inherit(context, wanted, where)
     wanted, secret = _login(context, cluster, wanted, where)
     secret = variables.get("MYSQL_PWD") or secret
-    return mysql.connect(context, where, user=wanted.user, password=secret, address=wanted.address)
+
+    def log_in(address: Address, word: str = secret) -> mysql.Server:
+        server = mysql.connect(context, where, user=wanted.user, password=word, address=address)
+        if address.tls is Tls.VERIFY and not address.ca and server.client == "mysql":
+            server.plain(context, "DO 1")  # the first query may have used MariaDB's client, which needs no CA
+        return server
+
+    try:
+        return with_system_cas(context, where, wanted.address, log_in)
+    except RunFailed as error:
+        if wanted.container_login and secret and not wanted.secret_file and "ERROR 1045 " in error.message:
+            # In linuxserver's image the password is that of root@'%', and root@localhost has none. Elsewhere
+            # this may log in as the anonymous user.
+            with contextlib.suppress(RunFailed):
+                if (server := log_in(wanted.address, "")).privileges.unlimited:
+                    return server
+        raise
 
 
 def mongo_client(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> Client:
     """MongoDB's tools. Their modules are imported late, so that other databases do not wait for them."""
-    from hasteward_standalone.collect.mongo.client import Client, find_tools
+    from hasteward_standalone.collect.mongo.client import EXTERNAL, Client, find_tools
 
     wanted, secret = _login(context, cluster, wanted, where)
-    if not secret and (wanted.db_user or wanted.auth_database):
+    by_certificate = wanted.db_cert and wanted.auth_database == EXTERNAL
+    if not (secret or by_certificate) and (wanted.db_user or wanted.auth_database):
         raise InvalidInput(
             "a user of MongoDB needs a password", hint=login_hint(where, given=False), code="option.invalid"
         )
-    user = wanted.user if secret else ""
+    user = wanted.user if secret else wanted.db_user
     return Client(where, find_tools(context, where), wanted.address, user, secret, wanted.auth_database)

@@ -5,6 +5,7 @@ one read transaction is consistent. The live database is opened read-only: a con
 back a hot journal, and checkpoints and deletes the WAL if it takes itself for the last. Even a reader creates
 a missing ``-wal`` and ``-shm``, so a database that nobody has open is copied as files, and recovered there.
 SQLite runs as the owner of the file, because the application has to be able to write what it may create.
+Where the owner cannot reach it, as in Docker's volumes, it runs as root, and then gives those to the owner.
 """
 
 from __future__ import annotations
@@ -50,13 +51,16 @@ find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %n' {{}} + 2>/dev/n
     case $(head -c 15 "$name") in 'SQLite format 3') printf '%s\n' "$name" ;; esac
   done 2>/dev/null
 exit 0"""
-#: the user changes after the imports, because the owner may not be able to read this Python
+#: The user changes after the imports, because the owner may not be able to read this Python. With a path in
+#: place of the URI, it only tests whether the owner reaches that file, and the directory `copy`.
 _PYTHON = """import os, sqlite3, sys
 uri, copy, owner = sys.argv[1:]
 user, group = map(int, owner.split(":"))
 try:
     if user != os.getuid():
         os.setgroups([]), os.setgid(group), os.setuid(user)
+    if not uri.startswith("file:"):
+        sys.exit(not (os.access(uri, os.R_OK) and os.access(copy, os.X_OK)))
     live = sqlite3.connect(uri, 10, uri=True)
     live.execute("BEGIN"), live.execute("SELECT count(*) FROM sqlite_master").fetchall()
     if copy:
@@ -84,14 +88,21 @@ db=$1 python=$2 code=$3 uri=$4 d=
 if ! "$python" -I -c 'import sqlite3' 2>/dev/null; then
   command -v sqlite3 >/dev/null || die "neither sqlite3 nor python3 is installed there"
   python= setpriv="setpriv --reuid=$user --regid=${owner#*:} --clear-groups"
-  for as in env "$setpriv" "su-exec $owner" "gosu $owner" ''; do
+  for as in env "$setpriv" "su-exec $owner" "gosu $owner" false; do
     [ "$($as id -u 2>/dev/null)" = "$user" ] && break
-    [ -n "$as" ] || die "neither setpriv, su-exec nor gosu is installed there, to open it as its owner"
   done
 fi
 trap 'rm -rf -- "$d"' EXIT
 trap 'exit 1' TERM
 fresh() { cd / && rm -rf -- "$d"; d=$(mktemp -d "$t/hasteward-sqlite.$$.XXXXXX") && cd -- "$d" || exit; }
+reaches() {
+  if [ -n "$python" ]; then "$python" -I -c "$code" "$db" "$t" "$owner"; return; fi
+  $as sh -c '[ -r "$1" ] && [ -x "$2" ]' sh "$db" "$t"
+}
+if [ "$me" != "$user" ] && ! reaches 2>/dev/null; then
+  fresh; : >probe && chown "$owner" probe || exit # SQLite would ignore that root may not change owners
+  user=0 owner=0:0 as=env
+fi
 open() { # URI [COPY]
   [ "$me" = "$user" ] || chown -hR "$owner" "$d" || exit
   if [ -n "$python" ]; then "$python" -I -c "$code" "$1" "$2" "$owner"; return; fi

@@ -93,14 +93,19 @@ class Tar:
         """The options to create an archive; `special` is the result of `has_special`."""
         return (*_CREATE, *(["--sparse"] if special else [])) if self.gnu else ()
 
-    def excluding(self, patterns: Patterns, paths: Sequence[str]) -> tuple[list[str], str]:
-        """The options, and the input, that leave out the `paths` which match `patterns`.
+    def excluding(
+        self, patterns: Patterns, paths: Sequence[str], spared: Sequence[str] = ()
+    ) -> tuple[list[str], str]:
+        """The options, and the input, that leave out the `paths` which match `patterns`, except `spared`.
 
         Every tar understands a pattern for one name, if it does not match the directory itself, which is
         called ".". The other paths are listed, a line each, where a space at the end would be dropped.
         """
         simple = [one for one in patterns.relative if re.fullmatch(r"\*\*/[^/]+", one)]
-        names = Patterns(tuple(one for one in simple if not Patterns((one,)).matches(".")))
+        names = Patterns(
+            tuple(one for one in simple if not any(map(Patterns((one,)).matches, (".", *spared))))
+        )
+        paths = sorted({*paths} - {*spared})
         listed = (re.sub(r" \Z", "[ ]", f"./{escaped(path)}") for path in paths if not names.matches(path))
         feed = "\n".join(re.sub(r"[^\S ]", "?", line) for line in listed)
         flags = ["--no-wildcards-match-slash"] if self.gnu else []

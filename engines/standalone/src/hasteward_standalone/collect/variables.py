@@ -1,10 +1,14 @@
 """The variables of the client programs in our own environment, such as PGHOST. No process inherits them, so
-each is honoured or refused here: to drop one would lead to another server than the user means.
+each is honoured here, or named in a warning. One that names another server or user than the run would get is
+refused.
 """
 
 from __future__ import annotations
 
 import os
+import re
+from collections.abc import Collection
+from pathlib import Path
 
 from hasteward import EngineContext, HostRef, InvalidInput, Place, PodRef, Warned, capture
 from hasteward_standalone.facts import Choice, choice
@@ -30,38 +34,46 @@ _PASSED = (
     "PGKRBSRVNAME",
     "PGTARGETSESSIONATTRS",
 )
-#: these would override the options, or the settings of our sessions
-_REFUSED_POSTGRESQL = ("PGHOSTADDR", "PGSERVICE", "PGOPTIONS")
-_REFUSED_MYSQL = ("MYSQL_HOME", "MARIADB_HOME", "MYSQL_GROUP_SUFFIX")
+#: never passed on: they would override the options, or the settings of our sessions
+_DROPPED_POSTGRESQL = ("PGHOSTADDR", "PGSERVICE", "PGOPTIONS")
+_DROPPED_MYSQL = ("MYSQL_HOME", "MARIADB_HOME", "MYSQL_GROUP_SUFFIX")
+_LOCAL = ("localhost", "127.0.0.1", "::1")
+#: the variables that can name a server, and their values for the one that a client finds without them
+_DEFAULTS = {
+    "PGHOST": (*_LOCAL, "/run/postgresql", "/var/run/postgresql"),
+    "PGHOSTADDR": _LOCAL,
+    "PGPORT": ("5432",),
+    "PGSERVICE": (),
+    "MYSQL_UNIX_PORT": ("/run/mysqld/mysqld.sock", "/var/run/mysqld/mysqld.sock"),
+    "MYSQL_HOST": _LOCAL,
+    "MARIADB_HOST": _LOCAL,
+    "MYSQL_TCP_PORT": ("3306",),
+    "MYSQL_GROUP_SUFFIX": (),
+}
+_CONNECTION = re.compile(rb"^\s*(?:!include|(?:loose[-_])?(?:host|port|socket|user)\s*=)", re.MULTILINE)
 
 
 def inherit(context: EngineContext, wanted: Choice, where: Place) -> tuple[Choice, dict[str, str]]:
     """`wanted` with the variables in the place of missing options, and the other variables for the client.
 
-    They count for the client programs of this machine. Behind a prefix they could name another server than
-    the one there, so they are refused unless the prefix sets them too.
+    They count only for the client programs of this machine.
     """
     postgres = wanted.db_type is DbType.POSTGRES
-    options, refused = (_POSTGRESQL, _REFUSED_POSTGRESQL) if postgres else (_MYSQL, _REFUSED_MYSQL)
+    options, dropped = (_POSTGRESQL, _DROPPED_POSTGRESQL) if postgres else (_MYSQL, _DROPPED_MYSQL)
     names = [name for name, option in options.items() if not getattr(wanted, option)]
-    names += [*refused, *(name for name in sorted(os.environ) if postgres and name.startswith(_PASSED))]
+    names += [*dropped, *(name for name in sorted(os.environ) if postgres and name.startswith(_PASSED))]
     found = {name: os.environ[name] for name in names if os.environ.get(name)}
     if not found:
         return wanted, {}
-    if isinstance(where, PodRef):
-        text = f"set here, but not used in {where}, which has its own environment: {', '.join(found)}"
-        context.reporter.emit(Warned("variable.unused", text))
+    if isinstance(where, PodRef) or (where.prefix and wanted.container_login):
+        _warn(context, f"{where}, which has its own environment", found)
         return wanted, {}
-    if lost := [name for name in found if not _arrives(context, where, name, found[name], refused)]:
-        flags = [f"--{options[name].replace('_', '-')}" for name in lost if name in options]
-        raise InvalidInput(
-            f"{', '.join(lost)}: set here, but not passed on to the client programs in {where}",
-            hint=f"unset {' '.join(lost)}   # and give {', '.join(flags) or 'options'} if needed",
-            code="option.variable",
-        )
     if where.prefix:
+        _check_unused(context, wanted, where, found)
         return wanted, {}
     given = {options[name]: found.pop(name) for name in names if name in found and _is_option(options, name)}
+    unused = {name: found.pop(name) for name in dropped if name in found}
+    _check_unused(context, wanted.model_copy(update=given), where, unused)
     try:
         return choice({**context.options, **given}), found
     except InvalidInput as error:
@@ -73,7 +85,41 @@ def _is_option(options: dict[str, str], name: str) -> bool:
     return options.get(name, "").startswith("db_")
 
 
-def _arrives(context: EngineContext, where: HostRef, name: str, value: str, refused: tuple[str, ...]) -> bool:
-    if not where.prefix:
-        return name not in refused
-    return capture(context, where, ["printenv", name]).stdout == os.fsencode(f"{value}\n")
+def _check_unused(context: EngineContext, wanted: Choice, where: HostRef, ours: dict[str, str]) -> None:
+    """Refuse, or warn of, the variables that do not reach the client programs."""
+    theirs = {name: _value_in(context, where, name) for name in ours}
+    lost = [name for name in ours if theirs[name] != ours[name]]
+    if other := [name for name in lost if _names_another(wanted, name, ours[name], theirs[name])]:
+        options = _POSTGRESQL | _MYSQL
+        flags = [f"--{options[name].replace('_', '-')}" for name in other if name in options]
+        raise InvalidInput(
+            f"{', '.join(other)}: set here, but not passed on to the client programs in {where}, which may"
+            " then use another server or user",
+            hint=f"unset {' '.join(other)}   # and give {', '.join(flags) or 'options'} if needed",
+            code="option.variable",
+        )
+    _warn(context, str(where), [name for name in lost if name != "PGUSER"])
+
+
+def _value_in(context: EngineContext, where: HostRef, name: str) -> str:
+    return os.fsdecode(capture(context, where, ["printenv", name]).stdout)[:-1] if where.prefix else ""
+
+
+def _names_another(wanted: Choice, name: str, ours: str, theirs: str) -> bool:
+    """Whether our value may name another server or user than the client gets with `theirs`."""
+    if name == "PGUSER":
+        return ours != wanted.user
+    if name.endswith("_HOME"):
+        try:
+            return bool(_CONNECTION.search(Path(ours, "my.cnf").read_bytes()))
+        except OSError:
+            return False  # often it only says where the programs are installed
+    if name == "PGHOSTADDR":
+        theirs = theirs or wanted.db_host
+    return name in _DEFAULTS and ours != theirs and not {ours, theirs} <= {"", *_DEFAULTS[name]}
+
+
+def _warn(context: EngineContext, where: str, names: Collection[str]) -> None:
+    if names:
+        text = f"set here, but not used in {where}: {', '.join(names)}"
+        context.reporter.emit(Warned("variable.unused", text))

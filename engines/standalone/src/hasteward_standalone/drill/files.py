@@ -61,7 +61,9 @@ class FilesScratch:
     def dump(self, sink: DumpSink) -> DumpProof:
         """Write a tar of each directory."""
         place, folders = self.quarters.place, list(self.into.values())
-        return dumping.dump(self.context, self.cluster, place, sink, folders, databases=False)
+        return dumping.dump(
+            self.context, self.cluster, place, sink, folders, databases=False, may_be_empty=folders
+        )
 
     def inventory(self) -> Inventory:
         """Reads the tars, with original or moved paths."""

@@ -29,7 +29,14 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             from hasteward_standalone.dump import files
 
             return files.dump(
-                context, cluster, where, sink, wanted.path, exclude=wanted.exclude_path, trees=options.trees
+                context,
+                cluster,
+                where,
+                sink,
+                wanted.path,
+                exclude=wanted.exclude_path,
+                trees=options.trees,
+                may_be_empty=wanted.may_be_empty,
             )
         case DbType.MONGO:
             from hasteward_standalone.dump import mongo

@@ -5,8 +5,9 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import shlex
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -17,7 +18,9 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    HostRef,
     InvalidInput,
+    Manifest,
     Place,
     Plan,
     Progress,
@@ -36,6 +39,7 @@ from hasteward import (
 from hasteward_sql.formatting import human
 from hasteward_standalone.collect import sqlite
 from hasteward_standalone.collect.files import LOCK, NEW, OLD, PREFIX, RECORD, measure, shown
+from hasteward_standalone.collect.host_path import host_path
 from hasteward_standalone.collect.listing import Finder, is_here, local_files
 from hasteward_standalone.collect.mounts import LOST, Parts, find_parts
 from hasteward_standalone.collect.saved import FILES, SQLITE
@@ -43,6 +47,7 @@ from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.tar import GNU, PLAIN, READ, Tar, find_tar, has_special
 from hasteward_standalone.collect.traces import read_traces
 from hasteward_standalone.facts.patterns import Patterns, escaped
+from hasteward_standalone.resources import saved_folders
 
 #: a tar ends with at least two zeroed blocks
 END_MARKER = bytes(512)
@@ -53,6 +58,12 @@ _RECORDED = 100
 _BLOCK = 512
 #: left out at every depth, because a subdirectory may have been restored by itself
 _OURS = (f"{RECORD}*", f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
+#: the key of the catalog for the directories that had nothing to save
+_EMPTY = "empty"
+#: as `DumpOptions.earlier`
+Earlier = Callable[[Sequence[str]], Iterable[Manifest]]
+#: saves a copy of a database, given its name, a place and its path there; returns the length
+_Copy = Callable[[str, Place, str], int]
 
 
 @dataclass(slots=True)
@@ -63,10 +74,23 @@ class _Folder:
     parts: Parts
     exclude: Patterns
     size: int
+    has_entries: bool
     has_files: bool = False
     excluded: list[str] = field(default_factory=list)
     databases: list[str] = field(default_factory=list)
     nested: set[str] = field(default_factory=set)
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether it has nothing to save."""
+        return not self.has_entries or bool(self.excluded and not self.has_files)
+
+    def excluded_logs(self, copied: Collection[str] = ()) -> list[str]:
+        """The excluded WALs and journals that are saved all the same: a database needs them or a copy."""
+        paths = (path for path in self.databases if f"{self.name}/{path}" not in copied)
+        return list(
+            filter(self.exclude.matches, (path + end for path in paths for end in ("-wal", "-journal")))
+        )
 
     @property
     def own(self) -> list[str]:
@@ -85,6 +109,8 @@ def dump(
     exclude: Sequence[str] = (),
     trees: TreeSink | None = None,
     databases: bool = True,
+    may_be_empty: Collection[str] = (),
+    earlier: Earlier | None = None,
 ) -> DumpProof:
     """Save each directory. Without `databases`, SQLite databases are files like any other.
 
@@ -103,6 +129,7 @@ def dump(
             _survey(Finder(context, where, tar.algorithm), folder, databases=databases)
     if nested := _nested(context, where, found, walked=bool(trees)):
         before |= _settled(context, where, nested)
+    _check_empty(where, found, may_be_empty, earlier)
     _check_patterns(context, found, exclude)
     if not tar.gnu and not trees:
         text = (
@@ -131,18 +158,12 @@ def dump(
 def _look(
     context: EngineContext, where: Place, parts: Parts, exclude: Sequence[str], *, measured: bool
 ) -> _Folder:
-    """Raises InvalidInput or Refused if the directory cannot be backed up as it is."""
+    """Raises InvalidInput if there is no such directory."""
     name = parts.folder
     size, trouble = measure(context, where, name, sized=measured)
     if trouble == "absent":
         raise InvalidInput(f"there is no directory {name} in {where}", code="files.absent")
-    if trouble == "empty":
-        raise Refused(
-            f"{name} in {where} is empty: its data may be lost, and a backup would hide that",
-            hint="check whether the volume is mounted",
-            code="dump.empty",
-        )
-    return _Folder(name, parts, Patterns.of(exclude, name), size)
+    return _Folder(name, parts, Patterns.of(exclude, name), size, has_entries=trouble != "empty")
 
 
 def _settled(context: EngineContext, where: Place, paths: Sequence[str]) -> set[str]:
@@ -204,21 +225,43 @@ def _survey(finder: Finder, folder: _Folder, *, databases: bool) -> None:
         folder.databases = [path for path in found if not folder.exclude.matches(path)]
 
 
-def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]) -> None:
-    for folder in folders:
-        if folder.excluded and not folder.has_files:
+def _check_empty(
+    where: Place, folders: Sequence[_Folder], allowed: Collection[str], earlier: Earlier | None
+) -> None:
+    """Raises Refused if all directories are empty, or one that may have had files before."""
+    empty = [folder for folder in folders if folder.is_empty]
+    all_empty = len(empty) == len(folders)
+    for folder in empty:
+        name = folder.name
+        if folder.has_entries:
+            text, hint = f"--exclude-path leaves out every file of {name}", "give narrower patterns"
+        else:
+            text = f"{name} in {where} is empty: its data may be lost, and a backup would hide that"
+            hint = "check whether the volume is mounted"
+        if name in allowed and not all_empty:
+            continue
+        if all_empty or earlier is None:
+            raise Refused(text, hint=hint, code="dump.empty")
+        last = next((manifest for manifest in earlier([name]) if name in saved_folders(manifest)), None)
+        if last and name not in last.catalog.get(_EMPTY, ()):
             raise Refused(
-                f"--exclude-path leaves out every file of {folder.name}",
-                hint="give narrower patterns, or leave out its --path",
+                f"{text}; it had files in the backup of {last.started}",
+                hint=f"{hint}; if all is well, add --may-be-empty {shlex.quote(name)}",
                 code="dump.empty",
             )
+
+
+def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]) -> None:
     for pattern in exclude:
         if not any(any(map(Patterns.of([pattern], one.name).matches, one.excluded)) for one in folders):
             context.reporter.emit(Warned("files.pattern", f"--exclude-path {pattern} leaves nothing out"))
 
 
 def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude: Sequence[str]) -> Plan:
-    steps = [Step(f"save {folder.name} ({human(folder.size)})") for folder in folders]
+    steps = [
+        Step(f"save {folder.name} ({'empty' if folder.is_empty else human(folder.size)})")
+        for folder in folders
+    ]
     if databases := [shown(f"{one.name}/{path}") for one in folders for path in one.databases]:
         steps.append(Step(f"copy through SQLite: {some_of(databases)}"))
     notes = ["files are read one after the other; one that changes meanwhile is saved as it was read"]
@@ -254,8 +297,10 @@ class _Saving:
                 scratch = os.path.realpath(made.folder)
             for folder in self._folders:
                 self._copy_databases(
-                    folder, lambda name: self._copy_to(Path(scratch + name), name, algorithm)
+                    folder, lambda name, *_: self._copy_to(Path(scratch + name), name, algorithm)
                 )
+                logs = (f"{real[folder.name]}/{path}" for path in folder.excluded_logs(self._copies))
+                exclude += [f"!{escaped(log)}" for log in logs]
             copies = {name: scratch + name for name in self._copies}
             begun = time.time_ns()
             trees.save([*real.values(), *([scratch] if copies else [])], exclude)
@@ -288,14 +333,15 @@ class _Saving:
         special = [one.name for one in self._folders if tar.gnu and has_special(context, where, one.name)]
         changed: list[str] = []
 
-        def copy(name: str) -> int:
-            writer.stream(SQLITE, name, where, sqlite.copying(where, name), end_marker=b"")
+        def copy(name: str, place: Place, path: str) -> int:
+            writer.stream(SQLITE, name, place, sqlite.copying(place, path), end_marker=b"")
             return writer.sections[-1].length
 
         for folder in self._folders:
             argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
             argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.own)]
-            flags, feed = tar.excluding(folder.exclude, folder.excluded)
+            # whether a copy fails is known only after the tar
+            flags, feed = tar.excluding(folder.exclude, folder.excluded, folder.excluded_logs())
             argv += [*flags, *(f"--exclude={name}" for name in _OURS), "-cf", "-", "."]
             said = writer.stream(FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed)
             paths = dict.fromkeys(_CHANGED.findall(said))
@@ -307,14 +353,12 @@ class _Saving:
         catalog = {**self._catalog(changed), "tar": GNU if tar.gnu else PLAIN, "special": special}
         return DumpProof(str(where), "", writer.sections, catalog)
 
-    def _copy_databases(
-        self, folder: _Folder, copy: Callable[[str], int], torn: Callable[[], bool] = lambda: False
-    ) -> None:
+    def _copy_databases(self, folder: _Folder, copy: _Copy, torn: Callable[[], bool] = lambda: False) -> None:
         for name in (f"{folder.name}/{path}" for path in folder.databases):
             try:
                 if name != shown(name):
                     raise RunFailed("its name is not UTF-8", code="dump.failed")
-                self._copies[name] = copy(name)
+                self._copies[name] = self._copy(name, copy, torn)
             except RunFailed as error:
                 if error.code != "dump.failed" or torn():
                     raise
@@ -324,6 +368,16 @@ class _Saving:
                 self._as_files.append(shown(name))
             else:
                 self._context.reporter.emit(StepDone("dump", f"{name} is copied through SQLite"))
+
+    def _copy(self, name: str, copy: _Copy, torn: Callable[[], bool]) -> int:
+        """A container may lack SQLite or a temporary directory, while this machine reaches its volume."""
+        try:
+            return copy(name, self._where, name)
+        except RunFailed as error:
+            again = error.code == "dump.failed" and not torn() and not is_here(self._where)
+            if again and (path := host_path(self._context, self._where, name)):
+                return copy(name, HostRef(), path)
+            raise
 
     def _catalog(self, changed: Sequence[str]) -> dict[str, Any]:
         """The part that both kinds have. Warns of changed files."""
@@ -335,6 +389,7 @@ class _Saving:
             self._context.reporter.emit(Warned("files.changed", text))
         return {
             "folders": {folder.name: folder.size for folder in self._folders},
+            _EMPTY: [folder.name for folder in self._folders if folder.is_empty],
             "changed": changed[:_RECORDED],
             SQLITE: self._copies,
             "sqlite_as_files": self._as_files,

@@ -16,8 +16,11 @@ from hasteward_standalone.resources import USERS, DbType, db_type, folder
 
 #: a name, an IPv6 address, or the path of a socket
 _HOST = re.compile(r"\w[\w.-]*|(?=.*:.*:)[0-9a-fA-F:.]+|/[^\0\n,]*", re.ASCII)
+#: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
+_MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
+_MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
 _PORTS = range(1, 65536)
-_OF_FILES = ("path", "exclude_path", "include_path", "into")
+_OF_FILES = ("path", "exclude_path", "may_be_empty", "include_path", "into")
 
 
 class Choice(BaseModel):
@@ -42,10 +45,11 @@ class Choice(BaseModel):
     db_key: str = ""
     path: tuple[str, ...] = ()
     exclude_path: tuple[str, ...] = ()
+    may_be_empty: tuple[str, ...] = ()
     include_path: tuple[str, ...] = ()
     into: str | None = None
 
-    @field_validator("path", "exclude_path", "include_path")
+    @field_validator("path", "exclude_path", "may_be_empty", "include_path")
     @classmethod
     def _one_name_each(cls, paths: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(map(folder, paths))
@@ -54,10 +58,10 @@ class Choice(BaseModel):
     def _fits(self) -> Self:
         if self.secret_name and self.secret_file:
             raise ValueError("--secret-name and --secret-file exclude each other")
-        if self.container_login and (self.db_host or self.secret_name or self.secret_file):
-            raise ValueError("--container-login excludes --db-host, --secret-name and --secret-file")
-        if self.auth_database and self.db_type is not DbType.MONGO:
-            raise ValueError("--auth-database is for --db-type mongo")
+        if self.container_login and (self.db_host or self.secret_name):
+            raise ValueError("--container-login excludes --db-host and --secret-name")
+        if self.auth_database and self.db_type not in {DbType.MONGO, DbType.POSTGRES}:
+            raise ValueError("--auth-database is for --db-type mongo or postgres")
         self._check_address()
         self._check_tls()
         if self.db_type is DbType.FILES:
@@ -70,7 +74,10 @@ class Choice(BaseModel):
         address = self.address
         if self.db_type is DbType.FILES and address != Address():
             raise ValueError("--db-host, --db-port and the options of TLS are not for --db-type files")
-        if self.db_host and not _HOST.fullmatch(self.db_host):
+        if self.db_type is DbType.MONGO and not address.socket and {",", "/"} & set(self.db_host):
+            if self.db_port or not _MEMBERS.fullmatch(self.db_host):
+                raise ValueError("--db-host takes members as [SET/]HOST:PORT,...: no URL, user or --db-port")
+        elif self.db_host and not _HOST.fullmatch(self.db_host):
             # the value is not repeated: a URL may hold a password
             raise ValueError("--db-host takes a name, an IP address or a socket's path: no URL, user or port")
         if self.db_port is not None and self.db_port not in _PORTS:

@@ -25,7 +25,9 @@ _IMAGES = {
     "mongo": DbType.MONGO,
     "mongodb": DbType.MONGO,
 }
-_LABELS = frozenset({"db-type", "db-user", "db-port", "auth-database", "paths", "exclude-paths"})
+_LABELS = frozenset(
+    {"db-type", "db-user", "db-port", "auth-database", "paths", "exclude-paths", "may-be-empty"}
+)
 _MYSQL = (
     ("", "MARIADB_ROOT_PASSWORD"),
     ("", "MYSQL_ROOT_PASSWORD"),
@@ -40,6 +42,18 @@ LOGINS = {
     DbType.MYSQL: _MYSQL,
     DbType.MONGO: (("MONGO_INITDB_ROOT_USERNAME", "MONGO_INITDB_ROOT_PASSWORD"),),
 }
+#: Bitnami's images: the names for a user and for its password, the superuser first
+_BITNAMI = {
+    DbType.POSTGRES: (
+        ("", "POSTGRESQL_POSTGRES_PASSWORD POSTGRES_POSTGRES_PASSWORD"),
+        ("POSTGRESQL_USERNAME POSTGRES_USER POSTGRESQL_USER", "POSTGRESQL_PASSWORD POSTGRES_PASSWORD"),
+    ),
+    DbType.MARIADB: (("MARIADB_ROOT_USER", "MARIADB_ROOT_PASSWORD"),),
+    DbType.MYSQL: (("MYSQL_ROOT_USER", "MYSQL_ROOT_PASSWORD"),),
+    DbType.MONGO: (("MONGODB_ROOT_USER", "MONGODB_ROOT_PASSWORD"),),
+}
+#: all of them set it; in other images, the same names may be those of a user with fewer rights
+_OF_BITNAMI = "BITNAMI_APP_NAME"
 
 
 def use_of(container: Container) -> ContainerUse | None:
@@ -59,11 +73,14 @@ def use_of(container: Container) -> ContainerUse | None:
         "auth_database": container.label("auth-database"),
         "path": paths,
         "exclude_path": container.items("exclude-paths"),
+        "may_be_empty": container.items("may-be-empty"),
     }
     choice(options)
     # only root can read every file, and give it its owner back
     user = "0" if kind is DbType.FILES else ""
-    return ContainerUse(kind.value, options, kind is not DbType.FILES, _LABELS, user)
+    return ContainerUse(
+        kind.value, options, kind is not DbType.FILES, _LABELS, user, frozenset({"secret_file"})
+    )
 
 
 def _kind(container: Container) -> DbType:
@@ -85,11 +102,21 @@ def _outermost(paths: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(one for one in paths if not any(one.startswith(f"{other}/") for other in paths))
 
 
+def login_variables(kind: DbType) -> list[str]:
+    """The names of the variables that `login_of` reads."""
+    names = (name for pair in (*LOGINS[kind], *_BITNAMI[kind]) for name in " ".join(pair).split())
+    return [*dict.fromkeys(names), *RANDOM, _OF_BITNAMI]
+
+
 def login_of(kind: DbType, user: str, variables: Mapping[str, str]) -> tuple[str, str]:
     """User and password; "" for what the variables do not say. `user` is the one that was asked for, if any.
 
     The application's user sees less than root, so it is taken only if root's password is a random one.
     """
+    for pair in _BITNAMI[kind] if variables.get(_OF_BITNAMI) else ():
+        name, word = (next(filter(None, map(variables.get, names.split())), "") for names in pair)
+        if word and user in {"", name or USERS[kind]}:
+            return name or USERS[kind], word
     logins = [(variables.get(name) or USERS[kind], variables.get(word, "")) for name, word in LOGINS[kind]]
     if user:
         return user, next((word for name, word in logins if name == user and word), "")

@@ -78,10 +78,11 @@ def with_sidecar_names(*listings: Listing) -> list[str]:
 
 
 def selected(wanted: Wanted, extracted: Listing) -> dict[str, bool]:
-    """Without what is excluded, and what only has the name of a sidecar."""
-    sidecars = {path + end for path in wanted.databases if wanted.includes(path) for end in SIDECARS}
-    included = (path for path in extracted if wanted.includes(path) or path in sidecars)
-    paths = {path for path in included if not wanted.exclude.matches(path)}
+    """Without what is excluded, and what only has the name of a sidecar. A database brings its sidecars, even
+    excluded ones: they are there only if it was saved as files, and then hold commits.
+    """
+    paths = {path for path in extracted if wanted.includes(path) and not wanted.exclude.matches(path)}
+    paths |= {path + end for path in paths.intersection(wanted.databases) for end in SIDECARS}
     paths |= {folder for path in paths for folder in above(path)}
     return {path: folder for path, folder in extracted.items() if path in paths}
 

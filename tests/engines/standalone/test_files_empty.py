@@ -1,0 +1,40 @@
+"""An empty directory beside others."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from files_kit import *  # noqa: F403  fixtures
+from files_kit import texts, write
+
+from hasteward import Refused
+from hasteward.domain.verdict import VerdictResult
+
+
+def test_it_is_saved_verified_and_restored(either: Any, site: Path) -> None:
+    write(site, {"pages/home": "saved", "logs/a.log": "left out"})
+    (site / "inbox").mkdir()
+    either.options |= {"path": tuple(map(str, site.iterdir())), "exclude_path": ("*.log",)}
+    either.backup()
+    either.backup()
+    assert either.verify().result is VerdictResult.VERIFIED
+    write(site, {"pages/home": "live", "inbox/letter": "live"})
+
+    either.restore()
+
+    assert texts(site) == {"pages/home": "saved", "logs/a.log": "left out"}
+
+
+def test_one_that_had_files_is_refused_unless_it_may_be_empty(streamed: Any, site: Path) -> None:
+    write(site, {"pages/home": "saved", "inbox/letter": "saved"})
+    streamed.backup(path=(f"{site}/inbox",))
+    streamed.backup(path=(f"{site}/pages",))
+    streamed.options["path"] = (f"{site}/inbox", f"{site}/pages")
+    (site / "inbox/letter").unlink()
+
+    with pytest.raises(Refused, match=r"inbox .* is empty: .* it had files in the backup of"):
+        streamed.backup()
+    assert streamed.backup(may_be_empty=(f"{site}/inbox/",)).sections == 2
+    assert streamed.backup().sections == 2
