@@ -167,6 +167,27 @@ def test_a_piece_that_fails_ends_the_others_and_nothing_goes_live(many: Any, ste
 
 @pytest.mark.servers
 @pytest.mark.wide
+def test_small_schemas_share_a_session_and_an_error_names_its_schema(many: Any, steward: Any) -> None:
+    many.sql("CREATE DATABASE z; CREATE TABLE z.t (n INT)")
+    steward.backup()
+    loads = []
+
+    def before(argv: Sequence[str]) -> None:
+        """Somebody creates a table where the second schema is about to be loaded."""
+        loading = [name for name in many.schemas() if name.startswith("hasteward_new")]
+        if "--binary-mode" in argv and loading and not loads:
+            loads.append(len(loading))
+            many.sql("CREATE TABLE t (n INT)", loading[1])
+
+    steward.tuning = replace(steward.tuning, parallel=1)
+    steward.host = standalone_kit.Watched(steward.host, before)
+    with pytest.raises(RunFailed, match=r"^the tables of odd in .* ERROR 1050"):
+        steward.restore()
+    assert (loads, many.schemas()) == ([3], ["many", "odd", "z"])
+
+
+@pytest.mark.servers
+@pytest.mark.wide
 def test_the_next_run_ends_a_statement_that_a_dead_one_has_left(many: Any, steward: Any) -> None:
     steward.backup()
     many.sql(

@@ -39,8 +39,7 @@ from hasteward_sql.mysql.keys import OWN, crossings_of, drop_waiting_keys, redir
 from hasteward_sql.mysql.leftovers import drop_ours
 from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.parts import detached, in_schema, only_table, with_definitions
-from hasteward_sql.mysql.pieces import SMALL, Pieces, index_work
-from hasteward_sql.mysql.placeholders import placeholder_sequences
+from hasteward_sql.mysql.pieces import Pieces, index_work, short_bytes
 from hasteward_sql.mysql.preamble import SelectsSchemaError, checked_head
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.recompute import recompute
@@ -54,8 +53,6 @@ from hasteward_sql.mysql.swap import Names
 
 #: bytes of the files in which indexes are sorted, for each byte of rows in the dump
 _SORTED = 3
-#: bytes of small schemas that all sessions together hold in memory
-_HELD = 4 * SMALL
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,7 +239,9 @@ class _Loader:
         empty = [item.names.live for item in items if item.names.in_place and item.names.live in self.there]
         found = read_schemas(context, server) if empty else {}
         schemas = {live: found[live] for live in empty if live in found}
-        statements = [sql for item in items for sql in _create_sql(context, item, schemas)]
+        # these select their schema, by which filters of replication would judge what follows
+        in_order = sorted(items, key=lambda item: item.names.in_place)
+        statements = [sql for item in in_order for sql in _create_sql(context, item, schemas)]
         server.run(context, *statements, what=f"creating a schema for {name}")
         self.created.update(item.names.new for item in items)
 
@@ -258,18 +257,14 @@ def _loader(
     keys = {f"tables:{item.name}" for item in items}
     size = sum(one.length for one in source.manifest.sections if one.key in keys)
     work = size + sum(index_work(span) for each in spans.values() for span in each)
-    shared = min(SMALL, min(size, _HELD) // room.sessions) if len(items) > 1 else 0
+    shared = min(short_bytes(room.sessions), size // room.sessions) if len(items) > 1 else 0
     there = read_schemas(context, server)
     created: set[str] = set()
     stop = partial(end_statements, context, server, created)
-    with contextlib.ExitStack() as stack:
-        for item in items:
-            live = None if item.names.fresh else item.live
-            stack.enter_context(placeholder_sequences(context, server, live, item.entry))
-        with Workers(context, room.sessions, stop=stop, work=work, about=size) as workers:
-            loader = _Loader(context, server, source, workers, spans, plain, created, there, shared)
-            yield loader
-            loader.flush()
+    with Workers(context, room.sessions, stop=stop, work=work, about=size) as workers:
+        loader = _Loader(context, server, source, workers, spans, plain, created, there, shared)
+        yield loader
+        loader.flush()
 
 
 def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room) -> dict[str, list[Span]]:

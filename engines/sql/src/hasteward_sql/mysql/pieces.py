@@ -21,9 +21,10 @@ from hasteward_sql.mysql.quoting import script, use
 from hasteward_sql.mysql.room import TAGGED
 from hasteward_sql.mysql.scanner import Chunks, unquoted
 from hasteward_sql.mysql.spans import Cutter, Span, Table
+from hasteward_sql.parallel import MIB
 
-#: so many bytes are sent as a short upload, which starts and ends sooner
-SMALL = 4 * 1024 * 1024
+#: bytes of short uploads, which are held in memory: of one session, and of all
+_SHORT, _ALL_SHORT = 4 * MIB, 16 * MIB
 _LINE = re.compile(r"ERROR[^\n:]* at line (\d+)")
 #: Without unique_checks, MariaDB locks a table that is empty, and two sessions that try it deadlock.
 _BESIDE_OTHERS = b"SET unique_checks = 1, autocommit = 1;\n"
@@ -34,6 +35,11 @@ _TOO_LARGE = ("ERROR 1153", "ERROR 2006")
 _INDEX_SHARE = 6
 #: When an index is finished, the tables that refer to its table are locked for a moment.
 _DEADLOCK, _TRIES = "ERROR 1213", 3
+
+
+def short_bytes(sessions: int) -> int:
+    """Up to so many are sent as a short upload, which starts and ends sooner."""
+    return min(_SHORT, _ALL_SHORT // sessions)
 
 
 def index_work(span: Span) -> int:
@@ -70,12 +76,12 @@ class Pieces:
     def cut(self, chunks: Chunks, head: int, spans: Sequence[Span], *, length: int) -> None:
         """Load a section of `length` bytes, whose first `head` are the settings that each session needs."""
         cutter, tables, opening = Cutter(chunks), [], b""
-        settings = cutter.text(head)
+        settings, short = cutter.text(head), short_bytes(self.workers.size)
         self.workers.advance(head, sent=head)
         serial, title = partial(self._tables, settings), f"tables of {self.name}"
         rows = partial(self._rows, b"".join(self.adapt([settings])) + _BESIDE_OTHERS)
         for done, span in zip([head, *(span.end for span in spans)], spans, strict=False):
-            with self._feed(partial(serial, short=span.opening - done <= SMALL), title) as feed:
+            with self._feed(partial(serial, short=span.opening - done <= short), title) as feed:
                 _put(feed, chain([opening], cutter.until(span.definition)))
                 table = Table.of(cutter.text(span.opening), later=bool(span.indexes))
                 feed.put(table.definition)
@@ -85,7 +91,7 @@ class Pieces:
             with self._feed(rows, f"rows of {self._of(table)}", self.workers.size) as feed:
                 _put(feed, cutter.statements(span.end))
             tables += [(span, table)] if table.indexes else []
-        with self._feed(partial(serial, short=length - spans[-1].end <= SMALL), title) as feed:
+        with self._feed(partial(serial, short=length - spans[-1].end <= short), title) as feed:
             _put(feed, chain([opening], cutter.rest()))
         self._add_keys(tables)
 

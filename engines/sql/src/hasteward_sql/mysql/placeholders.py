@@ -19,12 +19,12 @@ from hasteward_sql.mysql.quoting import qualified
 
 @contextlib.contextmanager
 def placeholder_sequences(
-    context: EngineContext, server: Server, live: Schema | None, entry: SchemaEntry
+    context: EngineContext, server: Server, live: Schema, entry: SchemaEntry
 ) -> Iterator[None]:
     """Create the sequences that `live` lacks by the manifest's `entry`, and drop them afterwards."""
-    taken = {*live.content, *live.views} if live is not None else set()
-    missing = [name for name in entry.get("sequences", ()) if live is not None and name not in taken]
-    if live is None or not missing:
+    taken = {*live.content, *live.views}
+    missing = [name for name in entry.get("sequences", ()) if name not in taken]
+    if not missing:
         yield
         return
     names = [qualified(live.name, name) for name in missing]

@@ -41,6 +41,7 @@ from hasteward_sql.mysql.gates import (
 from hasteward_sql.mysql.group import Group
 from hasteward_sql.mysql.leftovers import drop_ours, survey_again
 from hasteward_sql.mysql.load import Item, Loading, load, remove_loaded
+from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.reconcile import reconciled
 from hasteward_sql.mysql.record import Recorder, read_survey
@@ -116,7 +117,10 @@ class _Restore:
         context.reporter.emit(PhaseStarted("restore", "loading beside the live schemas"))
         with self.recorder.attempt():
             try:
-                loading = self._load(group)
+                with contextlib.ExitStack() as stack:
+                    for item in (item for item in target.items if not item.names.fresh):
+                        stack.enter_context(placeholder_sequences(context, server, item.live, item.entry))
+                    loading = self._load(group)
                 if self.options.table:
                     return RestoreOutcome(restored=(self._add_table(),), checks=tuple(loading.checks))
                 self._make_live(loading)

@@ -43,7 +43,7 @@ _INSERT = re.compile(
 )
 _CREATE = re.compile(rb"CREATE (TABLE|SEQUENCE) (?:IF NOT EXISTS )?(%b)" % ANY_NAME)
 _OPENING = re.compile(_CREATE.pattern + rb" \(")
-_CLAUSE = re.compile(rb"\n  ((?>(?:%b|%b|[^\n])+))" % (ANY_NAME, TEXT))
+_CLAUSE = re.compile(rb"\n  ((?>(?:%b|%b|(?!,\n  )[^\n]|\n(?=  ))*)),?" % (ANY_NAME, TEXT))
 _DIALECT = re.compile(
     rb"(?:/\*!\d+ )?SET (?:(?:character_set_client +=|NAMES) (@?\w+)|sql_mode += ('[\w,]*'|@\w+))"
 )
@@ -256,7 +256,7 @@ def clauses(create: bytes) -> tuple[bytes, list[bytes], bytes]:
     head = _OPENING.match(create)
     at, found = head.end() if head else len(create), []
     while clause := _CLAUSE.match(create, at):
-        found.append(clause[1].removesuffix(b","))
+        found.append(clause[1])
         at = clause.end()
     return head[0] if head else create, found, create[at:]
 
