@@ -23,7 +23,7 @@ import bson
 import pytest
 import sweeps
 from bson import json_util
-from local_servers import make_certificate
+from local_servers import free_port, make_certificate
 from mongo_kit import PREFIX, PROGRAMS, Mongo, connected, mongod, needs_mongo, replica_set
 from standalone_kit import CLUSTER, PASSWORD, Death, DyingHost, Steward, Watched, engine, local
 from standalone_kit import running as processes
@@ -250,6 +250,11 @@ def test_a_replica_set_is_restored_as_it_was_at_the_end_of_the_dump(
     assert server.content() == saved
     keeper.undo()
     assert server.content() == damaged, "the oplog was not replayed on the live collections"
+    keeper.restore("shop", rename="copy")
+    copied = {name.replace("shop.", "copy."): one for name, one in saved.items() if name.startswith("shop.")}
+    assert server.content() == damaged | copied
+    with pytest.raises(Refused, match="cannot restore the writes during the dump"):
+        application(server, keeper).restore("shop")
     verdict = keeper.verify(programs=programs)
     assert (verdict.result, verdict.differences) == ("verified", ())
 
@@ -290,11 +295,12 @@ def test_tls_and_a_user_of_another_database_and_what_may_be_wrong_with_them(
         ({"auth_database": None}, "Authentication failed", "--auth-database"),
         ({"db_ca": str(make_certificate(tmp_path, "other"))}, "certificate", "--db-ca"),
         ({"db_port": 1}, "connection refused", "--db-host"),
-        ({"db_user": "reader"}, "not authorized", "role restore"),
     ):
         with pytest.raises(RunFailed, match=cause) as caught:
             keeper.restore(**wrong)
         assert hint in caught.value.hint
+    with pytest.raises(Refused, match="not authorized to write to shop"):
+        keeper.restore(db_user="reader")
     with pytest.raises(InvalidInput, match="needs a password"):
         keeper.restore(secret_file=None)
     assert server.content() == damaged
@@ -312,9 +318,11 @@ def test_tls_and_a_user_of_another_database_and_what_may_be_wrong_with_them(
 @pytest.mark.long
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("act", ["restore", "undo"])
+@pytest.mark.parametrize("owner", [False, True])
 def test_after_a_death_at_any_command_undo_leads_to_the_old_data(
-    server: Mongo, keeper: Steward, act: str
+    server: Mongo, keeper: Steward, act: str, *, owner: bool
 ) -> None:
+    keeper = application(server, keeper) if owner else keeper
     keeper.backup()
     saved, damaged, host = server.content(), damage(server), keeper.host
     step = sweeps.size(3, 1)
@@ -325,7 +333,10 @@ def test_after_a_death_at_any_command_undo_leads_to_the_old_data(
         with contextlib.suppress(Death):
             getattr(keeper, act)()
         keeper.host = host
-        assert server.content() in (saved, damaged), at
+        if server.content() not in (saved, damaged):
+            assert owner, at
+            with pytest.raises(Refused, match="half restored"):
+                keeper.backup()
 
         keeper.undo()
 
@@ -685,3 +696,186 @@ def test_an_archive_is_read_in_pieces_of_any_size_and_never_whole_if_it_is_cut(
         again += b"".join(map(writer.encode, reader.feed(bytes([byte]))))
     reader.finish()
     assert again == archive
+
+
+def test_a_selection_is_verified_restored_and_not_taken_for_the_whole(
+    server: Mongo, keeper: Steward, programs: str
+) -> None:
+    client = server.client
+    client.logs.lines.insert_one({"_id": 1})
+    client.logs.hasteward_journal.insert_one({"not": "a record"})
+    client.shop.create_collection("ticks", timeseries={"timeField": "at"})
+    client.shop.ticks.insert_one({"at": datetime(2026, 1, 1, tzinfo=UTC)})
+    whole = keeper.backup().snapshot
+    with pytest.raises(InvalidInput, match="sees no database nope"):
+        keeper.backup(databases=("nope",))
+
+    part = keeper.backup(databases=("shop",), exclude_table_data=("shop.t*", "nope")).snapshot
+
+    assert keeper.reporter.warnings() == ["dump.unmatched"]
+    assert b"logs" not in keeper.repository.files[part]
+    assert keeper.verify(programs=programs).result == "verified"
+    keeper.restore("shop", snapshot=part, rename="copy")
+    counts = [client.copy[name].count_documents({}) for name in ("orders", "first", "totals", "ticks")]
+    assert counts == [3, 1, 0, 0]
+    for name, cause in (("Logs", "logs exists"), ("a.b", "no name"), ("local", "reserved")):
+        with pytest.raises(InvalidInput, match=cause):
+            keeper.restore("shop", rename=name)
+    keeper.approval.answer = False
+    assert keeper.restore(force=True).snapshot == whole
+    keeper.restore(snapshot=part, force=True)
+    assert "shop.ticks, shop.totals" in str(keeper.approval.plans[-1])
+
+
+def application(server: Mongo, keeper: Steward, role: str = "dbOwner") -> Steward:
+    """The login of an application, which has this role in shop and nothing else."""
+    server.client.apps.command("dropAllUsersFromDatabase")
+    server.client.apps.command("createUser", "app", pwd=PASSWORD, roles=[{"role": role, "db": "shop"}])
+    options = keeper.options | {"db_user": "app", "auth_database": "apps"}
+    return replace(keeper, options=options, approval=Approval(), runs=500)
+
+
+def test_the_owner_of_one_database_restores_and_undoes_by_copies(server: Mongo, keeper: Steward) -> None:
+    app = application(server, keeper)
+    server.client.shop.command("collMod", "totals", validator={"absent": {"$exists": True}})
+    saved, names = server.content(), server.names()
+    app.backup()
+    assert app.reporter.warnings() == ["dump.oplog", "dump.restore_rights"]
+    assert server.names() == names, "trying the rights creates nothing"
+    damaged = damage(server)
+
+    app.restore()
+
+    assert server.content() == saved
+    assert "cannot rename collections" in app.approval.plans[-1].notes[0]
+    assert kept_data(app) == [("later", "replaced"), ("orders", "replaced")]
+    assert b"hasteward_" not in keeper.repository.files[keeper.backup().snapshot]
+    app.undo()
+    assert server.content() == damaged
+
+
+def test_a_swap_by_copies_that_is_killed_stops_the_administrator_who_can_undo_it(
+    server: Mongo, keeper: Steward
+) -> None:
+    def die() -> None:
+        raise Death
+
+    app = application(server, keeper)
+    app.backup()
+    damaged = damage(server)
+    once(app, lambda: "shop.later" not in server.names(), die)
+    with pytest.raises(Death):
+        app.restore()
+    with pytest.raises(Refused, match="shop may be half restored"):
+        keeper.backup()
+
+    keeper.undo()
+
+    assert (server.content(), staged(server)) == (damaged, [])
+
+
+@pytest.mark.long
+def test_what_a_login_cannot_restore_is_named_and_left_out_by_force(server: Mongo, keeper: Steward) -> None:
+    app, shop = application(server, keeper, "readWrite"), server.client.shop
+    server.client.other.t.insert_one({"_id": 1})
+    shop["system.js"].insert_one({"_id": "f", "value": bson.Code("function () {}")})
+    shop.create_collection('-a "b" */.c', capped=True, size=4096, collation={"locale": "de"})
+    shop.command("collMod", "totals", validator={"absent": {"$exists": True}})
+    keeper.backup()
+    saved = server.content()
+    shop.orders.drop()
+    shop["system.js"].delete_many({})
+    damaged = server.content()
+    assert "copies collections" in checks(app.context(), CLUSTER)[-1].what
+
+    with pytest.raises(Refused, match=r"cannot restore database other; users and roles$"):
+        app.restore()
+    with pytest.raises(RunFailed, match="failed validation") as caught:
+        app.restore("shop")
+    assert (server.content(), kept_data(app), caught.value.hint[:7]) == (damaged, [], "--force")
+    app.restore(force=True, keep_old=False)
+
+    saved["shop.totals"][0]["validationLevel"] = "off"
+    assert (server.content(), kept_data(app)) == (saved, [])
+    assert sum(note.startswith("LEFT OUT") for note in app.approval.plans[-1].notes) == 3
+
+
+@pytest.mark.long
+def test_restores_by_copies_are_undone_one_by_one_and_discarded(server: Mongo, keeper: Steward) -> None:
+    app = application(server, keeper)
+    server.client.shop.create_collection("visits", timeseries={"timeField": "at"})
+    server.client.shop.visits.insert_one({"at": datetime(2026, 1, 1, tzinfo=UTC)})
+    keeper.backup()
+    damaged = damage(server)
+    with pytest.raises(Refused, match=r"cannot restore the time series shop\.visits"):
+        app.restore("shop")
+    app.restore(force=True)
+    first = app.last
+    app.restore(force=True)
+    with pytest.raises(Refused, match="no longer live"):
+        app.undo(first)
+
+    app.undo()
+    app.undo(first)
+    discard(engine(), app.context(), CLUSTER, Unwanted())
+
+    assert (server.content(), kept_data(app)) == (damaged, [])
+
+
+@pytest.mark.long
+def test_an_owner_and_the_administrator_leave_each_others_restore_alone(
+    server: Mongo, keeper: Steward, tmp_path: Path
+) -> None:
+    app = application(server, elsewhere(keeper, tmp_path))
+    app.backup()
+    saved, codes = server.content(), []
+
+    def interfere(other: Steward) -> None:
+        with pytest.raises(Refused) as caught:
+            other.restore()
+        codes.append(caught.value.code)
+
+    once(keeper, lambda: staged(server), lambda: interfere(app))
+    keeper.restore()
+    once(app, lambda: staged(server), lambda: interfere(keeper))
+    app.restore()
+
+    assert (server.content(), codes) == (saved, ["restore.other_login", "lock.held"])
+
+
+def test_members_are_tried_in_turn_and_a_certificate_logs_in(
+    server: Mongo, keeper: Steward, folder: Path
+) -> None:
+    members = f"127.0.0.1:{free_port()},127.0.0.1:{server.port}"
+    for host in (members, f"rs/{members}"):
+        assert checks(keeper.context(db_host=host, db_port=None), CLUSTER)[0].verdict == "ok"
+    with pytest.raises(InvalidInput, match="no URL, user or --db-port"):
+        keeper.backup(db_host=f"mongodb://{members}", db_port=None)
+
+    server.client["$external"].command("createUser", "CN=127.0.0.2", roles=[{"role": "root", "db": "admin"}])
+    keeper.options |= {"db_host": "127.0.0.2", "secret_file": None, "auth_database": "$external"}
+    keeper.via = HostRef((*PREFIX, f"SSL_CERT_FILE={folder}/server.crt"))  # the CAs of the system
+    for cert, key in ((f"{folder}/server.pem", None), (f"{folder}/server.crt", f"{folder}/server.key")):
+        found = checks(keeper.context(db_tls="verify", db_cert=cert, db_key=key), CLUSTER)
+        assert [check.verdict for check in found] == ["ok", "ok"], found
+    server.client["$external"].command("dropAllUsersFromDatabase")
+
+
+@pytest.mark.long
+def test_an_export_of_one_collection_loads_with_mongorestore(server: Mongo, tmp_path: Path) -> None:
+    (tmp_path / "word").write_text(PASSWORD)
+    (tmp_path / "word").chmod(0o600)
+    where = ["-e", "standalone", "-n", "here", "-c", "db", "--db-type", "mongo", "--db-host", "127.0.0.2"]
+    where += ["--db-port", str(server.port), "--secret-file", str(tmp_path / "word"), "--database", "shop"]
+    saved, archive = server.content(), str(tmp_path / "archive")
+    with Hasteward.at(tmp_path, password="x", PATH=f"{PROGRAMS}:{os.environ['PATH']}") as tool:
+        cheap_repository(tool.repository, "x")
+        tool.told("backup", *where)
+        assert "no collection nope" in tool("export", *where, "--table", "nope", "-o", archive).stderr
+        assert tool("export", *where, "--table", "orders", "-o", archive).returncode == 0
+    server.wipe()
+
+    login = [f"--port={server.port}", "--username=root", f"--password={PASSWORD}"]
+    subprocess.run([PROGRAMS / "mongorestore", *login, f"--archive={archive}", "--oplogReplay"], check=True)
+
+    assert server.content() == {"shop.orders": saved["shop.orders"]}

@@ -55,9 +55,13 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             yield Check("database", f"{found.flavour} {found.version} answers to {found.user}")
             yield Check("programs", f"{where} has {found.client} and {found.dumper}")
         case DbType.MONGO:
+            from hasteward_standalone.collect.mongo.rights import check_restore
+
             client = mongo_client(context, cluster, wanted, where)
-            yield Check("database", f"MongoDB {client.listing(context).version} answers in {client}")
+            listing = client.listing(context)
+            yield Check("database", f"MongoDB {listing.version} answers in {client}")
             yield check_programs(context, where, "mongodump", "mongorestore")
+            yield from filter(None, [check_restore(context, client, listing)])
         case DbType.FILES:
             yield from _files(context, where, wanted)
 

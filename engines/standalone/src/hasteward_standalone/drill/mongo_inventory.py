@@ -10,11 +10,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from hasteward import DumpObject
-from hasteward_standalone.collect.mongo.archive import BUCKETS, OPLOG, Documents, Name, Prelude, Reader
+from hasteward_standalone.collect.mongo.archive import ACCOUNTS, OPLOG, Documents, Name, Prelude, Reader
 from hasteward_standalone.collect.mongo.journal import is_live
 from hasteward_standalone.collect.mongo.oplog import Operation, entries_of, key_of, operations
 
-_ACCOUNTS = {Name("admin", "system.users"), Name("admin", "system.roles")}
 #: the number of a document's collection, the hash of its key, and its own
 _ROW = struct.Struct("Iqq")
 _ROWS_AT_ONCE = 65536
@@ -35,11 +34,11 @@ class Changes:
     def note(self, operation: Operation) -> None:
         """Add a write."""
         if operation.key is None:
-            self.collections.add(_owner(operation.name))
+            self.collections.add(operation.name.owner)
         elif operation.name.collection == "system.views":
             self.collections.add(Name.of(operation.body.get("_id", "")))
         else:
-            self.documents.add((_owner(operation.name), hash(operation.key)))
+            self.documents.add((operation.name.owner, hash(operation.key)))
 
 
 class ArchiveInventory:
@@ -67,8 +66,8 @@ class ArchiveInventory:
             elif isinstance(piece, Documents) and piece.name == OPLOG:
                 for operation in operations(entries_of(piece)):
                     self._changes.note(operation)
-            elif isinstance(piece, Documents) and (is_live(piece.name) or piece.name in _ACCOUNTS):
-                number = self._numbers.setdefault(_owner(piece.name), len(self._numbers))
+            elif isinstance(piece, Documents) and (is_live(piece.name) or piece.name in ACCOUNTS):
+                number = self._numbers.setdefault(piece.name.owner, len(self._numbers))
                 keys = map(key_of, entries_of(piece)) if self._changes.expected else piece.each
                 rows = zip(keys, piece.each, strict=True)
                 self._rows.writelines(_ROW.pack(number, hash(key), hash(one)) for key, one in rows)
@@ -103,7 +102,3 @@ class ArchiveInventory:
 def _thing(definition: Mapping[str, object]) -> DumpObject:
     """The order of a definition's own fields does not matter; that of an index's keys does."""
     return DumpObject(sum(hash(json.dumps(one)) for one in definition.items() if one[0] not in _INCIDENTAL))
-
-
-def _owner(name: Name) -> Name:
-    return Name(name.database, name.collection.removeprefix(BUCKETS))

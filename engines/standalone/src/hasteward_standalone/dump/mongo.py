@@ -15,21 +15,35 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    InvalidInput,
     Plan,
     Refused,
     RunFailed,
     Section,
+    Selection,
     Step,
     StepDone,
     Warned,
     end_orphans,
+    some_of,
 )
 from hasteward_sql import SIZED
-from hasteward_standalone.collect.mongo.archive import OPLOG, Documents, Name, Piece, Prelude, Writer
+from hasteward_standalone.collect.mongo.archive import OPLOG, Documents, Kind, Name, Piece, Prelude, Writer
 from hasteward_standalone.collect.mongo.client import Client
-from hasteward_standalone.collect.mongo.journal import State, is_live, is_ours, read_state, refuse_unfinished
+from hasteward_standalone.collect.mongo.journal import (
+    Phase,
+    State,
+    databases_of,
+    is_live,
+    is_ours,
+    read_state,
+    refuse_unfinished,
+    require_none,
+)
 from hasteward_standalone.collect.mongo.lock import require_free
-from hasteward_standalone.collect.mongo.oplog import Renamer, entries_of, operations
+from hasteward_standalone.collect.mongo.oplog import entries_of, operations
+from hasteward_standalone.collect.mongo.rights import check_restore
+from hasteward_standalone.collect.mongo.selection import Selector, matches
 
 #: why mongodump refuses --oplog
 _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
@@ -45,14 +59,13 @@ def dump(
     sink: DumpSink,
     options: DumpOptions = _DEFAULTS,
 ) -> DumpProof:
-    """Save the whole server; a replica set as it is at the end of the dump."""
+    """Save the server or a selection; a replica set as it is at the end of the dump."""
     listing, note = _listing(context, client)
     state = read_state(context, client, listing)
-    if state.unfinished:
-        require_free(context, client, listing)
-    if state.half_swapped:
-        raise refuse_unfinished(state.half_swapped, client)
-    databases = sorted({one.name.database for one in listing.collections if is_live(one.name)})
+    selection = options.selection
+    databases = _selected(context, listing, selection)
+    _require_settled(context, client, state, selection)
+    require_none(state.foreign_swaps, databases)
     if not databases:
         raise Refused(
             f"the server in {client} has no collection of a user: a backup of it would hide a data loss",
@@ -61,12 +74,19 @@ def dump(
         )
     steps = tuple(Step(f"dump database {name}") for name in databases)
     title = f"dump {cluster} from MongoDB {listing.version} in {client}"
-    if not context.approve(Plan(title, steps, notes=(note,))):
+    notes = [note]
+    if selection.exclude_table_data or (selection and not _only(listing, selection)):
+        notes.append("mongodump also reads what the selection leaves out; it is not stored")
+    if limit := check_restore(context, client, listing, selection):
+        context.reporter.emit(Warned("dump.restore_rights", f"{limit.what}; {limit.remedy}"))
+    if not context.approve(Plan(title, steps, notes=tuple(notes))):
         return DumpProof(str(client), listing.version, (), planned_only=True)
     end_orphans(context, client.place)
-    if incomplete := sorted({name.database for name in state.incomplete}):
+    if incomplete := sorted({name.database for name in state.incomplete} & set(databases)):
         options.flag_incomplete(incomplete)
-    proof = write(context, client, sink, listing)
+    proof = write(context, client, sink, listing, selection)
+    if gone := sorted(set(selection.databases) - proof.catalog["databases"].keys()):
+        raise RunFailed(f"database {', '.join(gone)} was dropped before it was dumped", code="dump.failed")
     if _traces(read_state(context, client)) != _traces(state):
         raise Refused(
             f"another run has worked on {client} during the dump, which may mix old and restored collections",
@@ -74,6 +94,43 @@ def dump(
             code="lock.held",
         )
     return proof
+
+
+def _require_settled(context: EngineContext, client: Client, state: State, selection: Selection) -> None:
+    """Raises Refused if a restore is at work in the selection, or has left half a swap."""
+    for record in state.open:
+        if any(map(selection.holds, record.databases)):
+            require_free(context, client, state.listing)
+            if record.phase is Phase.SWAPPING:
+                raise refuse_unfinished(record, client)
+
+
+def _selected(context: EngineContext, listing: Prelude, selection: Selection) -> list[str]:
+    """The selected databases. Raises InvalidInput if one is missing, and warns of idle exclusions."""
+    names = databases_of(listing)
+    chosen = list(filter(selection.holds, names))
+    if (unknown := sorted(set(selection.databases) - set(names))) or (names and not chosen):
+        raise InvalidInput(
+            f"this login sees no database {', '.join(unknown)}" if unknown else "every database is excluded",
+            hint=f"select some of those that it sees: {some_of(names)}" if names else "",
+            code="dump.no_such_database",
+        )
+    plain = [
+        one.name for one in listing.collections if one.name.database in chosen and one.kind is not Kind.VIEW
+    ]
+    known = {one.name.database for one in listing.collections}
+    unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in known]
+    idle = (text for text in selection.exclude_table_data if not any(matches(name, text) for name in plain))
+    unmatched += [f"--exclude-table-data {pattern}" for pattern in idle]
+    for option in unmatched:
+        context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
+    return chosen
+
+
+def _only(listing: Prelude, selection: Selection) -> list[str]:
+    """The option that lets mongodump select. It takes one database, and then no oplog."""
+    single = len(selection.databases) == 1 and not listing.has_oplog
+    return [f"--db={selection.databases[0]}"] if single else []
 
 
 def _traces(state: State) -> tuple[int, set[Name]]:
@@ -91,19 +148,28 @@ def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
             return client.listing(context), f"the server is no member of a replica set: {_NO_MOMENT}"
         if not _NO_RIGHT.search(error.message):
             raise
-    text = f"{client.user} lacks the role backup: only what it may read is dumped, and {_NO_MOMENT}"
+    user = client.user or "this login"
+    text = f"{user} lacks the role backup: only what it may read is dumped, and {_NO_MOMENT}"
     context.reporter.emit(Warned("dump.oplog", text))
     return client.listing(context), text
 
 
-def write(context: EngineContext, client: Client, sink: DumpSink, listing: Prelude) -> DumpProof:
+def write(
+    context: EngineContext,
+    client: Client,
+    sink: DumpSink,
+    listing: Prelude,
+    selection: Selection = _DEFAULTS.selection,
+) -> DumpProof:
     """Write the archive as the only section."""
     writer, digest, contents = Writer(), hashlib.sha256(), _Contents()
-    renamer = Renamer(_unless_ours, lambda operation: _unless_ours(operation.name))
-    filtered = any(is_ours(one.name) for one in listing.collections)
+    selector = Selector(lambda name: selection.holds(name.database), selection.exclude_table_data)
+    filtered = selection or any(is_ours(one.name) for one in listing.collections)
 
     def take(found: Piece) -> None:
-        for piece in renamer.rename(found) if filtered else (found,):
+        if isinstance(found, Documents) and found.name == OPLOG:
+            contents.note_writes(found)
+        for piece in selector.select(found) if filtered else (found,):
             contents.note(piece)
             data = writer.encode(piece)
             digest.update(data)
@@ -111,15 +177,11 @@ def write(context: EngineContext, client: Client, sink: DumpSink, listing: Prelu
 
     # collections that are not interleaved give the same bytes each time, which the repository stores once
     options = ["--numParallelCollections=1", *(["--oplog"] if listing.has_oplog else [])]
-    with contextlib.closing(renamer):
-        client.dump(context, take, *options)
+    with contextlib.closing(selector):
+        client.dump(context, take, *options, *_only(listing, selection))
     context.reporter.emit(StepDone("dump", f"archive: {sink.position} bytes, digest compared"))
     section = Section("archive", "", 0, sink.position, Algorithm.SHA256, digest.hexdigest())
-    return DumpProof(str(client), listing.version, (section,), contents.catalog())
-
-
-def _unless_ours(name: Name) -> Name | None:
-    return None if is_ours(name) else name
+    return DumpProof(str(client), listing.version, (section,), contents.catalog(selector))
 
 
 class _Contents:
@@ -127,10 +189,21 @@ class _Contents:
 
     def __init__(self) -> None:
         self._sizes: Counter[Name] = Counter()
+        self._views: set[Name] = set()
+        self._written: set[str] = set()
+        self._first = True
+
+    def note_writes(self, oplog: Documents) -> None:
+        """The oplog begins with the last write before the dump, or with a transaction that was open then."""
+        for entry in entries_of(oplog):
+            if not self._first or {"partialTxn", "prepare"} & entry.get("o", {}).keys():
+                self._written.update(operation.name.database for operation in operations([entry]))
+            self._first = False
 
     def note(self, piece: Piece) -> None:
         if isinstance(piece, Prelude):
             self._sizes.update({one.name: 0 for one in piece.collections})
+            self._views = {one.name for one in piece.collections if one.kind is Kind.VIEW}
         elif isinstance(piece, Documents) and piece.name != OPLOG:
             self._sizes[piece.name] += sum(map(len, piece.each))
         elif isinstance(piece, Documents):
@@ -144,7 +217,8 @@ class _Contents:
                         code="dump.failed",
                     )
 
-    def catalog(self) -> dict[str, Any]:
+    def catalog(self, selector: Selector) -> dict[str, Any]:
+        """``written`` are the databases that need the oplog to be of one moment."""
         databases: dict[str, Any] = {}
         for rank, (name, size) in enumerate(self._sizes.most_common()):
             if is_live(name):
@@ -152,4 +226,9 @@ class _Contents:
                 entry["bytes"] += size
                 if rank < SIZED:
                     entry["sizes"][name.collection] = size
-        return {"databases": databases}
+        catalog: dict[str, Any] = {"databases": databases}
+        if OPLOG in self._sizes:
+            catalog["written"] = sorted(self._written & databases.keys())
+        for name in filter(selector.empties, sorted({name.owner for name in self._sizes} - self._views)):
+            catalog.setdefault("without_rows", {}).setdefault(name.database, []).append(name.collection)
+        return catalog

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
@@ -42,10 +42,18 @@ class Name(NamedTuple):
         database, _, collection = text.partition(".")
         return cls(database, collection)
 
+    @property
+    def owner(self) -> Name:
+        """The time series whose documents it holds; otherwise itself."""
+        return Name(self.database, self.collection.removeprefix(BUCKETS))
+
 
 OPLOG: Final = Name("", "oplog")
 #: the documents of a time series are in a collection with this before its name
 BUCKETS: Final = "system.buckets."
+#: stored JavaScript, which the tools refuse to drop
+FUNCTIONS: Final = "system.js"
+ACCOUNTS: Final = frozenset({Name("admin", "system.users"), Name("admin", "system.roles")})
 
 
 class Kind(StrEnum):
@@ -86,6 +94,11 @@ class Collection:
             return Kind.TIME_SERIES
         return Kind.VIEW if "viewOn" in self.options else Kind.COLLECTION
 
+    def with_options(self, options: Mapping[str, Any]) -> Collection:
+        """With these options added, in Extended JSON."""
+        metadata = {**self.metadata, "options": {**self.options, **options}}
+        return Collection(self.name, {**self.entry, "metadata": json.dumps(metadata)})
+
 
 @dataclass(frozen=True, slots=True)
 class Prelude:
@@ -103,6 +116,12 @@ class Prelude:
     def has_oplog(self) -> bool:
         """Whether the writes during the dump follow the collections."""
         return any(one.name == OPLOG for one in self.collections)
+
+    def without_validation(self, names: Sequence[Name]) -> Prelude:
+        """These collections keep their validators, switched off."""
+        off = {"validationLevel": "off"}
+        changed = (one.with_options(off) if one.name in names else one for one in self.collections)
+        return Prelude(self.header, tuple(changed))
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,12 +1,13 @@
-"""Runs mongodump and mongorestore. The password is in a configuration that they read from a pipe.
+"""Runs MongoDB's tools. The password is in a configuration that they read from a pipe.
 
 They are also all that is needed to administer the server: the prelude of a dump lists its collections, and
-an oplog of ours carries commands.
+an oplog of ours carries commands. A login that may not apply one inserts and drops with mongoimport.
 """
 
 from __future__ import annotations
 
 import contextlib
+import json
 import posixpath
 import re
 import shlex
@@ -43,6 +44,10 @@ from hasteward_standalone.collect.mongo.archive import (
 from hasteward_standalone.collect.mongo.oplog import as_pieces
 
 PORT = 27017
+#: the database of users who log in by their certificate
+EXTERNAL = "$external"
+#: the option that also loads documents that are older than their collection's validator; the error without it
+BYPASS, INVALID = "--bypassDocumentValidation", "failed validation"
 #: With --quiet, the tools do not say why they fail. Without, their progress bars would hide a stall.
 _DUMP = r"""trap : TERM
 { said=$(trap : TERM; mongodump --archive --config=/dev/stdin "$@" 2>&1 >&3); } 3>&1 && exit
@@ -50,37 +55,40 @@ status=$?
 printf '%s\n' "$said" | tail -n 5 >&2
 exit "$status"
 """
-#: Arguments: seconds, the options of mongorestore alone, those of the connection. An index is built in
-#: silence, so a line is printed whenever the server answers another client; one that hangs is still a stall.
+#: Arguments: seconds, a database that the login can read, the program, its options in quotes, those of the
+#: connection. An index is built in silence, so a line is printed whenever the server answers another client;
+#: one that hangs is still a stall.
 _LOAD = r"""trap : TERM
-t=$1 o=$2 f=$(cat <&7); shift 2
-command -v mongorestore >/dev/null || { echo "mongorestore is not installed" >&2; exit 127; }
+t=$1 d=$2 p=$3 o=$4 f=$(cat <&7); shift 4
+command -v "$p" >/dev/null || { echo "$p is not installed" >&2; exit 127; }
 {
   trap 'kill "$!"; wait; exit' TERM
   while :; do
     sleep "$t" &
     wait "$!"
-    printf '%s\n' "$f" | mongodump --archive --config=/dev/stdin "$@" -d admin -c system.version &
+    printf '%s\n' "$f" | mongodump --archive --config=/dev/stdin "$@" --db="$d" -c hasteward_none &
     wait "$!" && echo >&3
   done
 } 3>&2 >/dev/null 2>&1 </dev/null &
 k=$!
 exec 9<&0
-said=$(trap : TERM; printf '%s\n' "$f" | mongorestore --archive --config=/dev/fd/7 "$@" $o 7<&0 <&9 2>&1)
+eval "set -- \"\$@\" $o"
+said=$(trap : TERM; printf '%s\n' "$f" | "$p" --config=/dev/fd/7 "$@" 7<&0 <&9 2>&1)
 status=$?
 kill "$k"
 wait "$k"
-[ "$status" = 0 ] || printf '%s\n' "$said" | tail -n 5 >&2
+[ "$status" = 0 ] || printf '%s\n' "$said" | tail -n 5 | cut -c 1-1500 >&2
 exit "$status"
 """
 #: heartbeats per stall timeout
 _HEARTBEATS = 4
 _FAILED = re.compile(r"(?<=exited with 1: ).*\tFailed: ([^\n]*).*", re.DOTALL)
+_CLOSED = re.compile(r"EOF|connection reset|broken pipe|unexpectedly closed")
 _HINTS = {
     "exited with 137": "it was killed, most likely for lack of memory: raise the limit where it runs",
     "not authorized": "a backup needs the role backup; a restore needs the role restore too",
     "NotWritablePrimary|NotPrimary|not primary": "restore into the primary: --db-host HOST",
-    "no such (command|cmd)": "a restore needs the command applyOps, which a sharded cluster does not have",
+    INVALID: "--force restores with validationLevel off; or grant the role dbOwner, which can bypass it",
     "renames occur|oplog overflow": "run it again: a rename, or too small an oplog, leaves no single moment",
 }
 
@@ -94,8 +102,8 @@ class _Listed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """The tools in `place`, and how they log in. Without a `user` they do not. No other run can reach
-    a `scratch` server.
+    """The tools in `place`, and how they log in. Without a `user` or an `auth_database` they do not. No other
+    run can reach a `scratch` server. `home` is a database that the login can read.
     """
 
     place: Place
@@ -105,6 +113,7 @@ class Client:
     password: str = field(default="", repr=False)
     auth_database: str = ""
     scratch: bool = False
+    home: str = "admin"
 
     def __str__(self) -> str:
         return self.address.seen_from(self.place)
@@ -154,14 +163,24 @@ class Client:
         argv = [*self._script(script), *arguments, *self._options()]
         return coprocess(context, self.place, argv, what=what, feed=self._configuration(context))
 
-    def load(
-        self, context: EngineContext, pieces: Iterable[Piece], *options: str, what: str, oplog: bool
+    def load(self, context: EngineContext, pieces: Iterable[Piece], *options: str, what: str) -> None:
+        """Restore an archive."""
+        self._send(context, "mongorestore", ["--archive", *options], map(Writer().encode, pieces), what=what)
+
+    def import_json(
+        self, context: EngineContext, name: Name, documents: Sequence[Mapping[str, Any]], *options: str
     ) -> None:
-        """Restore an archive. Documents that are older than their collection's validator are loaded too."""
+        """Insert documents with mongoimport."""
+        own = [f"--db={name.database}", f"--collection={name.collection}", "--stopOnError", *options]
+        text = "\n".join(map(json.dumps, documents)) + "\n"
+        self._send(context, "mongoimport", own, [text.encode()], what=f"writing to {name}")
+
+    def _send(
+        self, context: EngineContext, program: str, own: Sequence[str], chunks: Iterable[bytes], *, what: str
+    ) -> None:
         pause = max(1, int(context.tuning.stall_seconds / _HEARTBEATS))
-        own = " ".join(["--bypassDocumentValidation", *options, *(["--oplogReplay"] if oplog else [])])
-        argv = [*self._script(_LOAD), str(pause), own, *self._options()]
-        chunks, feed = map(Writer().encode, pieces), self._configuration(context)
+        argv = [*self._script(_LOAD), str(pause), self.home, program, shlex.join(own), *self._options()]
+        feed = self._configuration(context)
         with self.explained():
             upload(context, self.place, argv, chunks, what=what, algorithm=self.algorithm, feed=feed)
 
@@ -170,7 +189,7 @@ class Client:
     ) -> None:
         """Apply oplog entries one by one. To rename or drop what does not exist is no error."""
         context.check_lease()
-        self.load(context, oplog_archive(server, entries), what=what, oplog=True)
+        self.load(context, oplog_archive(server, entries), "--oplogReplay", BYPASS, what=what)
 
     def _script(self, script: str) -> list[str]:
         """The tools turn the path of a socket into lower case, so they start in its folder."""
@@ -178,16 +197,28 @@ class Client:
         return ["sh", "-c", f"cd {shlex.quote(folder)} || exit\n{script}" if folder else script, "sh"]
 
     def _options(self) -> list[str]:
-        login = [f"--username={self.user}", f"--authenticationDatabase={self.auth_database or 'admin'}"]
-        return ["--serverSelectionTimeout=10", *(login if self.user else [])]
+        login = [f"--username={self.user}"] if self.user else []
+        if self.auth_database == EXTERNAL and not self.password:
+            login.append("--authenticationMechanism=MONGODB-X509")
+        if login:
+            login.append(f"--authenticationDatabase={self.auth_database or 'admin'}")
+        return ["--serverSelectionTimeout=10", *login]
 
     def _configuration(self, context: EngineContext) -> str:
         address, query = self.address, {"appName": f"hasteward-{context.run.id}"}
         if address.tls is Tls.REQUIRE:
             query |= {"tls": "true", "tlsInsecure": "true"}
-        elif address.tls is Tls.VERIFY:
+        elif address.tls is Tls.VERIFY or address.cert:
             query |= {"tls": "true", **({"tlsCAFile": address.ca} if address.ca else {})}
-        host = _in_uri(posixpath.basename(address.host)) if address.socket else address.text or "localhost"
+        if address.key:
+            query |= {"tlsCertificateFile": address.cert, "tlsPrivateKeyFile": address.key}
+        elif address.cert:
+            query |= {"tlsCertificateKeyFile": address.cert}
+        replica_set, _, host = (address.text or "localhost").rpartition("/")
+        if address.socket:
+            host = _in_uri(host)
+        elif replica_set:
+            query |= {"replicaSet": replica_set}
         options = "&".join(f"{name}={_in_uri(value)}" for name, value in query.items())
         values = {"uri": f"mongodb://{host}/?{options}", "password": self.password}
         return "".join(f'{name}: "{_escaped(value)}"\n' for name, value in values.items() if value)
@@ -203,6 +234,8 @@ class Client:
             hint = connection_hint(said, self.place, given=bool(self.password)) or next(hints, error.hint)
             if "--db-user" in hint:
                 hint += ", and --auth-database NAME the database of that user"
+            if self.address.tls and not self.address.cert and _CLOSED.search(said):
+                hint += "; a server with a CA may demand a certificate of each client: --db-cert FILE"
             raise RunFailed(said, hint=hint, code=error.code) from error
 
 

@@ -1,7 +1,12 @@
-"""What restores keep in the server: collections with a prefix, and a journal of their swaps."""
+"""What restores keep in the server: collections with a prefix, and a journal of their swaps.
+
+A login that cannot write to the server's journal has one in the database that it restores. Every run reads
+all journals that it can see.
+"""
 
 from __future__ import annotations
 
+import heapq
 import json
 import re
 from collections.abc import Mapping, Sequence
@@ -11,10 +16,9 @@ from typing import Any, Final
 
 from hasteward import EngineContext, Refused, Restores
 from hasteward_standalone.collect.mongo.archive import Collection, Kind, Name, Prelude
-from hasteward_standalone.collect.mongo.client import Client, command, insert
+from hasteward_standalone.collect.mongo.client import Client
 
 JOURNAL: Final = Name("hasteward_journal", "restores")
-LOCK: Final = Name(JOURNAL.database, "lock")
 NEW: Final = "hasteward_new_"
 OLD: Final = "hasteward_old_"
 OURS: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{{6}}Z)_")
@@ -36,6 +40,9 @@ class Record:
     `incoming` and `outgoing` are the live names of collections by UUID, after the swap and before it. `views`
     and `old_views` are the definitions by namespace, likewise. `in_place` are the time series, which are
     loaded under their own names; of an abandoned run, those that it has not left incomplete.
+
+    A run that `copies` cannot rename: its `outgoing` are the copies that it keeps. `home` is the database of
+    its journal.
     """
 
     run: str
@@ -48,6 +55,8 @@ class Record:
     outgoing: Mapping[str, str] = field(default_factory=dict)
     views: Mapping[str, Any] = field(default_factory=dict)
     old_views: Mapping[str, Any] = field(default_factory=dict)
+    copies: bool = False
+    home: str = JOURNAL.database
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,16 +67,20 @@ class State:
     journal: tuple[Record, ...]
 
     @property
+    def open(self) -> list[Record]:
+        """The runs that were interrupted, or are still at work; at most one of each journal."""
+        last = {record.home: record for record in self.journal}
+        return [record for record in last.values() if record.phase in {Phase.LOADING, Phase.SWAPPING}]
+
+    @property
     def unfinished(self) -> Record | None:
-        """The run that was interrupted, or is still at work."""
-        last = self.journal[-1] if self.journal else None
-        return last if last and last.phase in {Phase.LOADING, Phase.SWAPPING} else None
+        """The most urgent of the open runs."""
+        return self.half_swapped or next(iter(self.open), None)
 
     @property
     def half_swapped(self) -> Record | None:
-        """The unfinished run, if it has begun its swap."""
-        record = self.unfinished
-        return record if record and record.phase is Phase.SWAPPING else None
+        """An open run that has begun its swap."""
+        return next((record for record in self.open if record.phase is Phase.SWAPPING), None)
 
     @property
     def runs(self) -> list[Record]:
@@ -90,9 +103,31 @@ class State:
 
     @property
     def staged(self) -> list[Name]:
-        """The collections that a restore has loaded, and not made live."""
+        """What has never been live: the collections that a restore has loaded, and `spare_copies`."""
+        return [*self._named(NEW), *self.spare_copies]
+
+    @property
+    def spare_copies(self) -> list[Name]:
+        """The copies of live collections whose run has ended before it replaced any. They may be partial."""
+        used = {record.job for record in self.journal if record.outgoing or not record.copies}
+        unused = {record.job for record in self.journal} - used
+        return [name for name in self._named(OLD) if job_of(name) in unused]
+
+    @property
+    def foreign(self) -> list[Name]:
+        """What is staged by a run whose journal this login cannot see."""
+        jobs = {record.job for record in self.journal}
+        return [name for name in self._named(NEW) if job_of(name) not in jobs]
+
+    @property
+    def foreign_swaps(self) -> list[Name]:
+        """The part of `foreign` whose run has begun to replace collections."""
+        jobs = set(map(job_of, self._named(OLD)))
+        return [name for name in self.foreign if job_of(name) in jobs]
+
+    def _named(self, prefix: str) -> list[Name]:
         names = (collection.name for collection in self.listing.collections)
-        return [name for name in names if is_ours(name) and name.collection.startswith(NEW)]
+        return [name for name in names if job_of(name) and name.collection.startswith(prefix)]
 
     @property
     def time_series(self) -> set[Name]:
@@ -120,9 +155,19 @@ class State:
         ]
 
 
+def journal_in(home: str) -> Name:
+    """The journal in this database."""
+    return JOURNAL if home == JOURNAL.database else Name(home, "hasteward_journal")
+
+
+def lock_in(home: str) -> Name:
+    """The lock beside that journal."""
+    return Name(home, "lock" if home == JOURNAL.database else "hasteward_lock")
+
+
 def is_ours(name: Name) -> bool:
     """Whether a restore has created it, or keeps it."""
-    return name in {JOURNAL, LOCK} or bool(OURS.match(name.collection))
+    return name in {journal_in(name.database), lock_in(name.database)} or bool(OURS.match(name.collection))
 
 
 def is_live(name: Name) -> bool:
@@ -131,19 +176,52 @@ def is_live(name: Name) -> bool:
     return not (servers or name.database in {"", "config", "local"} or is_ours(name))
 
 
+def job_of(name: Name) -> str:
+    """The time of the run that has staged or kept it; "" for other collections."""
+    return ours["job"] if (ours := OURS.match(name.collection)) else ""
+
+
+def databases_of(listing: Prelude) -> list[str]:
+    """Those with a collection of a user."""
+    return sorted({one.name.database for one in listing.collections if is_live(one.name)})
+
+
 def read_state(context: EngineContext, client: Client, listing: Prelude | None = None) -> State:
-    """Ask the server."""
+    """Ask the server. Clocks decide only the order between two journals."""
     listing = listing or client.listing(context)
-    exists = any(collection.name == JOURNAL for collection in listing.collections)
-    found = (json.loads(row["record"]) for row in (client.documents(context, JOURNAL) if exists else ()))
-    return State(listing, tuple(Record(**one | {"phase": Phase(one["phase"])}) for one in found))
+    names = sorted(one.name for one in listing.collections if one.name == journal_in(one.name.database))
+    journals = [_records(context, client, name) for name in names]
+    return State(listing, tuple(heapq.merge(*journals, key=lambda record: record.job)))
 
 
-def entries_for(record: Record, number: int) -> list[Mapping[str, Any]]:
-    """The oplog entries that append `record` to a journal of `number` records."""
-    row = {"_id": number, "record": json.dumps(asdict(record))}
-    create = [] if number else [command(JOURNAL.database, create=JOURNAL.collection)]
-    return [*create, insert(JOURNAL, row)]
+def _records(context: EngineContext, client: Client, name: Name) -> list[Record]:
+    try:
+        return [_record(row, name.database) for row in client.documents(context, name)]
+    except (KeyError, TypeError, ValueError):
+        if name == JOURNAL:
+            raise
+        return []  # what an application has written there must not stop the backup of the server
+
+
+def _record(row: Mapping[str, Any], home: str) -> Record:
+    stored = json.loads(row["record"])
+    return Record(**stored | {"phase": Phase(stored["phase"])}, copies=row.get("copies", False), home=home)
+
+
+def row_of(record: Record, number: int) -> dict[str, Any]:
+    """The document of a record. Earlier releases reject new fields in its JSON."""
+    stored = {key: value for key, value in asdict(record).items() if key not in {"copies", "home"}}
+    return {"_id": number, "record": json.dumps(stored), "copies": record.copies}
+
+
+def require_none(foreign: Sequence[Name], databases: Sequence[str]) -> None:
+    """Raises Refused if one of the `foreign` collections is in these databases."""
+    if name := next((name for name in foreign if name.database in databases), None):
+        raise Refused(
+            f"a restore by another login is at work or was interrupted: it has loaded {name}",
+            hint="wait until it has ended, or undo it with that login",
+            code="restore.other_login",
+        )
 
 
 def refuse_unfinished(record: Record, client: Client) -> Refused:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -91,11 +92,11 @@ class Renamer:
 
     `stored` and `written` return the new name of a collection and of a write's target; None leaves it out.
     Writes to what is deleted later are left out too: the dump may lack it, and the server would reject them.
-    For that the oplog is read twice, from a temporary file.
+    For that the oplog is read twice, from a temporary file. Without `written`, all of it is left out.
     """
 
     def __init__(
-        self, stored: Callable[[Name], Name | None], written: Callable[[Operation], Name | None]
+        self, stored: Callable[[Name], Name | None], written: Callable[[Operation], Name | None] | None
     ) -> None:
         self._stored, self._written = stored, written
         self._spool: IO[bytes] | None = None
@@ -103,11 +104,18 @@ class Renamer:
         self._deleted: dict[tuple[Name, bytes | None], int] = {}
         self._positions = itertools.count()
 
+    def rename_all(self, pieces: Iterable[Piece]) -> Iterator[Piece]:
+        """What becomes of a whole archive."""
+        with contextlib.closing(self):
+            for piece in pieces:
+                yield from self.rename(piece)
+
     def rename(self, piece: Piece) -> Iterator[Piece]:
         """What becomes of the next piece."""
         if isinstance(piece, Prelude):
+            oplog = OPLOG if self._written else None
             names = (
-                (OPLOG if one.name == OPLOG else self._stored(one.name), one) for one in piece.collections
+                (oplog if one.name == OPLOG else self._stored(one.name), one) for one in piece.collections
             )
             yield replace(
                 piece, collections=tuple(Collection(name, one.entry) for name, one in names if name)
@@ -115,6 +123,8 @@ class Renamer:
         elif piece.name != OPLOG:
             if name := self._stored(piece.name):
                 yield replace(piece, name=name)
+        elif self._written is None:
+            return
         elif isinstance(piece, Documents):
             self._spool = self._spool or tempfile.TemporaryFile()  # noqa: SIM115  closed at the oplog's end
             self._spool.writelines(piece.each)
@@ -142,11 +152,12 @@ class Renamer:
                 # dropDatabase would hit the live collections; each of its own has a drop before it
                 if entry["op"] == "c" and "dropDatabase" not in entry["o"]:
                     yield entry
-            elif not self._is_void(operation) and (name := self._written(operation)):
+            elif self._written and not self._is_void(operation) and (name := self._written(operation)):
                 if operation.key is None:
                     # o2 names the files of a new collection, and a server that has them aborts
                     rest = {field: value for field, value in entry.items() if field != "o2"}
-                    yield rest | {"o": {**operation.body, operation.verb: name.collection}}
+                    body = {**operation.body, operation.verb: name.collection}
+                    yield rest | {"ns": f"{name.database}.$cmd", "o": body}
                 else:
                     yield {**entry, "ns": str(name)}
 

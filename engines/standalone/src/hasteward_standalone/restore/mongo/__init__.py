@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import itertools
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -11,7 +11,6 @@ from dataclasses import replace
 from hasteward import (
     ClusterRef,
     EngineContext,
-    HastewardError,
     InvalidInput,
     PhaseStarted,
     Plan,
@@ -24,31 +23,34 @@ from hasteward import (
     RunFailed,
     Step,
     Warned,
-    capture_each,
     outdated,
 )
 from hasteward_sql.formatting import counted, human
-from hasteward_sql.parallel import MIB, machine_question, read_machine
-from hasteward_standalone.collect.mongo.archive import Kind, Piece, Prelude, Reader
-from hasteward_standalone.collect.mongo.client import Client, command
+from hasteward_sql.parallel import MIB
+from hasteward_standalone.collect.mongo.archive import Kind, Name, Piece, Prelude, Reader
+from hasteward_standalone.collect.mongo.client import BYPASS, Client
 from hasteward_standalone.collect.mongo.journal import (
+    JOURNAL,
     OLD,
     Phase,
     Record,
     State,
+    databases_of,
     is_live,
     refuse_unfinished,
+    require_none,
 )
 from hasteward_standalone.collect.mongo.oplog import Renamer
+from hasteward_standalone.collect.mongo.rights import Rights
+from hasteward_standalone.collect.mongo.selection import saved_databases
+from hasteward_standalone.restore.mongo.limits import Scope, scope_of
 from hasteward_standalone.restore.mongo.session import Session, exclusive, read_idle
 from hasteward_standalone.restore.mongo.staging import Staging
-from hasteward_standalone.restore.mongo.swap import SWAP_NOTE, kept_names, require_renamable, swap
+from hasteward_standalone.restore.mongo.swap import kept_names, require_renamable, swap, swap_notes
 
 _TELL_BYTES = 4 * MIB
-#: mongorestore works on four collections at once, and the server may take 200 MB for the indexes of each
-_AT_ONCE, _COLLECTION_BYTES = 4, 256 * MIB
-#: WiredTiger's cache is never smaller
-_CACHE_BYTES = 256 * MIB
+_DATABASE = re.compile(rb'[^/\\. "$\0]{1,63}')
+_RESERVED = {"admin", "config", "local", JOURNAL.database}
 
 
 def restore(
@@ -67,53 +69,62 @@ def restore(
     if state.half_swapped:
         raise refuse_unfinished(state.half_swapped, client)
     pieces = _pieces(context, source)
-    stored = next(pieces)
-    assert isinstance(stored, Prelude)  # noqa: S101  it is the first; for the type checker
-    saved = {one.name.database for one in stored.collections if is_live(one.name)}
-    saved |= set(source.manifest.catalog.get("databases", ()))
-    if unknown := sorted(set(options.databases) - saved):
-        raise InvalidInput(
-            f"the snapshot has no database {', '.join(unknown)}; it has {', '.join(sorted(saved))}",
-            code="restore.database",
-        )
-    databases = sorted(set(options.databases) or (saved if with_admin else saved - {"admin"}))
-    staging = Staging(stored, databases, context.run.job, accounts=not options.databases)
-    in_place = sorted(map(str, staging.time_series))
-    record = Record(context.run.id, context.run.job, Phase.LOADING, databases, in_place=in_place)
+    stored = _prelude(pieces)
+    saved = saved_databases(source.manifest, stored, options.databases)
+    wanted = sorted(set(options.databases) or (saved if with_admin else saved - {"admin"}))
+    if options.rename:
+        _require_new(state, options.rename)
+        pieces = _moved(itertools.chain([stored], pieces), wanted[0], options.rename)
+        stored = _prelude(pieces)
+    rights = Rights(context, client, state.listing)
+    scope = scope_of(rights, source.manifest, stored, [options.rename] if options.rename else wanted, options)
+    if not rights.renames:
+        require_none(state.foreign, scope.databases)
+    if scope.skipped:
+        renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
+        pieces = renamer.rename_all(itertools.chain([stored], pieces))
+        stored = _prelude(pieces)
+    staging = Staging(stored, scope.databases, context.run.job, accounts=scope.accounts)
+    record = Record(
+        context.run.id,
+        context.run.job,
+        Phase.LOADING,
+        scope.databases,
+        in_place=sorted(map(str, staging.time_series)),
+        copies=not rights.renames,
+        home=rights.home(scope.databases),
+    )
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
-    plan = _plan(state, stored, record, options, dropped)
-    notes = [f"free space is not checked: the server needs {human(source.manifest.size)} and the indexes"]
-    if skipped := sorted(saved - set(databases)):
-        notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")
+    plan = _plan(state, scope, record, options, dropped)
+    notes = [*_limits(state, stored, record), *_notes(source, scope, record, saved - set(wanted))]
     title = (
         f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster} in {client}"
     )
-    if not context.approve(replace(plan, title=title, notes=(*plan.notes, *notes))):
+    if not context.approve(replace(plan, title=title, notes=tuple(notes))):
         return RestoreOutcome(planned_only=True)
 
-    with exclusive(context, client, state) as session:
+    with exclusive(context, client, rights, record.home, state) as session:
         _require_planned(session.state, state, record)
         if new := set(_time_series_to_drop(session.state, stored, record, force=options.force)) - set(
             dropped
         ):
             raise outdated(f"the time series {', '.join(sorted(new))} was created")
         session.clean_up()
-        session.write(record, *(command(name.database, create=name.collection) for name in staging.canaries))
-        try:
+        with session.loading(record):
+            session.create({name: {} for name in staging.canaries})
             session.drop(given_up=dropped)
-            _load(session, record, staging, itertools.chain([stored], pieces), oplog=stored.has_oplog)
+            prelude = stored.without_validation(scope.validated if scope.relaxed else [])
+            _load(session, scope, staging, itertools.chain([prelude], pieces))
             goal = _goal(session, record, staging)
             _require_planned(session.state, state, record)
             session.drop(staging.canaries)
-        except HastewardError:
-            with contextlib.suppress(HastewardError):  # the next restore or undo does it then
-                if session.look().unfinished == record:
-                    session.clean_up()
-            raise
-        context.reporter.emit(PhaseStarted("swap", "renaming the collections"))
+        context.reporter.emit(
+            PhaseStarted("swap", f"{'copying' if record.copies else 'renaming'} the collections")
+        )
+        before = session.state
         record = swap(session, goal)
         if not options.keep_old:
-            record = _drop_replaced(session, state, record)
+            record = _drop_replaced(session, state, before, record)
     checks = (f"the archive verified by digest in {client.place}",)
     return RestoreOutcome(tuple(record.databases), kept_names(record), checks)
 
@@ -127,6 +138,38 @@ def _pieces(context: EngineContext, source: RestoreSource) -> Iterator[Piece]:
             if done // _TELL_BYTES > before // _TELL_BYTES:
                 context.reporter.emit(Progress("restore", done, section.length))
     reader.finish()
+
+
+def _prelude(pieces: Iterator[Piece]) -> Prelude:
+    stored = next(pieces)
+    assert isinstance(stored, Prelude)  # noqa: S101  it is the first; for the type checker
+    return stored
+
+
+def _require_new(state: State, name: str) -> None:
+    """Raises InvalidInput unless --as can create this database."""
+    if not name.isprintable() or not _DATABASE.fullmatch(name.encode()) or name.lower() in _RESERVED:
+        raise InvalidInput(
+            f"--as {name} is reserved, or no name of a database",
+            hint='give up to 63 bytes, without spaces and / \\ . " $',
+            code="restore.name",
+        )
+    # the server refuses names that differ only in case
+    if taken := [other for other in databases_of(state.listing) if other.lower() == name.lower()]:
+        raise InvalidInput(
+            f"database {taken[0]} exists, and --as replaces nothing",
+            hint="give --as another name",
+            code="restore.exists",
+        )
+
+
+def _moved(pieces: Iterator[Piece], database: str, to: str) -> Iterator[Piece]:
+    """An archive of only this database, under another name."""
+
+    def move(name: Name) -> Name | None:
+        return Name(to, name.collection) if name.database == database and is_live(name) else None
+
+    return Renamer(move, lambda operation: move(operation.name)).rename_all(pieces)
 
 
 def _time_series_to_drop(state: State, stored: Prelude, record: Record, *, force: bool) -> list[str]:
@@ -151,7 +194,7 @@ def _time_series_to_drop(state: State, stored: Prelude, record: Record, *, force
 
 
 def _plan(
-    state: State, stored: Prelude, record: Record, options: RestoreOptions, dropped: Sequence[str]
+    state: State, scope: Scope, record: Record, options: RestoreOptions, dropped: Sequence[str]
 ) -> Plan:
     steps, gives_up = [], []
     if state.staged:
@@ -162,9 +205,9 @@ def _plan(
     steps += [
         Step(f"load {name} beside its live collections", Reversal.REVERSIBLE) for name in record.databases
     ]
-    if not options.databases:
+    if scope.accounts:
         steps.append(Step("create the users and roles that are missing", Reversal.FORWARD_ONLY))
-    if stored.has_oplog:
+    if scope.oplog:
         steps.append(Step("replay the writes during the dump on what was loaded", Reversal.REVERSIBLE))
     steps.append(Step("swap the collections, and define the views", Reversal.REVERSIBLE))
     if not options.keep_old:
@@ -172,7 +215,7 @@ def _plan(
     kept = f"kept as {OLD}{record.job}_*" if options.keep_old else "DROPPED after the swap"
     for name, count in sorted(_replaced(state, record).items()):
         gives_up.append(f"database {name} ({counted(count, 'collection')}; {kept})")
-    return Plan("", tuple(steps), tuple(gives_up), _limits(state, stored, record), after=state.restores.last)
+    return Plan("", tuple(steps), tuple(gives_up), after=state.restores.last)
 
 
 def _replaced(state: State, record: Record) -> Counter[str]:
@@ -189,7 +232,9 @@ def _require_planned(state: State, planned: State, record: Record) -> None:
 
 def _limits(state: State, stored: Prelude, record: Record) -> tuple[str, ...]:
     """What MongoDB does not allow a swap and an undo to do."""
-    notes = [SWAP_NOTE]
+    notes = swap_notes(state, record)
+    if not stored.has_oplog:
+        notes.append("the backup is not of one moment: writes during its dump are in it only in part")
     indexes = [index for one in state.live(record.databases) for index in one.metadata.get("indexes", ())]
     if any("expireAfterSeconds" in index for index in indexes):
         notes.append("TTL indexes go on deleting expired documents, also in the collections that are kept")
@@ -197,34 +242,35 @@ def _limits(state: State, stored: Prelude, record: Record) -> tuple[str, ...]:
         notes.append(f"loaded under their own names, and not undone by undo: {', '.join(record.in_place)}")
     newer = state.time_series - {collection.name for collection in stored.collections}
     if staying := sorted(str(name) for name in newer if name.database in record.databases):
-        notes.append(f"time series that the snapshot lacks stay as they are: {', '.join(staying)}")
+        notes.append(f"time series that are not restored stay as they are: {', '.join(staying)}")
     if stored.version.split(".")[:2] != state.listing.version.split(".")[:2]:
         versions = f"the snapshot is of {stored.version}, the server is {state.listing.version}"
         notes.append(f"MongoDB supports restores only within a release: {versions}")
     return tuple(notes)
 
 
-def _memory_options(context: EngineContext, client: Client) -> tuple[str, ...]:
-    """What keeps mongorestore and a server in the same container within its limit."""
-    if client.address.remote:
-        return ()
-    (answer,) = capture_each(context, [machine_question(client.place)])
-    machine = read_machine(context, client.place, answer, buffers=_CACHE_BYTES)
-    fitting = 0 if machine.memory is None else machine.memory // 2 // _COLLECTION_BYTES
-    if not machine.contained or fitting >= _AT_ONCE:
-        return ()
-    # it holds several copies of a batch, which is 1000 documents by default
-    return (f"--numParallelCollections={max(1, fitting)}", *(() if fitting else ("--batchSize=100",)))
+def _notes(source: RestoreSource, scope: Scope, record: Record, skipped: set[str]) -> Iterator[str]:
+    twice = " twice, and room for a copy of the live collections" if record.copies else ""
+    yield f"free space is not checked: the server needs {human(source.manifest.size)} and the indexes{twice}"
+    if skipped:
+        yield f"in the snapshot, but not restored: {', '.join(sorted(skipped))}"
+    yield from (f"LEFT OUT, because this login cannot restore it: {what}" for what in scope.left_out)
+    if scope.validated and not scope.relaxed:
+        names = ", ".join(map(str, scope.validated))
+        yield f"this login cannot bypass validators: the load fails if one rejects a document of {names}"
 
 
-def _load(
-    session: Session, record: Record, staging: Staging, pieces: Iterator[Piece], *, oplog: bool
-) -> None:
-    context, client = session.context, session.client
-    context.reporter.emit(PhaseStarted("restore", f"loading {', '.join(record.databases)}"))
-    with contextlib.closing(Renamer(staging.stored, staging.written)) as renamer:
-        renamed = itertools.chain.from_iterable(map(renamer.rename, pieces))
-        client.load(context, renamed, *_memory_options(context, client), what="mongorestore", oplog=oplog)
+def _load(session: Session, scope: Scope, staging: Staging, pieces: Iterator[Piece]) -> None:
+    context = session.context
+    context.reporter.emit(PhaseStarted("restore", f"loading {', '.join(scope.databases)}"))
+    # by default, mongorestore skips the documents that a validator rejects
+    strict = bool(scope.validated) and not scope.relaxed
+    flags = {BYPASS: scope.bypass, "--oplogReplay": scope.oplog, "--stopOnError": strict}
+    options = [*session.memory_options, *(flag for flag, given in flags.items() if given)]
+    renamed = Renamer(staging.stored, staging.written if scope.oplog else None).rename_all(pieces)
+    session.client.load(context, renamed, *options, what="mongorestore")
+    for what in scope.left_out:
+        context.reporter.emit(Warned("restore.left_out", f"not restored: {what}"))
     for name in sorted(staging.left_out):
         text = f"time series {name} was created during the backup, and is not restored"
         context.reporter.emit(Warned("restore.time_series", text))
@@ -234,7 +280,7 @@ def _goal(session: Session, record: Record, staging: Staging) -> Record:
     """The swap that makes live what was loaded. Raises if others have interfered with that."""
     state = session.look()
     loaded = {*state.staged, *state.time_series}
-    if state.unfinished != record or not loaded >= staging.expected:
+    if record not in state.open or not loaded >= staging.expected:
         raise RunFailed(
             f"somebody has changed what was being loaded into {session.client}; nothing was swapped",
             hint="run the same command again",
@@ -250,9 +296,16 @@ def _goal(session: Session, record: Record, staging: Staging) -> Record:
     return goal
 
 
-def _drop_replaced(session: Session, planned: State, record: Record) -> Record:
-    """Drop the collections that the plan has counted. Returns `record` with the others, which stay."""
-    doomed = record.outgoing.keys() & {collection.uuid for collection in planned.live(record.databases)}
+def _drop_replaced(session: Session, planned: State, before: State, record: Record) -> Record:
+    """Drop the collections that the plan has counted. Returns `record` with the others, which stay. `before`
+    is the state at the start of the swap.
+    """
+    uuids = {collection.uuid for collection in planned.live(record.databases)}
+    doomed = record.outgoing.keys() & uuids
+    if record.copies:
+        names = {one.name for one in before.live(record.databases) if one.uuid in uuids}
+        kept = (one for one in session.state.listing.collections if one.uuid in record.outgoing)
+        doomed = {one.uuid for one in kept if Name(one.name.database, record.outgoing[one.uuid]) in names}
     session.drop(
         collection.name for collection in session.state.listing.collections if collection.uuid in doomed
     )

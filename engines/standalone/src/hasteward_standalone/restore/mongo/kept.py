@@ -8,7 +8,15 @@ from dataclasses import replace
 from hasteward import EngineContext, KeptData, KeptKind, RunFailed, require_listed
 from hasteward_standalone.collect.mongo.archive import Documents, Name, Piece
 from hasteward_standalone.collect.mongo.client import Client
-from hasteward_standalone.collect.mongo.journal import NEW, OURS, Phase, State, read_state, refuse_unfinished
+from hasteward_standalone.collect.mongo.journal import (
+    OURS,
+    Phase,
+    State,
+    read_state,
+    refuse_unfinished,
+    require_none,
+)
+from hasteward_standalone.collect.mongo.rights import Rights
 from hasteward_standalone.restore.mongo.session import exclusive
 
 #: the tools can tell a size only by reading the collection, which must not burden the server for long
@@ -24,7 +32,12 @@ def list_kept(context: EngineContext, client: Client) -> tuple[KeptData, ...]:
 
 def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]) -> None:
     """An undo checks that it has all of its collections, so it refuses what is partly discarded."""
-    with exclusive(context, client) as session:
+    rights = Rights(context, client, client.listing(context))
+    databases = sorted({Name.of(data.name).database for data in chosen})
+    rights.require(databases)
+    with exclusive(context, client, rights, rights.home(databases)) as session:
+        if not rights.renames and any(data.kind is KeptKind.REPLACED for data in chosen):
+            require_none(session.state.foreign, databases)
         if half_done := session.state.half_swapped:
             raise refuse_unfinished(half_done, client)
         require_listed(chosen, list(_listed(session.state)))
@@ -40,11 +53,12 @@ def _listed(state: State) -> Iterator[KeptData]:
     # an undo that was rolled back has given its own name to what an earlier run keeps
     swaps = (record for record in state.runs if record.phase is not Phase.ABANDONED)
     by_uuid = {uuid: record for record in swaps for uuid in record.outgoing}
+    staged = set(state.staged)
     for collection in state.listing.collections:
         if ours := OURS.match(collection.name.collection):
             record = by_uuid.get(collection.uuid) or by_job.get(ours["job"])
             run, job = (record.run, record.job) if record else ("", ours["job"])
-            kind = KeptKind.LEFTOVER if ours["prefix"] == NEW else KeptKind.REPLACED
+            kind = KeptKind.LEFTOVER if collection.name in staged else KeptKind.REPLACED
             yield KeptData(str(collection.name), f"database {collection.name.database}", run, job, kind)
     for database, record in {name.database: record for name, record in state.incomplete.items()}.items():
         # without its run, so that no undo is offered: a time series cannot be set aside

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 
 from bson import json_util
 
-from hasteward_standalone.collect.mongo.archive import BUCKETS, Kind, Name, Prelude
+from hasteward_standalone.collect.mongo.archive import ACCOUNTS, BUCKETS, Kind, Name, Prelude
 from hasteward_standalone.collect.mongo.journal import NEW, is_live
 from hasteward_standalone.collect.mongo.oplog import Operation
 from hasteward_standalone.restore.mongo.swap import free_name, views_of
 
-_ACCOUNTS = {Name("admin", f"system.{name}") for name in ("users", "roles", "version")}
+_ACCOUNTS = {*ACCOUNTS, Name("admin", "system.version")}
 _VIEWS = "system.views"
 
 
@@ -52,7 +52,7 @@ class Staging:
         """Where a write of the oplog goes."""
         name = operation.name
         if operation.verb == "drop":
-            self._lasting.discard(Name(name.database, name.collection.removeprefix(BUCKETS)))
+            self._lasting.discard(name.owner)
         if name.collection != _VIEWS:
             return self._staged(name)
         if name.database in self._databases:
@@ -62,7 +62,7 @@ class Staging:
     def _staged(self, name: Name) -> Name | None:
         if name.database not in self._databases or not is_live(name):
             return None
-        series = Name(name.database, name.collection.removeprefix(BUCKETS))
+        series = name.owner
         if series in self.time_series:
             return name
         if series != name:
@@ -76,10 +76,12 @@ class Staging:
         definition = json.loads(
             json_util.dumps(operation.body, json_options=json_util.CANONICAL_JSON_OPTIONS)
         )
+        # with --as, the key still names the original database
+        here = f"{operation.name.database}."
+        view = here + Name.of(definition.pop("_id", "")).collection
         if operation.verb == "drop":
-            here = f"{operation.name.database}."
             self.views = {name: one for name, one in self.views.items() if not name.startswith(here)}
         elif operation.verb == "d":
-            self.views.pop(definition["_id"], None)
+            self.views.pop(view, None)
         elif not definition.get("viewOn", BUCKETS).startswith(BUCKETS):
-            self.views[definition.pop("_id")] = definition
+            self.views[view] = definition

@@ -1,5 +1,6 @@
 """Makes collections live by renaming them. MongoDB renames one at a time, so the journal gets the goal first,
-and the renames that are still needed follow from the goal and the collections' UUIDs.
+and the renames that are still needed follow from the goal and the collections' UUIDs. A login that cannot
+rename reaches the same goal by copies.
 """
 
 from __future__ import annotations
@@ -13,9 +14,10 @@ from typing import Any
 from bson import json_util
 
 from hasteward import HastewardError, Refused, RunFailed
-from hasteward_standalone.collect.mongo.archive import Collection, Kind, Name
+from hasteward_standalone.collect.mongo.archive import FUNCTIONS, Collection, Kind, Name
 from hasteward_standalone.collect.mongo.client import command, drop
-from hasteward_standalone.collect.mongo.journal import OLD, Phase, Record, State
+from hasteward_standalone.collect.mongo.journal import JOURNAL, OLD, Phase, Record, State, job_of
+from hasteward_standalone.restore.mongo.copy import copy
 from hasteward_standalone.restore.mongo.session import Session
 
 Entry = Mapping[str, Any]
@@ -25,10 +27,27 @@ _LONGEST = 250
 _DISPLACED = re.compile(r"tmp\w{5}\.renameCollection")
 #: how mongorestore quotes the answer of the server
 _SERVER_ERROR = re.compile(r"applyOps: \(\w+\)")
-SWAP_NOTE = (
+_COPY_NOTE = (
+    "this login cannot rename collections, so the live ones are copied aside, then dropped and filled again;"
+    " what is written to them meanwhile is LOST: stop the applications first"
+)
+_RENAME_NOTE = (
     "collections are renamed one after the other, and each is missing for a moment; their cursors and change"
     " streams end: stop the applications first"
 )
+
+
+def swap_notes(state: State, record: Record) -> list[str]:
+    """What applications notice of the swap."""
+    if not record.copies:
+        return [_RENAME_NOTE]
+    functions = (one.name for one in state.live(record.databases) if one.name.collection == FUNCTIONS)
+    notes = [_COPY_NOTE, *(f"{name} only gains the functions that it lacks" for name in functions)]
+    if record.home != JOURNAL.database:
+        notes.append(
+            f"the lock and the record of this run are in {record.home}: other logins may not see them"
+        )
+    return notes
 
 
 def free_name(prefix: str, name: Name, taken: set[Name]) -> Name:
@@ -103,9 +122,84 @@ def require_renamable(state: State, record: Record) -> None:
 
 
 def swap(session: Session, record: Record) -> Record:
-    """Note what `record` replaces, and reach its goal; if that fails, go back. Returns it as it is in the
-    journal. It may be that of an interrupted run, which has noted its collections already.
+    """Note what `record` replaces, and reach its goal. Returns it as it is in the journal. It may be that
+    of an interrupted run, which has noted its collections already.
     """
+    if spare := [name for name in session.state.spare_copies if job_of(name) == record.job]:
+        session.drop(spare)
+        session.look()
+    return _swap_by_copies(session, record) if record.copies else _swap_by_renames(session, record)
+
+
+def _half_done(error: RunFailed) -> RunFailed:
+    return RunFailed(
+        f"the swap is half done, and nothing is lost: {error.message}",
+        hint="hasteward undo",
+        code="restore.swap",
+    )
+
+
+def _swap_by_copies(session: Session, record: Record) -> Record:
+    """Nothing live is touched until all of it has a copy, and no source is dropped before the end."""
+    state = session.state
+    with session.loading(replace(record, phase=Phase.SWAPPING if state.half_swapped else Phase.LOADING)):
+        kept = _copy_aside(session, record)
+    state = session.state
+    views, incoming = views_of(state.live(record.databases)), _misnamed(state, record)
+    outgoing = {one.name for one in _outgoing(state, record) if one.name.collection != FUNCTIONS}
+    by_name = {collection.name: collection for collection in state.listing.collections}
+    old_views = {**views, **record.old_views}
+    record = replace(record, phase=Phase.SWAPPING, outgoing=record.outgoing or kept, old_views=old_views)
+    session.write(record)
+    try:
+        session.drop(given_up=[*views, *map(str, outgoing - incoming.keys())])
+        for name, source in incoming.items():
+            copy(session, by_name[source], name, drop=name in outgoing)
+        session.create({Name.of(name): definition for name, definition in record.views.items()})
+        record = replace(record, incoming=_uuids(session.look(), {name: name for name in incoming}))
+        session.write(replace(record, phase=Phase.DONE))
+    except RunFailed as error:
+        raise _half_done(error) from error
+    session.drop(incoming.values())
+    return record
+
+
+def _copy_aside(session: Session, record: Record) -> dict[str, str]:
+    """Copy what `record` replaces. Returns the live names, by the UUIDs of the copies."""
+    outgoing = _outgoing(session.state, record)
+    taken = {collection.name for collection in session.state.listing.collections}
+    names = {}
+    for collection in outgoing:
+        copy(session, collection, aside := free_name(OLD + record.job, collection.name, taken))
+        names[aside] = collection.name
+    state = session.look()
+    there = {collection.uuid for collection in state.listing.collections}
+    new = {(one.name, one.uuid) for one in _outgoing(state, record)} - {
+        (one.name, one.uuid) for one in outgoing
+    }
+    if new or record.incoming.keys() - there:
+        raise _changed()
+    return _uuids(state, names)
+
+
+def _uuids(state: State, names: Mapping[Name, Name]) -> dict[str, str]:
+    """The values of `names`, by the UUIDs of its keys. Raises RunFailed if one is missing."""
+    found = {one.uuid: names[one.name].collection for one in state.listing.collections if one.name in names}
+    if len(found) != len(names):
+        raise _changed()
+    return found
+
+
+def _changed() -> RunFailed:
+    return RunFailed(
+        "collections were created, renamed or dropped by others meanwhile",
+        hint="run the same command again",
+        code="restore.changed",
+    )
+
+
+def _swap_by_renames(session: Session, record: Record) -> Record:
+    """If it fails, it goes back."""
     state = session.state
     outgoing = {collection.uuid: collection.name.collection for collection in _outgoing(state, record)}
     old_views = {**views_of(state.live(record.databases)), **record.old_views}
@@ -121,11 +215,7 @@ def swap(session: Session, record: Record) -> Record:
                 hint=error.hint or "run the same command again",
                 code="restore.swap",
             ) from error
-        raise RunFailed(
-            f"the swap is half done, and nothing is lost: {error.message}",
-            hint="hasteward undo",
-            code="restore.swap",
-        ) from error
+        raise _half_done(error) from error
     return record
 
 
@@ -135,7 +225,7 @@ def _reach(session: Session, goal: Record) -> None:
     if _misnamed(state, goal) or goal.incoming.keys() - {
         collection.uuid for collection in state.listing.collections
     }:
-        raise RunFailed("collections were renamed or dropped by others meanwhile", code="restore.changed")
+        raise _changed()
     # an application that wrote while a name was free has created a collection of that name
     taken = {collection.name for collection in state.listing.collections}
     others = (collection.name for collection in _outgoing(state, goal))

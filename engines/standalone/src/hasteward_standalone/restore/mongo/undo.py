@@ -6,9 +6,24 @@ from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, Plan, PutBack, Refused, Reversal, Step, outdated
 from hasteward_standalone.collect.mongo.client import Client
-from hasteward_standalone.collect.mongo.journal import OLD, Phase, Record, State, is_ours, refuse_unfinished
+from hasteward_standalone.collect.mongo.journal import (
+    OLD,
+    Phase,
+    Record,
+    State,
+    is_ours,
+    refuse_unfinished,
+    require_none,
+)
+from hasteward_standalone.collect.mongo.rights import Rights
 from hasteward_standalone.restore.mongo.session import exclusive, read_idle
-from hasteward_standalone.restore.mongo.swap import SWAP_NOTE, bystanders, kept_names, require_renamable, swap
+from hasteward_standalone.restore.mongo.swap import (
+    bystanders,
+    kept_names,
+    require_renamable,
+    swap,
+    swap_notes,
+)
 
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, run: str) -> PutBack:
@@ -20,10 +35,15 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     died = state.unfinished
     if died and run not in {"", died.run, died.undoes}:
         raise refuse_unfinished(died, client)
-    if died and died.phase is Phase.LOADING:
-        return _remove(context, cluster, client, state, died)
     if (record := died or _chosen(state, run)) is None:
         return PutBack()
+    rights = Rights(context, client, state.listing)
+    rights.require(sorted({record.home, *record.databases}))
+    if not rights.renames:
+        require_none(state.foreign, record.databases)
+    if record.phase is Phase.LOADING and not record.undoes:
+        return _remove(context, cluster, client, state, record, rights=rights)
+    record = replace(record, copies=not rights.renames)
     goal, exceptions = _goal(context, state, record)
     steps = [Step(f"swap the collections and views of {', '.join(goal.databases)} back", Reversal.REVERSIBLE)]
     if state.staged:
@@ -32,12 +52,12 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
         f"undo the restore of run {goal.undoes} in {cluster} in {client}",
         tuple(steps),
         tuple(f"database {name} as it is now (kept as {OLD}{goal.job}_*)" for name in goal.databases),
-        (SWAP_NOTE, *exceptions),
+        (*swap_notes(state, goal), *exceptions),
         after=state.restores.last,
     )
     if not context.approve(plan):
         return PutBack(goal.undoes, planned_only=True)
-    with exclusive(context, client, state) as session:
+    with exclusive(context, client, rights, goal.home, state) as session:
         if _goal(context, session.state, record) != (goal, exceptions):
             raise outdated("collections were dropped or created")
         goal = swap(session, goal)
@@ -62,6 +82,8 @@ def _goal(context: EngineContext, state: State, record: Record) -> tuple[Record,
             undoes=record.run,
             incoming=record.outgoing,
             views=record.old_views,
+            copies=record.copies,
+            home=record.home,
         )
     there = {collection.uuid for collection in state.listing.collections}
     lost = sorted(name for uuid, name in goal.incoming.items() if uuid not in there)
@@ -99,7 +121,7 @@ def _check_kept(state: State, undone: Record) -> None:
             code="undo.nothing_kept",
         )
     loaded = [names[uuid] for uuid in undone.incoming if uuid in names]
-    if (undone.incoming and not loaded) or any(map(is_ours, loaded)):
+    if (undone.incoming and not loaded and not _copied_back(state, undone)) or any(map(is_ours, loaded)):
         raise Refused(
             f"what run {undone.run} loaded is no longer live: a later restore or undo has replaced it",
             hint="hasteward get backups   # restore from a backup instead",
@@ -107,8 +129,17 @@ def _check_kept(state: State, undone: Record) -> None:
         )
 
 
+def _copied_back(state: State, undone: Record) -> bool:
+    """Whether what it has loaded is live under other UUIDs: later restores were undone, some by copies."""
+    after = state.runs[[record.run for record in state.runs].index(undone.run) + 1 :]
+    swaps = (record for record in after if record.phase is not Phase.ABANDONED)
+    later = [record for record in swaps if set(record.databases) & set(undone.databases)]
+    restores = {record.run for record in later if not record.undoes}
+    return any(record.copies for record in later) and restores == {record.undoes for record in later} - {""}
+
+
 def _remove(
-    context: EngineContext, cluster: ClusterRef, client: Client, state: State, died: Record
+    context: EngineContext, cluster: ClusterRef, client: Client, state: State, died: Record, *, rights: Rights
 ) -> PutBack:
     title = f"remove what an unfinished restore of {cluster} was loading"
     step = Step(f"drop what run {died.run} has loaded in {', '.join(died.databases)}", Reversal.FORWARD_ONLY)
@@ -116,6 +147,6 @@ def _remove(
     notes = ("the live collections stay as they are", *series)
     if not context.approve(Plan(title, (step,), (), notes, after=state.restores.last)):
         return PutBack(died.run, planned_only=True)
-    with exclusive(context, client, state) as session:
+    with exclusive(context, client, rights, died.home, state) as session:
         session.clean_up()
     return PutBack(died.run, (f"dropped what run {died.run} was loading", *series))

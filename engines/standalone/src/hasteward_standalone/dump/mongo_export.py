@@ -1,0 +1,41 @@
+"""Exports some databases or one collection of a MongoDB backup, as an archive for mongorestore."""
+
+from __future__ import annotations
+
+import contextlib
+
+from hasteward import DumpSink, ExportOptions, InvalidInput, RestoreSource, some_of
+from hasteward_standalone.collect.mongo.archive import Prelude, Reader, Writer
+from hasteward_standalone.collect.mongo.selection import Selector, saved_databases
+
+
+def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
+    """False if all is asked for: that is the stored file."""
+    if not options:
+        return False
+    reader, writer = Reader(), Writer()
+    selector = Selector(
+        lambda name: name.database in options.databases and options.table in {"", name.collection}
+    )
+    with contextlib.closing(selector):
+        for _, chunks in source.read(["archive"]):
+            for piece in (piece for chunk in chunks for piece in reader.feed(chunk)):
+                if isinstance(piece, Prelude):
+                    _require_saved(source, piece, options)
+                for selected in selector.select(piece):
+                    sink.write(writer.encode(selected))
+    reader.finish()
+    return True
+
+
+def _require_saved(source: RestoreSource, stored: Prelude, options: ExportOptions) -> None:
+    saved_databases(source.manifest, stored, options.databases)
+    database = options.databases[0]
+    names = {one.name.collection for one in stored.collections if one.name.database == database}
+    # the catalog also has those that were created during the dump
+    names.update(source.manifest.catalog.get("databases", {}).get(database, {}).get("sizes", ()))
+    if options.table and options.table not in names:
+        raise InvalidInput(
+            f"the snapshot has no collection {options.table} in {database}; it has {some_of(sorted(names))}",
+            code="restore.no_such_table",
+        )
