@@ -53,7 +53,9 @@ _LACKING = {
 
 
 def debian() -> Path | None:
-    """The programs of the machine's own version."""
+    """The programs of the machine's own version, or of that in HASTEWARD_POSTGRES_VERSION."""
+    if chosen := os.environ.get("HASTEWARD_POSTGRES_VERSION"):
+        return programs_of(chosen)
     found = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
     return found[-1].parent if found else None
 

@@ -160,6 +160,7 @@ def test_what_no_longer_fits_is_named_and_row_security_is_never_weakened(shop: P
     lines = left_out(keeper)
     assert [line.removeprefix("not restored: ").partition(":")[0] for line in lines] == [
         "trigger public.orders stamp",
+        "trigger public.orders stamp",  # its ENABLE ALWAYS
         "policy public.orders own",
         "comment public.POLICY own ON orders",
         "foreign key of order of public.items is NOT VALID",

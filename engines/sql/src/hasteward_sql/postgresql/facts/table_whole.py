@@ -1,4 +1,4 @@
-"""Everything in a dump that belongs to one table, and the SQL that builds it in schemas of ours. Pure."""
+"""Everything in a dump that belongs to one table. Pure."""
 
 from __future__ import annotations
 
@@ -7,11 +7,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
-from hasteward_sql.postgresql.facts.quoting import literal
-from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table import Statement, Table
-from hasteward_sql.postgresql.facts.table_links import Link, attempt, execute, links_in
-from hasteward_sql.postgresql.facts.table_names import DOTTED, WORD, Name, names_in, renamed, unquote
+from hasteward_sql.postgresql.facts.table_links import Link, links_in
+from hasteward_sql.postgresql.facts.table_names import DOTTED, WORD, Name, names_in, unquote
 
 _ALTER = rf"ALTER TABLE (?:ONLY )?{DOTTED}\s+"
 _TABLE = re.compile(r"CREATE (?:UNLOGGED )?TABLE ")
@@ -27,7 +25,6 @@ _OF_RELATION = re.compile(
     r"(?:CREATE|ALTER|COMMENT ON|SECURITY LABEL FOR \S+ ON) (?:UNLOGGED |UNIQUE )?"
     r"(?:TABLE|COLUMN|SEQUENCE|INDEX|CONSTRAINT|TRIGGER|RULE|POLICY|STATISTICS) |SELECT "
 )
-#: no table goes live without these
 _REQUIRED = re.compile(
     rf"{_TABLE.pattern}|{_SEQUENCE.pattern}|{_IDENTITY.pattern}|ALTER SEQUENCE |SELECT |CREATE POLICY "
     rf"|{_ALTER}(?:ATTACH PARTITION|\w+ ROW LEVEL SECURITY)"
@@ -74,37 +71,10 @@ class WholeTable:
         schemas = {schema: f"{own}_{number}" for number, schema in enumerate(self.schemas, 1)}
         return {name: Name(schemas[name.schema], name.name) for name in self.objects}
 
-    def script(self, dump: Chunks, own: str, sequences: str, *, force: bool) -> Iterator[bytes]:
-        """SQL that builds all but the links, with the values in the section `sequences`. What does not fit
-        and is not required is listed in the table `own` of the schema `own`.
-        """
-        staged, misfits, table = self.staged(own), Name(own, own).sql, self.table
-        in_force: set[str] = set()
 
-        def tried(what: str, sql: str) -> str:
-            noted = f"INSERT INTO {misfits} VALUES ({literal(what)}, sqlerrm) ON CONFLICT DO NOTHING;"  # noqa: S608  quoted
-            return f"DO {literal(attempt(execute(sql), noted))};\n"
-
-        def define(*, late: bool) -> Iterator[str]:
-            nonlocal in_force
-            for one in (one for one in self.statements if one.after_rows is late):
-                yield from (tried(sql.strip(), sql) for sql in one.storage if sql not in in_force)
-                in_force, sql = set(one.storage), renamed(one.text, staged)
-                required = _REQUIRED.match(sql) and not (force and _PERMISSIVE.match(sql))
-                yield sql if required else tried(one.title, sql)
-
-        yield table.settings + table.encoded(f"CREATE TABLE {misfits} (what text UNIQUE, why text);\n")
-        yield table.encoded("".join(define(late=False)))
-        # a partition may have been dumped through its root
-        yield from table.copies(dump, lambda name: staged.get(name, staged[table.qualified]))
-        yield table.encoded("".join([*define(late=True), *_positions(sequences, staged)]))
-
-
-def _positions(section: str, staged: Mapping[Name, Name]) -> Iterator[str]:
-    for name, there in staged.items():
-        _, _, rest = section.partition(f"\n  ({literal(name.schema)}, {literal(name.name)}, ")
-        if value := re.match(r"-?\d+", rest):
-            yield f"SELECT pg_catalog.setval({literal(there.sql)}, {value[0]}, true);\n"
+def is_required(statement: str, *, force: bool) -> bool:
+    """Whether the table must not go live without it."""
+    return bool(_REQUIRED.match(statement)) and not (force and _PERMISSIVE.match(statement))
 
 
 def whole_table(table: Table, existing: Collection[Name] = ()) -> WholeTable:

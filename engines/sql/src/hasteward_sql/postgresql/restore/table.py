@@ -30,6 +30,7 @@ from hasteward_sql.postgresql.facts.table_rights import Rights, read_rights
 from hasteward_sql.postgresql.facts.table_whole import WholeTable, whole_table
 from hasteward_sql.postgresql.names import NEW_PREFIX
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
+from hasteward_sql.postgresql.restore.database import patient
 from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import (
     check_commits,
@@ -58,8 +59,6 @@ from hasteward_sql.postgresql.restore.target import (
 )
 
 _PUBLISHED_SCHEMAS_FROM = 15
-#: a session is silent while it builds an index or checks a key, so its stall timeout grows with the dump
-_PATIENCE = 256 * 1024 * 1024
 _LIVE = """
 WITH n AS (SELECT oid, nspname FROM pg_namespace WHERE nspname IN ({schemas}))
 SELECT json_build_object(
@@ -141,9 +140,8 @@ def restore_table(
     context.reporter.emit(PhaseStarted("restore", f"loading {table} beside the live tables"))
     unprivileged = destination.login.superuser and not options.as_superuser
     role = LoadRole.of(context.run.job) if unprivileged else None
-    stall = context.tuning.stall_seconds * (1 if options.rename else 1 + section.length // _PATIENCE)
-    patient = replace(context, tuning=replace(context.tuning, stall_seconds=stall))
-    with exclusive(patient, destination) as held:
+    # a foreign key into it may be that of the largest table
+    with exclusive(patient(context, section.length if build.whole else 0), destination) as held:
         held.require_as(found, [database])
         drop_leftovers(held, left.names)
         held.begin()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -11,11 +12,13 @@ from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, query, query_all
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.table_links import Link, LinkState
-from hasteward_sql.postgresql.facts.table_names import Name
+from hasteward_sql.postgresql.facts.statements import Chunks
+from hasteward_sql.postgresql.facts.table_links import Link, LinkState, attempt, execute
+from hasteward_sql.postgresql.facts.table_names import Name, renamed
 from hasteward_sql.postgresql.facts.table_rights import Rights
-from hasteward_sql.postgresql.facts.table_whole import Kind, WholeTable, whole_table
+from hasteward_sql.postgresql.facts.table_whole import Kind, WholeTable, is_required, whole_table
 from hasteward_sql.postgresql.names import NEW_PREFIX
+from hasteward_sql.postgresql.restore.attempts import note, report
 from hasteward_sql.postgresql.restore.table_load import Build
 
 #: for each name that is taken: whether it is a sequence, and whether that belongs to a column
@@ -90,26 +93,46 @@ class Dropped:
     def build(self, context: EngineContext, login: Login, *, force: bool) -> Build:
         """How it is loaded."""
         whole, table, own = self.whole, self.whole.table, f"{NEW_PREFIX}{context.run.job}"
-        staged, misfits = whole.staged(own), Name(own, own)
-        move = [f"DROP TABLE {misfits.sql};\n", _REVOKE.format(literal(own)), *self._move(staged)]
+        staged = whole.staged(own)
+        links = make_links(context, login, whole.links)
         return Build(
             table=table,
             name=table.name,
             owner=self.owners[table.qualified],
-            schemas=[own, *sorted({name.schema for name in staged.values()})],
+            schemas=sorted({name.schema for name in staged.values()}),
             staged=staged[table.qualified],
-            script=partial(whole.script, own=own, sequences=self.sequences, force=force),
-            move="".join(move) + make_links(context, login, whole.links),
+            script=partial(self._script, staged=staged, force=force),
+            move="".join([_REVOKE.format(literal(own)), *self._move(staged), links]),
             definitions=[one.text for one in whole.statements],
             storage=sorted({setting for one in whole.statements for setting in one.storage}),
-            misfits=misfits,
+            whole=True,
         )
+
+    def _script(self, dump: Chunks, staged: Mapping[Name, Name], *, force: bool) -> Iterator[bytes]:
+        """SQL that builds all but the links, and reports what it has left out."""
+        table, in_force = self.whole.table, set[str]()
+        before, after = list[str](), list[str]()
+        for one in self.whole.statements:
+            lines, sql = after if one.after_rows else before, renamed(one.text, staged)
+            lines += [
+                _optional(setting.strip(), setting) for setting in one.storage if setting not in in_force
+            ]
+            lines.append(sql if is_required(sql, force=force) else _optional(one.title, sql))
+            in_force = set(one.storage)
+        for name, there in staged.items():
+            _, _, rest = self.sequences.partition(f"\n  ({literal(name.schema)}, {literal(name.name)}, ")
+            if value := re.match(r"-?\d+", rest):
+                after.append(f"SELECT pg_catalog.setval({literal(there.sql)}, {value[0]}, true);\n")
+        yield table.settings + table.encoded("".join(before))
+        # a partition may have been dumped through its root
+        yield from table.copies(dump, lambda name: staged.get(name, staged[table.qualified]))
+        yield table.encoded("".join(after) + report(staged[table.qualified].schema))
 
     def _move(self, staged: Mapping[Name, Name]) -> Iterator[str]:
         for name, kind in self.whole.objects.items():
             sql = f"ALTER {kind.name} {staged[name].sql} SET SCHEMA {identifier(name.schema)};\n"
             sql += f"ALTER {kind.name} {name.sql} OWNER TO {identifier(self.owners[name])};\n"
-            if kind is Kind.STATISTICS:  # it may be among the misfits
+            if kind is Kind.STATISTICS:  # it may have been left out
                 yield f"DO {literal(f'BEGIN {sql} EXCEPTION WHEN undefined_object THEN END')};\n"
             elif not kind.follows:
                 yield sql
@@ -117,6 +140,11 @@ class Dropped:
             yield from self.rights[name].statements(
                 name, self.owners[name], self.roles, maintain=self.maintain
             )
+
+
+def _optional(what: str, statement: str) -> str:
+    noted = note(f"{literal(what)} || ': ' || sqlerrm")
+    return f"DO {literal(attempt(execute(statement), noted))};\n"
 
 
 def make_links(context: EngineContext, login: Login, links: Sequence[Link]) -> str:

@@ -11,14 +11,14 @@ from dataclasses import dataclass, replace
 
 from hasteward import HastewardError, RestoreSource, RunFailed, Warned
 from hasteward_sql.parallel import with_oom_kill
-from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, Login, feed_section, query
-from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.collect.client import NO_TRIGGERS, feed_section, query
 from hasteward_sql.postgresql.facts.errors import is_of_rights, sqlstate
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table import Table
 from hasteward_sql.postgresql.facts.table_names import Name, names_in
+from hasteward_sql.postgresql.restore.attempts import reported
 from hasteward_sql.postgresql.restore.cleanup import drop_loading_table
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
 from hasteward_sql.postgresql.restore.replay import replay_command
@@ -53,8 +53,8 @@ class Build:
     """How `table` becomes the live table `name` of `owner`.
 
     `script` turns the dump into SQL that creates it as `staged` in our `schemas`, by these `definitions` and
-    `storage` settings. `move` empties the schemas. If it comes back whole, the script fills the table
-    `misfits`.
+    `storage` settings. `move` empties the schemas. If it comes back `whole`, the script ends with a report,
+    tagged with the schema of `staged`.
     """
 
     table: Table
@@ -66,7 +66,7 @@ class Build:
     move: str
     definitions: Sequence[str]
     storage: Sequence[str] = ()
-    misfits: Name | None = None
+    whole: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,31 +120,24 @@ class TableLoad:
         for _, stored in source.read([f"database:{self.database}"]):
             try:
                 # `stored` checks the section when it ends, and the upload what has arrived of it
-                feed_section(context, login, argv, self.build.script(stored), what=what, algorithm=algorithm)
+                script = self.build.script(stored)
+                output = feed_section(context, login, argv, script, what=what, algorithm=algorithm)
             except RunFailed as error:
                 if error.hint or not (hint := self._remedy(error.message)):
                     raise
                 raise RunFailed(error.message, hint=hint, code=error.code) from error
-        self._report_misfits(login)
+            for line in reported(output, self.build.staged.schema) if self.build.whole else ():
+                context.reporter.emit(Warned("restore.left_out", f"not restored: {line}"))
 
     def _remedy(self, message: str) -> str:
         if self.role and is_of_rights(message):
             return "it was loaded by a role without rights; --as-superuser runs its functions as superuser"
-        if self.build.misfits and sqlstate(message) in _UNDEFINED:
+        if self.build.whole and sqlstate(message) in _UNDEFINED:
             return (
                 "its columns or its row security need that: create it first. --force leaves out such a policy"
                 " if it is permissive; --as NAME restores only the columns and rows"
             )
         return ""
-
-    def _report_misfits(self, login: Login) -> None:
-        """The loading role reads them, because the table is its own and could run its code."""
-        if misfits := self.build.misfits:
-            asked = f"SELECT to_json(array(SELECT what || ': ' || why FROM {misfits.sql}))"  # noqa: S608  quoted
-            for line in query(self.held.context, login, asked, database=self.database):
-                self.held.context.reporter.emit(
-                    Warned("restore.left_out", f"not restored: {printable(line)}")
-                )
 
     def _finish(self, added: AddedTable) -> None:
         build = self.build
@@ -152,7 +145,7 @@ class TableLoad:
         oid = int(query(self.held.context, self.held.destination.login, asked, database=self.database))
         script = f"{build.move}DROP SCHEMA {', '.join(map(identifier, build.schemas))};\n"
         script += drop_role(self.role.name) if self.role else ""
-        live = replace(added, oid=oid, name=build.name, whole=SetAside() if build.misfits else None)
+        live = replace(added, oid=oid, name=build.name, whole=SetAside() if build.whole else None)
         record = self.held.swapped().without_table(added).with_table(live)
         self.held.commit(record, script, f"naming the table {build.name}", database=self.database)
 
