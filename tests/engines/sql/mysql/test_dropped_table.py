@@ -58,13 +58,18 @@ def server(request: pytest.FixtureRequest, steward: Any) -> Iterator[Any]:
     found.sql(f"SET foreign_key_checks = 0; {drops} DROP USER IF EXISTS clerk, few@localhost")
 
 
+def content(server: Any) -> list[str]:
+    """MariaDB rewords the name of a table in its triggers when it is renamed."""
+    return str(server.content("s")).replace("`", "").replace("s.orders", "orders").split()
+
+
 def test_it_comes_back_whole_and_undo_takes_it_out_and_in_again(server: Any, steward: Any) -> None:
-    whole = server.content("s").split(), server.sql("SHOW GRANTS FOR clerk")
+    whole = content(server), server.sql("SHOW GRANTS FOR clerk")
     steward.backup()
     dropped = server.sql(f"{DROP} REVOKE ALL, GRANT OPTION FROM clerk; {AROUND}")
 
     assert restored(steward, "s", table="orders").restored == ("s.orders",)
-    assert (server.content("s").split(), server.sql("SHOW GRANTS FOR clerk")) == whole
+    assert (content(server), server.sql("SHOW GRANTS FOR clerk")) == whole
     assert server.sql("INSERT INTO s.orders (c, up) VALUES (2, 1); SELECT * FROM s.log") == "51\n-51\n"
     for breach in ("INSERT INTO s.items VALUES (9)", "INSERT INTO s.orders (up) VALUES (9)"):
         with pytest.raises(AssertionError, match="foreign key constraint fails"):
@@ -134,12 +139,12 @@ def test_its_sequences_come_if_they_are_missing(mariadb: Any, steward: Any) -> N
 
 @pytest.mark.long
 def test_tables_that_refer_to_each_other_come_back_in_any_order(server: Any, steward: Any) -> None:
-    whole = server.content("s").split()
+    whole = content(server)
     steward.backup()
     server.sql(f"{DROP} DROP TABLE s.customers")
     restored(steward, "s", table="orders")
     restored(steward, "s", table="customers")
-    assert server.content("s").split() == whole
+    assert content(server) == whole
     assert warned(steward, "restore.foreign_key") == [
         "foreign key orders_ibfk_1 of s.orders refuses new rows until table s.customers is restored too"
     ]
@@ -166,7 +171,7 @@ def test_the_owner_of_the_schema_takes_over_the_triggers_only_if_forced(server: 
 def test_killed_with_its_client_after_any_statement_it_is_whole_or_absent(  # noqa: C901 - one sweep
     server: Any, steward: Any, tmp_path: Path
 ) -> None:
-    whole, left, client = server.content("s"), tmp_path / "left", tmp_path / "mariadb"
+    whole, left, client = content(server), tmp_path / "left", tmp_path / "mariadb"
     steward.backup()
     dropped = server.sql(DROP + AROUND)
     client.write_text(CUT_OFF.format(client=shutil.which("mariadb"), left=left))
@@ -188,11 +193,7 @@ def test_killed_with_its_client_after_any_statement_it_is_whole_or_absent(  # no
     def there() -> bool:
         if not server.sql("SHOW TABLES FROM s LIKE 'orders'"):
             return False
-        # a RENAME rewords triggers
-        now, before = (
-            text.replace("s.orders", "orders").replace("`", "") for text in (server.content("s"), whole)
-        )
-        assert now.split() == before.split(), at
+        assert content(server) == whole, at
         return True
 
     for at in itertools.count(1):

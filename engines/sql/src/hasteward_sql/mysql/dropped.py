@@ -14,7 +14,7 @@ from hasteward_sql.mysql.catalog import PUBLIC, Schema, account_name, read_names
 from hasteward_sql.mysql.client import Server, plain_each
 from hasteward_sql.mysql.definitions import only_triggers, trigger_tables
 from hasteward_sql.mysql.manifest import catalog_of
-from hasteward_sql.mysql.parked import Link, Table, read_links
+from hasteward_sql.mysql.parked import PARKED_PREFIX, Link, Table, read_links
 from hasteward_sql.mysql.parts import FOREIGN_KEY
 from hasteward_sql.mysql.quoting import identifier, qualified
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
@@ -66,10 +66,12 @@ def read_belongings(
     programs = b"".join(bytes(chunk) for _, chunks in sections for chunk in chunks)
     programs = rewrite.apply(programs).text if rewrite else programs
     names = triggers_of(server, programs, table[1]).keys()
-    triggers = only_triggers(programs, names - set(live.triggers))
+    # what a killed run has parked is cleared away first
+    taken = {name for name, on in live.trigger_tables.items() if not on.startswith(PARKED_PREFIX)}
+    triggers = only_triggers(programs, names - taken)
     notes = [
         f"trigger {name} is left out: table {live.trigger_tables[name]} has one of that name"
-        for name in sorted(names & set(live.triggers))
+        for name in sorted(names & taken)
     ]
     accounts = {PUBLIC, *(account_name(*pair) for pair in read_names(context, server))}
     if server.sees_accounts and server.sets_definers:

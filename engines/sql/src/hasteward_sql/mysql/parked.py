@@ -19,6 +19,7 @@ from hasteward_sql.mysql.keys import INCOMING, Key, add_keys
 from hasteward_sql.mysql.quoting import encoded, literal, qualified
 from hasteward_sql.mysql.state import MOVING, text_of
 
+PARKED_PREFIX = "hasteward_parked_"
 #: a schema and a table
 Table = tuple[str, str]
 _COLUMNS = (
@@ -53,7 +54,7 @@ def read_links(context: EngineContext, server: Server, table: Table) -> list[Lin
 
 def parked_name(home: str) -> str:
     """Short, because the server derives the names of constraints from it."""
-    return f"hasteward_parked_{hashlib.sha256(encoded(home)).hexdigest()[:8]}"
+    return f"{PARKED_PREFIX}{hashlib.sha256(encoded(home)).hexdigest()[:8]}"
 
 
 def moving_sql(context: EngineContext) -> str:

@@ -17,7 +17,7 @@ from hasteward import EngineContext, HastewardError, RunFailed, Warned
 from hasteward_sql.mysql.activate import loadable
 from hasteward_sql.mysql.catalog import MARK, read_marks, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server
-from hasteward_sql.mysql.definitions import only_triggers, replacing_triggers, trigger_tables, triggers_on
+from hasteward_sql.mysql.definitions import only_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.dropped import Belongings, triggers_of, warn_of_orphans, warn_of_sequences
 from hasteward_sql.mysql.keys import INCOMING, OWN, Key, read_keys, serialized
 from hasteward_sql.mysql.parked import Table, moving_sql, parked_name, read_links, send_home
@@ -134,10 +134,10 @@ def _entering(server: Server, move: _Move, belongings: Belongings, marks: Sequen
     for trigger, table in trigger_tables(belongings.triggers).items():
         create = loadable(server, only_triggers(belongings.triggers, [trigger])) + b"\n"
         early, title = triggers_on(create, {table: parked}), f"trigger {trigger}"
-        yield _Part(here + early, title)
-        # MariaDB rewords a trigger when it renames the table
-        if mariadb or not trigger_tables(early):
-            late.append(_Part(here + (replacing_triggers(create) if mariadb else create), title))
+        if trigger_tables(early):
+            yield _Part(here + early, title)
+        else:  # the RENAME would garble it
+            late.append(_Part(here + create, title))
     yield _Part(here + script([_rename((source, (live, name)), *marks)]))
     yield from late
     # otherwise MariaDB would create an account that was dropped meanwhile, without a password
@@ -190,6 +190,6 @@ def _after_refusal(context: EngineContext, parts: Sequence[_Part], error: Hastew
     for at, part in enumerate(parts):
         if 0 < line <= part.sql.count(b"\n") and part.title:
             context.reporter.emit(Warned("restore.left_out", f"{part.title} is left out: {found[3]}"))
-            return [later for later in parts[at:] if later.title != part.title]
+            return list(parts[at + 1 :])
         line -= part.sql.count(b"\n")
     return []
