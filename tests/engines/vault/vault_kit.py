@@ -220,6 +220,7 @@ class World:
         }
         text = self._answer("peers", "configuration", {"config": {"servers": rows}})
         text += self._answer("autopilot", "autopilot", {"servers": watched})
+        text += '@@ token 0\n    "creation_ttl": 0,\n    "ttl": 0,\n'
         return Result((text + self._answer("keys", "keys", {"term": self.key_term})).encode())
 
     def _save(self, _server: Server, _words: list[str], _stdin: bytes) -> Result:

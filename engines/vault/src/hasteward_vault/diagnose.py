@@ -17,6 +17,7 @@ from hasteward_vault.analyse import (
     status_of,
 )
 from hasteward_vault.evidence import Evidence, MemberEvidence
+from hasteward_vault.facts.lifetime import NEW_TOKEN
 
 #: a volume with a smaller share of free space than this is reported as almost full
 _LEAST_FREE = 0.1
@@ -77,6 +78,14 @@ def _program(evidence: Evidence) -> str:
     return "vault" if evidence.stateful_set.container == "vault" else "bao"
 
 
+def _about_token(evidence: Evidence) -> tuple[str, str]:
+    """Why it is refused, and the remedy."""
+    if evidence.invalid_token:
+        return "the token has expired, or is not valid", NEW_TOKEN
+    remedy = "give the token this policy: hasteward get file deploy/vault/backup.hcl"
+    return "the token lacks permission to read the Raft configuration", remedy
+
+
 def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     found = []
     for question in analysis.questions:
@@ -86,15 +95,7 @@ def _about_leader(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
         )
         match question.kind:
             case Uncertainty.LEADER_UNREAD if lacks_token(evidence):
-                remedy = "give the token this policy: hasteward get file deploy/vault/backup.hcl"
-                found.append(
-                    (
-                        "vault-token-refused",
-                        "the token lacks permission to read the Raft configuration",
-                        remedy,
-                        question,
-                    )
-                )
+                found.append(("vault-token-refused", *_about_token(evidence), question))
             case Uncertainty.LEADER_UNREAD:
                 found.append(("vault-leader-unread", "whether it leads is unknown", logs, question))
             case Uncertainty.STALE_LEADER:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from hasteward import Known, Reading, Unread
+from hasteward import Absent, Forbidden, Known, Reading, Unread
 
 _NOT_READ = Unread("it was not read")
 
@@ -92,12 +92,35 @@ class Watched:
 
 
 @dataclass(frozen=True, slots=True)
+class Lifetime:
+    """The seconds that a token has `left`, None if it never expires, and those that it began with."""
+
+    left: int | None
+    full: int
+    renewable: bool
+
+    @property
+    def due(self) -> bool:
+        """Whether to renew it. That is a write to Raft, so a command that polls does not do it each time."""
+        return self.renewable and self.left is not None and self.left < 0.99 * self.full
+
+
+@dataclass(frozen=True, slots=True)
+class InvalidToken(Forbidden):
+    """Not read because the server does not even let the token look itself up."""
+
+
+NO_LIFETIME = Absent("no token is kept between commands")
+
+
+@dataclass(frozen=True, slots=True)
 class Raft:
     """The Raft configuration and autopilot state of a server that claims to lead. Needs a token."""
 
     peers: tuple[Peer, ...]
     watched: Reading[tuple[Watched, ...]]
     key_term: Reading[int]
+    token: Reading[Lifetime] = NO_LIFETIME
 
     @property
     def voters(self) -> tuple[Peer, ...]:
@@ -170,6 +193,11 @@ class Evidence:
     stateful_set: SetFacts
     inventory: Reading[int]
     members: tuple[MemberEvidence, ...]
+
+    @property
+    def invalid_token(self) -> str:
+        """Why a member that claims to lead does not know the token; "" if none says so."""
+        return next((one.raft.reason for one in self.members if isinstance(one.raft, InvalidToken)), "")
 
     def member(self, name: str) -> MemberEvidence | None:
         """The member with this name."""

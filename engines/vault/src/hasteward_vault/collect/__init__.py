@@ -1,4 +1,4 @@
-"""Collects the evidence for triage. Changes nothing; anything that cannot be read becomes Unread."""
+"""Collects the evidence for triage. Changes nothing but the token's expiry; what cannot be read is Unread."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from hasteward import (
     HastewardError,
     InvalidInput,
     Known,
+    PodRef,
     Reading,
     Unread,
     attempt,
@@ -22,9 +23,12 @@ from hasteward import (
 from hasteward_vault.analyse.verdict import leads
 from hasteward_vault.collect.ask import ask
 from hasteward_vault.collect.files import with_files
-from hasteward_vault.collect.token import access
+from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import (
+    NO_LIFETIME,
     Evidence,
+    InvalidToken,
+    Lifetime,
     MemberEvidence,
     PodFacts,
     Raft,
@@ -42,6 +46,7 @@ from hasteward_vault.facts.answers import (
     parse_volume,
     parse_watched,
 )
+from hasteward_vault.facts.lifetime import parse_lifetime
 from hasteward_vault.facts.objects import (
     choose_set,
     looks_like_ours,
@@ -50,9 +55,10 @@ from hasteward_vault.facts.objects import (
     parse_pod,
     parse_set,
 )
-from hasteward_vault.facts.shell import RAFT, STATUS
+from hasteward_vault.facts.shell import RAFT, RENEW, STATUS
 from hasteward_vault.resources import LABEL_INSTANCE, STATEFUL_SETS, pod_of
 
+_DENIED = "permission denied"
 _LOOPBACK = ("127.0.0.1", "::1", "localhost")
 
 
@@ -177,20 +183,38 @@ def _local(
 
 def read_raft(context: EngineContext, cluster: ClusterRef, found: SetFacts, name: str) -> Reading[Raft]:
     """Read the Raft configuration from a server that claims to lead. Needs a token."""
-    source = f"the Raft configuration of {name}"
+    source, pod = f"the Raft configuration of {name}", pod_of(cluster, name, found.container)
+    parts: Mapping[str, Answer] = {}
     try:
         allowed = access(context, cluster)
-        parts = ask(context, pod_of(cluster, name, found.container), RAFT, access=allowed)
+        parts = ask(context, pod, RAFT, access=allowed)
         peers = parse_peers(document(parts["peers"]))
     except HastewardError as error:
         return Unread(f"{source}: {error.message}")
     except (ValueError, KeyError, TypeError) as error:
-        words = str(error)
-        refused = "permission denied" in words
-        return Forbidden(f"{source}: {words}") if refused else Unread(f"{source}: {words}")
+        if _DENIED not in str(error):
+            return Unread(f"{source}: {error}")
+        if allowed.lasting and "token" in parts and _DENIED in parts["token"].text:
+            why = f"the token has expired, was revoked, or has no policy ({allowed.source})"
+            return InvalidToken(f"{source}: {error}: {why}")
+        return Forbidden(f"{source}: {error}")
     watched = attempt(f"autopilot of {name}", lambda: parse_watched(document(parts["autopilot"])))
     term = attempt(f"sys/key-status of {name}", lambda: parse_key_term(document(parts["keys"])))
-    return Known(Raft(peers, watched, term), source)
+    token = _renewed(context, pod, allowed, parts) if allowed.lasting else NO_LIFETIME
+    return Known(Raft(peers, watched, term, token), source)
+
+
+def _renewed(
+    context: EngineContext, pod: PodRef, allowed: Access, parts: Mapping[str, Answer]
+) -> Reading[Lifetime]:
+    """Every command reads the Raft configuration first, so the token is renewed here."""
+    token = attempt("its lookup", lambda: parse_lifetime(parts["token"]))
+    if isinstance(token, Known) and token.value.due:
+        seconds = str(token.value.full)
+        return attempt(
+            "its renewal", lambda: parse_lifetime(ask(context, pod, RENEW, seconds, access=allowed)["token"])
+        )
+    return token
 
 
 __all__ = ["collect", "read_raft", "read_set"]

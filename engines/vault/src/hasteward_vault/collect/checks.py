@@ -1,12 +1,13 @@
-"""Checks for `doctor`: the token's permissions, and room to unpack a snapshot."""
+"""Checks for `doctor`: the token's permissions and expiry, and room to unpack a snapshot."""
 
 from __future__ import annotations
 
 from hasteward import Check, ClusterRef, EngineContext, HastewardError, PodRef, Verdict
-from hasteward_vault.analyse import analyse
+from hasteward_vault.analyse import analyse, raft_of
 from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import ask
 from hasteward_vault.collect.token import access
+from hasteward_vault.facts.lifetime import NEW_TOKEN, expiry
 from hasteward_vault.facts.shell import CAPABILITIES, TEMPORARY
 from hasteward_vault.facts.token import allowed
 from hasteward_vault.resources import pod_of
@@ -15,11 +16,15 @@ _NO_LEADER = "not checked: no member is proven to lead"
 
 
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-    """Check both on the leader, which serves backups and restores."""
+    """Check them on the leader, which serves backups and restores."""
     evidence = collect(context, cluster)
     leader = analyse(evidence).leader
     pod = pod_of(cluster, leader, evidence.stateful_set.container) if leader else None
-    return _token(context, cluster, pod), _temporary(context, pod)
+    if evidence.invalid_token and not leader:
+        return Check("token", evidence.invalid_token, Verdict.PROBLEM, NEW_TOKEN), _temporary(context, pod)
+    raft = raft_of(evidence.member(leader))
+    end = expiry(raft.token) if raft else None
+    return _token(context, cluster, pod), *([end] if end else []), _temporary(context, pod)
 
 
 def _token(context: EngineContext, cluster: ClusterRef, pod: PodRef | None) -> Check:

@@ -32,6 +32,11 @@ class Access:
         return f"Access({self.source})"
 
     @property
+    def lasting(self) -> bool:
+        """Whether the same token is used again, so that it has to be renewed."""
+        return self.source.origin is not Origin.KUBERNETES
+
+    @property
     def arguments(self) -> tuple[str, ...]:
         """The first arguments of a script whose standard input carries no data."""
         match self.source.origin:

@@ -25,3 +25,12 @@ path "sys/storage/raft/snapshot" {
 path "sys/capabilities-self" {
   capabilities = ["update"]
 }
+
+# To renew this token before it expires. The policy `default` allows both too.
+path "auth/token/lookup-self" {
+  capabilities = ["read"]
+}
+
+path "auth/token/renew-self" {
+  capabilities = ["update"]
+}

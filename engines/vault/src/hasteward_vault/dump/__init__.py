@@ -32,7 +32,9 @@ from hasteward_vault.collect.ask import script
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence
 from hasteward_vault.facts.archive import Archive, ArchiveError, Meta
+from hasteward_vault.facts.lifetime import NEW_TOKEN, expiry
 from hasteward_vault.facts.shell import SAVE
+from hasteward_vault.facts.token import Origin
 from hasteward_vault.plan import dump_plan
 from hasteward_vault.resources import pod_of
 
@@ -70,6 +72,9 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     status = status_of(member)
     assert status is not None  # noqa: S101  chosen by it; for the type checker
     allowed = access(context, cluster)
+    # an agent replaces the short-lived token in a pod
+    if allowed.source.origin is not Origin.POD and (raft := raft_of(member)) and (end := expiry(raft.token)):
+        context.reporter.emit(Warned("token.expiry", f"{end.what}; {end.remedy}"))
     plan = dump_plan(cluster, member=member.name, why=why, index=status.applied, doubt=doubt)
     if not context.approve(plan):
         return DumpProof(member.name, status.version, (), planned_only=True)
@@ -133,7 +138,9 @@ def _choose(
             raise Refused(
                 f"no member of {cluster.namespace}/{cluster.name} is proven to lead: {analysis.reason};"
                 " only the leader's snapshot is known to be complete",
-                hint=f"{triage}   (to back up one member anyway: hasteward backup {cluster.flags} -i N)",
+                hint=NEW_TOKEN
+                if evidence.invalid_token
+                else f"{triage}   (to back up one member anyway: hasteward backup {cluster.flags} -i N)",
                 code="dump.no_leader"
                 if not analysis.has(Uncertainty.LEADER_UNREAD)
                 else "dump.leader_unread",

@@ -80,14 +80,35 @@ echo "@@ stored 0"
 exec ls -lnL "$1/vault.db"
 """
 
-#: reads the Raft configuration, the autopilot state and the key term
+# The answers about a token hold the token itself, so only its times and errors leave the container.
+_LIFETIME = r"""
+lifetime() {
+  w read -format=json auth/token/lookup-self 2>&1 | grep -E '^    "(ttl|creation_ttl|renewable)":|^[^ {}]'
+}
+"""
+
+#: $1 seconds. Renews the token for that long, and reads its lifetime
+RENEW = (
+    _PROGRAM
+    + _LOGIN
+    + _LIFETIME
+    + r"""
+export BAO_CLIENT_TIMEOUT=15 VAULT_CLIENT_TIMEOUT=15 BAO_MAX_RETRIES=0 VAULT_MAX_RETRIES=0
+w write auth/token/renew-self "increment=$1" >/dev/null || exit
+say token lifetime
+"""
+)
+
+#: reads the Raft configuration, the autopilot state, the key term and the token's lifetime
 RAFT = (
     _PROGRAM
     + _LOGIN
+    + _LIFETIME
     + r"""
 say peers w read -format=json sys/storage/raft/configuration
 say autopilot w read -format=json sys/storage/raft/autopilot/state
 say keys w read -format=json sys/key-status
+say token lifetime
 """
 )
 

@@ -40,6 +40,7 @@ from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import script
 from hasteward_vault.evidence import Evidence
 from hasteward_vault.facts.archive import Archive, ArchiveError
+from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import KEEP, RESTORE
 from hasteward_vault.restore.gates import Target, prepare
 from hasteward_vault.restore.kept import delete_file
@@ -203,7 +204,7 @@ def _wait(context: EngineContext, cluster: ClusterRef, target: Target) -> str:
         lacking = _unhealthy(evidence, analysis, target)
         if lacking == analysis.reason and lacks_token(evidence):
             text = "the restored cluster does not accept the token, so its leader is unknown"
-            context.reporter.emit(Warned("restore.token", f"{text}; its members are unsealed"))
+            context.reporter.emit(Warned("restore.token", f"{text}; its members are unsealed; {NEW_TOKEN}"))
             return text
         if not lacking:
             return f"{analysis.leader} leads, and every member that was healthy before follows it"

@@ -27,6 +27,7 @@ from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence, Raft, Status
 from hasteward_vault.facts.answers import parse_volume
 from hasteward_vault.facts.formatting import MIB
+from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import STORED, TEMPORARY
 from hasteward_vault.plan import RestoreFacts, restore_plan
 from hasteward_vault.resources import DUMP_FORMAT, KEPT_PREFIX, pod_of
@@ -129,7 +130,7 @@ def _leader(
         raise Refused(
             f"no member of {cluster.namespace}/{cluster.name} is proven to lead: {analysis.reason};"
             " a restore goes through the leader",
-            hint=f"hasteward triage {cluster.flags}",
+            hint=NEW_TOKEN if evidence.invalid_token else f"hasteward triage {cluster.flags}",
             code="restore.leader_unread" if analysis.has(Uncertainty.LEADER_UNREAD) else "restore.no_leader",
         )
     return leader, status, raft

@@ -210,7 +210,7 @@ class OpenBaoCluster:
         for policy in sorted(_policies().glob("*.hcl")):
             text = policy.read_text(encoding="utf-8")
             await self._patiently(pod, "PUT", f"sys/policies/acl/hasteward-{policy.stem}", {"policy": text})
-            wish = {"policies": [f"hasteward-{policy.stem}"], "no_default_policy": True, "period": "24h"}
+            wish = {"policies": [f"hasteward-{policy.stem}"], "no_default_policy": True, "period": "768h"}
             made = await self._patiently(pod, "POST", "auth/token/create-orphan", wish)
             fields[policy.stem] = made["auth"]["client_token"]
         fields["token"] = fields["repair"]

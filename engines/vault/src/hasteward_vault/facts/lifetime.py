@@ -1,0 +1,51 @@
+"""How long the token is valid, and what to do about its end."""
+
+from __future__ import annotations
+
+import re
+
+from hasteward import Answer, Check, Known, Reading, Unread, Verdict
+from hasteward_vault.evidence import Lifetime
+from hasteward_vault.facts.answers import said
+
+NEW_TOKEN = (
+    "store a new token in its place: vault token create -orphan -period=768h -policy=hasteward-repair"  # noqa: S105  a command
+    "   # or hasteward-backup; for OpenBao, the program is bao"
+)
+_FIELD = re.compile(r'"(\w+)": (\w+)')
+_HOUR, _DAY = 3600, 86400
+#: a weekly backup warns twice before the end
+_SOON = 14 * _DAY
+
+
+def parse_lifetime(answer: Answer) -> Lifetime:
+    """Parse the lines of ``auth/token/lookup-self``. Raises ValueError with the server's error."""
+    fields = dict(_FIELD.findall(answer.text))
+    if "ttl" not in fields:
+        raise ValueError(said(answer))
+    full = int(fields.get("creation_ttl", 0))
+    return Lifetime(int(fields["ttl"]) if full else None, full, fields.get("renewable") == "true")
+
+
+def expiry(reading: Reading[Lifetime]) -> Check | None:
+    """A warning if the token, renewed as far as possible, may end before one of the next backups."""
+    match reading:
+        case Known(Lifetime(left=int(left)) as token) if left < _SOON:
+            if token.renewable and not token.due:
+                text = f"the token expires unless hasteward uses it again within {_span(left)}"
+            else:
+                text = f"the token expires in {_span(left)}, and cannot be renewed beyond that"
+            return Check("expiry", text, Verdict.WARNING, NEW_TOKEN)
+        case Unread(why):
+            remedy = "this policy allows it: hasteward get file deploy/vault/backup.hcl"
+            return Check(
+                "expiry", f"the token is not renewed, and may expire: {why}", Verdict.WARNING, remedy
+            )
+        case _:
+            return None
+
+
+def _span(seconds: int) -> str:
+    if seconds >= 2 * _DAY:
+        return f"{seconds // _DAY} days"
+    return f"{seconds // _HOUR} h" if seconds >= 2 * _HOUR else f"{seconds // 60} min"
