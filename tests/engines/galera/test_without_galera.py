@@ -194,3 +194,21 @@ def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab
     says(pair, "db-0", "SELECT @@gtid_slave_pos", pair.mariadb("db-1", "SELECT @@gtid_binlog_pos"))
     assert [pair.mariadb(member, STATE) for member in ("db-0", "db-1")] == ["1", "1"]
     assert [(one.returncode, "triage" in one.stdout) for one in (restored, undone)] == [(0, False)] * 2
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_the_backup_of_a_replica_knows_which_events_ran(pair: Lab, tmp_path: Path) -> None:
+    hasteward, where = Hasteward.on(pair, tmp_path), ("-c", "db", "-n", "db")
+    cheap_repository(hasteward.repository)
+    name_primary(pair, "db-1")
+    pair.mariadb("db-1", "CREATE EVENT shop.paused ON SCHEDULE EVERY 1 DAY DISABLE DO SELECT 1")
+    events = "SELECT GROUP_CONCAT(STATUS ORDER BY EVENT_NAME) FROM information_schema.EVENTS"
+    says(pair, "db-0", events, "SLAVESIDE_DISABLED,SLAVESIDE_DISABLED")
+    snapshot = hasteward.json("backup", *where, "-i", "0")["snapshot"]
+    pair.mariadb("db-1", "DROP DATABASE shop")
+
+    hasteward.json("restore", *where, "--snapshot", snapshot, "-i", "0", "--yes")
+
+    assert pair.mariadb("db-1", events) == "ENABLED,DISABLED"

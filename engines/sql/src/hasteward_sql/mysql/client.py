@@ -241,7 +241,7 @@ class Server:
 
     def asking(self, purpose: For = For.ASKING) -> list[str]:
         """The options that give the client the behaviour and the session variables for `purpose`."""
-        begin = statement(self.found, purpose) if self.found else FIRST
+        begin = statement(self.found, purpose, galera=self.galera) if self.found else FIRST
         return [*_UNSET, f"--init-command={begin}"] if begin else [*_UNSET]
 
     def dump_words(self, options: Sequence[str]) -> list[str]:

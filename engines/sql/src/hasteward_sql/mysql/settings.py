@@ -57,9 +57,12 @@ _WANTED = (
     _Setting("system_versioning_alter_history", "KEEP", For.WRITING),
     _Setting("alter_algorithm", "DEFAULT", For.WRITING),
 )
+#: Otherwise a write-set also carries the text of its statement, and for a table with a default from a
+#: sequence that of all earlier statements of the session.
+_IN_GALERA = _Setting("binlog_annotate_row_events", "OFF", For.WRITING)
 #: only read: how many connections the user may open, and whether there is a binary log
 CONNECTIONS, LOGGED = "max_user_connections", "log_bin"
-NAMES = (*(setting.name for setting in _WANTED), CONNECTIONS, LOGGED)
+NAMES = (*(setting.name for setting in _WANTED), _IN_GALERA.name, CONNECTIONS, LOGGED)
 #: in MySQL, a session can set these only with one of the privileges `ADMINS`
 RESTRICTED = ("innodb_strict_mode", "sql_require_primary_key")
 ADMINS = ("SUPER", "SYSTEM_VARIABLES_ADMIN", "SESSION_VARIABLES_ADMIN")
@@ -70,11 +73,11 @@ FOUND = "@hasteward_found"
 FIRST = f"SET {FOUND} = @@{LIMIT}, SESSION {LIMIT} = {_UNLIMITED}"
 
 
-def statement(have: Mapping[str, str], purpose: For) -> str:
+def statement(have: Mapping[str, str], purpose: For, *, galera: bool = False) -> str:
     """One SET statement for the variables that differ from what `purpose` needs; "" if none does."""
     parts = [
         f"SESSION {setting.name} = {setting.sql or setting.value}"
-        for setting in _WANTED
+        for setting in ((*_WANTED, _IN_GALERA) if galera else _WANTED)
         if purpose & setting.wanted and have.get(setting.name, setting.value) != setting.value
     ]
     return f"SET {', '.join(parts)}" if parts else ""
