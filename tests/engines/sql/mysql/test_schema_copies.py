@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 import standalone_kit
+from death_kit import FORGET
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 
 from hasteward import ExportOptions, InvalidInput, Refused, RestoreOptions, Selection, Unproven, Warned
@@ -209,7 +210,7 @@ def test_killed_at_any_command_there_is_the_whole_copy_or_none(server: Any, stew
     calls, seen = counted.calls, set()
     for at in range(calls - 8, calls + 1):
         drops = [f"DROP DATABASE `{name}`;" for name in server.schemas() if name not in {"s", "far"}]
-        server.sql("DROP TABLE IF EXISTS s.copy;" + "".join(drops))
+        server.sql(FORGET + "DROP TABLE IF EXISTS s.copy;" + "".join(drops))
         steward.host = standalone_kit.DyingHost(alive, at, done=True)
         with pytest.raises(standalone_kit.Death):
             restored(steward, "s", table=table, rename="copy")
