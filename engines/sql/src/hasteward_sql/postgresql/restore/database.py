@@ -188,8 +188,9 @@ class DatabaseLoader:
         with self._alone():
             self._script(script, f"creating {item.name} and its extensions", settings=LOAD_SETTINGS)
         if role is not None:
-            if self._shared.host is None:
-                self._shared.host = log_in(self._context, destination, self._algorithm, role).host
+            with self._shared.lock if self._shared.host is None else contextlib.nullcontext():
+                if self._shared.host is None:
+                    self._shared.host = log_in(self._context, destination, self._algorithm, role).host
             self._load_login = role.login(destination.login, self._shared.host)
 
     def replay(self, stream: Stream) -> None:

@@ -250,6 +250,7 @@ def _grants(
     for row in (row for row in target.grants if not (row["member"] == may.user and row["role"] in joined)):
         if row["member"] != may.user and row["role"] in {*may.alters, *target.new_roles}:
             grants.append({**row, "grantor": None})
-        else:
+        # since PostgreSQL 16, whoever creates a role gets such a membership
+        elif (row["member"], row["inherit"], row["set"]) != (may.user, False, False):
             lost.append(f"the membership of {row['member']} in {row['role']}")
     return tuple(grants)
