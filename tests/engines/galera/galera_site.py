@@ -163,6 +163,18 @@ def broken(scenario: Scenario, folder: Path) -> Iterator[Site]:
             yield site
 
 
+@contextmanager
+def member_down(site: Site) -> Iterator[Site]:
+    """A stopped member, with the operator down."""
+    site.lab.operator_down()
+    site.lab.stop("db-2")
+    try:
+        yield site
+    finally:
+        site.lab.start("db-2")
+        site.lab.operator_up()
+
+
 def old_password(lab: Lab) -> None:
     """Give root the password of the Secret again, through the socket."""
     change = "ALTER USER root@'%' IDENTIFIED BY '$MARIADB_ROOT_PASSWORD'"

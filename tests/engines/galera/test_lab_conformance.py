@@ -9,23 +9,11 @@ from typing import Any
 
 import pytest
 import sweeps
-from galera_site import Site
+from galera_site import Site, member_down
 
 from hasteward_lab.conformance import LabConformance, Repair
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(1200)]
-
-
-@contextmanager
-def member_down(site: Site) -> Iterator[Site]:
-    """A stopped member, with the operator down."""
-    site.lab.operator_down()
-    site.lab.stop("db-2")
-    try:
-        yield site
-    finally:
-        site.lab.start("db-2")
-        site.lab.operator_up()
 
 
 @contextmanager

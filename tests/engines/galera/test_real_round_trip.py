@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from galera_site import MEMBERS, Site
+from galera_site import MEMBERS, Site, member_down
 
 from hasteward_lab.conformance import cheap_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
-SYNCED = "SET wsrep_sync_wait = 15; USE app;"
+SYNCED = "SET wsrep_sync_wait = 15; SELECT 1 INTO @applied; USE app;"
 APP = """
 CREATE DATABASE app; USE app; CREATE SEQUENCE numbers INCREMENT BY 0;
 CREATE TABLE kinds (n INT PRIMARY KEY); INSERT INTO kinds VALUES (1); CREATE TABLE log (n INT PRIMARY KEY);
@@ -61,7 +61,7 @@ def test_events_and_sequences_work_as_before_after_a_restore_and_its_undo(site: 
     site.sql("db-1", f"{SYNCED} DROP EVENT on0; ALTER EVENT on1 DISABLE; ALTER EVENT off0 ENABLE")
     site.sql("db-1", "DROP TABLE app.orders, app.numbers")
 
-    assert site.hasteward(*RESTORE)["data"]["switched_off"] == []
+    assert site.hasteward(*RESTORE)["data"]["switchedOff"] == []
     assert (enabled(site), takes_orders(site)) == (["on0", "on1", "on2"], True)
     site.hasteward("undo", "--yes")
     assert enabled(site) == ["off0", "on2"]
@@ -97,7 +97,19 @@ def test_an_event_that_the_backup_cannot_tell_of_follows_the_live_one_or_is_name
     site.sql(other, f"{SYNCED} DROP EVENT on0; ALTER EVENT on1 ENABLE; SET GLOBAL event_scheduler = ON")
 
     assert "whose event_scheduler is off" in str(site.hasteward(*RESTORE, "--dry-run"))
-    (line,) = site.hasteward(*RESTORE)["data"]["switched_off"]
+    (line,) = site.hasteward(*RESTORE)["data"]["switchedOff"]
     assert enabled(site) == ["on1", "on2"]
     site.sql("db-0", line.partition(": ")[2])
     assert enabled(site) == ["on0", "on1", "on2"]
+
+
+@pytest.mark.long
+def test_without_the_word_of_all_members_a_sequence_goes_on_after_its_rows(site: Site) -> None:
+    site.lead("db-0")
+    with member_down(site):
+        site.hasteward("backup", "--database", "app")
+    site.settle()
+    site.sql("db-1", "DROP TABLE app.orders, app.numbers")
+
+    (warning,) = site.hasteward(*RESTORE, "--table", "orders")["warnings"]
+    assert (warning["code"], takes_orders(site)) == ("restore.sequence", True)

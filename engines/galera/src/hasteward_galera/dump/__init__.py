@@ -32,6 +32,7 @@ from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
 from hasteward_sql.mysql.events import read_events
 from hasteward_sql.mysql.manifest import may_have_events
+from hasteward_sql.mysql.sequences import read_next_values
 
 #: a server answers so while it is outside of the Primary component
 _NOT_READY = "WSREP has not yet prepared node"
@@ -56,7 +57,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             options.selection,
             flag_incomplete=options.flag_incomplete,
         )
-        proof = _with_events(context, proof, server, other_members(cluster, facts, server))
+        proof = _with_others(context, proof, server, other_members(cluster, facts, server))
     except (RunFailed, Unproven) as error:
         # a member that leaves ends the dump with any error, which is then not the cause
         now = read_server(context, cluster, chosen.member, root_password)
@@ -87,21 +88,24 @@ def _without_galera(
     proof = mysql.dump(
         context, cluster, server, sink, options.selection, flag_incomplete=options.flag_incomplete
     )
-    proof = _with_events(context, proof, server, other_members(cluster, facts, server))
+    proof = _with_others(context, proof, server, other_members(cluster, facts, server))
     if not proof.planned_only:
         context.check_lease()
     return replace(proof, member=proof.member.rpartition("/")[2])
 
 
-def _with_events(
+def _with_others(
     context: EngineContext, proof: DumpProof, server: mysql.Server, others: list[mysql.Server]
 ) -> DumpProof:
-    """The dump does not tell whether an event of another member is enabled."""
-    names = [name for name, entry in proof.catalog.get("schemas", {}).items() if may_have_events(entry)]
-    if not names:
-        return proof
-    enabled = read_events(context, server, others).enabled
-    return replace(proof, catalog=proof.catalog | {"events": {name: enabled.get(name, {}) for name in names}})
+    """The dump of one member tells neither which events are enabled nor how far the sequences have got."""
+    catalog, entries = dict(proof.catalog), proof.catalog.get("schemas", {}).items()
+    if names := [name for name, entry in entries if may_have_events(entry)]:
+        enabled = read_events(context, server, others).enabled
+        catalog["events"] = {name: enabled.get(name, {}) for name in names}
+    sequences = [(schema, name) for schema, entry in entries for name in entry.get("sequences", ())]
+    if server.galera and sequences:
+        catalog["next_values"] = read_next_values(context, [server, *others], sequences)
+    return replace(proof, catalog=catalog)
 
 
 def _after(context: EngineContext, cluster: ClusterRef, chosen: Chosen, root_password: str) -> ServerFacts:

@@ -47,6 +47,7 @@ from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.room import Room, end_statements, read_room
 from hasteward_sql.mysql.scanner import Chunks
 from hasteward_sql.mysql.sections import schema_options_sql
+from hasteward_sql.mysql.sequences import advance
 from hasteward_sql.mysql.spans import Span
 from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 from hasteward_sql.mysql.swap import Names
@@ -118,7 +119,12 @@ def load(
     found = read_schemas(context, server)
     check_movable(context, server, [found[item.names.new] for item in items if not item.names.in_place])
     loading.checks = [_compare(context, server, item, found[item.names.new]) for item in items]
-    zone = str(catalog_of(source.manifest).get("time_zone") or "")
+    catalog = catalog_of(source.manifest)
+    # a drill compares its server with the dump
+    for item in items if catalog.get("galera") and not server.scratch else ():
+        recorded = catalog.get("next_values", {}).get(item.name, {})
+        advance(context, server, found[item.names.new], item.names.live, recorded)
+    zone = str(catalog.get("time_zone") or "")
     recompute(context, server, [item.names.new for item in items], zone)
     return loading
 

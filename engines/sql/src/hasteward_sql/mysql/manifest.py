@@ -92,6 +92,8 @@ class Catalog(TypedDict):
     binlog: NotRequired[BinlogPosition]
     #: by schema, whether each event was enabled in the cluster; the dumped member may not show that
     events: NotRequired[dict[str, dict[str, bool]]]
+    #: by schema, the highest next value of each sequence among the Galera members; see `sequences`
+    next_values: NotRequired[dict[str, dict[str, int]]]
 
 
 def may_have_events(entry: SchemaEntry) -> bool:
