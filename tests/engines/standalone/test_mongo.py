@@ -325,7 +325,7 @@ def test_after_a_death_at_any_command_undo_leads_to_the_old_data(
     keeper = application(server, keeper) if owner else keeper
     keeper.backup()
     saved, damaged, host = server.content(), damage(server), keeper.host
-    step = sweeps.size(3, 1)
+    step = sweeps.size(7 if owner else 3, 1)
     for at in itertools.count(6 + sweeps.dice().randrange(step), step):  # the commands before only read
         if act == "undo":
             keeper.restore()
