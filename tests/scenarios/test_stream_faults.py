@@ -74,7 +74,7 @@ def test_a_lost_stream_makes_no_backup(
     nothing_left(hasteward)
 
 
-def test_a_cut_at_the_last_byte_makes_no_backup(lab: Any, hasteward: Any, where: tuple[str, ...]) -> None:
+def test_a_cut_after_the_rows_makes_no_backup(lab: Any, hasteward: Any, where: tuple[str, ...]) -> None:
     first = hasteward.json("backup", *where)
     listed = subprocess.run(
         ["restic", "dump", first["manifest"], f"/{first['path']}.manifest.json"],
@@ -84,8 +84,8 @@ def test_a_cut_at_the_last_byte_makes_no_backup(lab: Any, hasteward: Any, where:
     )
     sections = json.loads(listed.stdout)["sections"]
     whole = next(s["length"] for s in sections if (s["kind"], s["name"]) == ("database", "app"))
-    trailer = 114
-    lab.add_fault(kind="cut", **DUMP, after=whole + trailer - 1)
+    # within the catalog, which follows the complete output of pg_dump
+    lab.add_fault(kind="cut", **DUMP, after=whole + 100)
 
     done = hasteward("backup", *where)
 

@@ -12,6 +12,7 @@ import pytest
 from hasteward.kit import orphans
 from hasteward_sql import parallel
 from hasteward_sql.postgresql.collect import programs
+from hasteward_sql.postgresql.dump import stream
 from hasteward_sql.postgresql.restore import swap
 from hasteward_standalone.collect import servers
 
@@ -35,7 +36,9 @@ sleep .2
         pytest.param(programs._LIST, ["", "host"], "readlink", id="pg_wrapper"),
         pytest.param(orphans._END, ["no-such-mark", "run"], "grep", id="orphans"),
         pytest.param(parallel._SCRIPT, [], "nproc", id="cores"),
-        pytest.param(servers._VARIABLES, ["SOME"], "cat", id="variables"),
+        pytest.param(servers._VARIABLES, ["-", "SOME"], "cat", id="variables"),
+        pytest.param(stream._IN_SNAPSHOT, ["psql", "", "true"], "psql", id="catalog"),
+        pytest.param(stream._IN_SNAPSHOT, ["echo snapshot >&5", "", "pg_dump"], "pg_dump", id="dump"),
         pytest.param(swap._SCRIPT, ["db", "sql", "ender", "-W"], "psql", id="swap"),
     ],
 )

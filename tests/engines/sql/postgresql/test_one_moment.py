@@ -167,6 +167,16 @@ def test_many_databases_take_one_command_each_and_keep_their_own_rows(app: Postg
     )
 
 
+@pytest.mark.parametrize("shell", [long("bash"), "busybox"])
+def test_other_shells_dump_alike(app: Postgres, keeper: Any, tmp_path: Path, shell: str) -> None:
+    (tmp_path / "sh").symlink_to(shutil.which(shell) or pytest.skip(f"apt-get install {shell}"))
+    migrating(keeper, app, tmp_path, REWRITE)
+
+    stored = keeper.repository.files[keeper.backup(databases=("app",)).snapshot].decode()
+
+    assert (stored.count(ROWS), keeper.reporter.warnings()) == (1, ["dump.again"])
+
+
 @pytest.mark.parametrize("name", ["user", long("naïve 'x' \\")])
 def test_a_database_is_created_as_pg_dump_would_and_replays_with_psql(
     app: Postgres, keeper: Any, name: str
@@ -208,7 +218,7 @@ def test_a_login_needs_only_its_own_database_and_no_excluded_rows(app: Postgres,
             keeper.backup()
         with pytest.raises(Refused) as refused:
             keeper.backup(auth_database="shop")
-        keeper.backup(databases=("shop",), exclude_table_data=("t",))
+        keeper.backup(auth_database="shop", exclude_table_data=("t",))
     finally:
         hba.write_text(usual)
         app.psql("SELECT pg_reload_conf()")

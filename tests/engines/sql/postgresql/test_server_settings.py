@@ -200,7 +200,8 @@ def test_a_definition_that_comes_back_with_another_meaning_is_named(app: Any, ke
     )
     keeper.backup()
     change = "CREATE OR REPLACE VIEW changed AS SELECT id FROM t WHERE id = 1 OR (id = 2 AND v = 'two')"
-    script = f"""case "$*" in *--no-owner*"dbname='app'"*)
+    # pg_dump is asked for its options after the restore, and before the snapshots
+    script = f"""case "$*" in --help)
   PGOPTIONS= psql -q -h "$TMPDIR/run" -U postgres app -c "{change}" ;;
 esac
 exec "$real" "$@" """

@@ -13,12 +13,14 @@ OLDEST = 14
 _IS_WRAPPER = """trap 'exit 143' TERM
 w() { p=$(command -v "$1"); case $(exec readlink -f "$p") in */pg_wrapper) ;; *) false ;; esac; }
 """
-_IF_WRAPPED = 'w psql && w pg_dump && [ -x "$0/psql" ] && [ -x "$0/pg_dump" ] && exec "$@"'
+_IF_WRAPPED = _IS_WRAPPER + 'w psql && w pg_dump && [ -x "$0/psql" ] && [ -x "$0/pg_dump" ] && exec "$@"'
 #: Prints a folder and the versions of its psql and pg_dump on each line. The first folder is "", for the
 #: PATH; the others, where Debian, Red Hat, Alpine and `make install` put them, only if $1 is set.
 #: Debian's wrapper on the PATH takes four times as long as psql. If a host is named, it chooses no cluster
 #: and just runs the newest version, so that folder takes its place.
-_LIST = r"""if [ -n "$1" ]; then
+_LIST = (
+    _IS_WRAPPER
+    + r"""if [ -n "$1" ]; then
   set -- /usr/lib/postgresql/*/bin/ /usr/pgsql-*/bin/ /usr/libexec/postgresql*/ /usr/local/pgsql/bin/
 elif [ -n "$2$PGHOST" ] && w psql && w pg_dump; then
   d=$(trap : TERM; ls -v /usr/lib/postgresql/*/bin/psql | tail -n 1); set -- "${d%psql}"
@@ -29,6 +31,7 @@ for d do
   v=$(exec "${d}psql" --version) && printf '%s\t%s\t%s\n' "${d%/}" "$v" "$(exec "${d}pg_dump" --version)"
 done 2>/dev/null
 exit 0"""
+)
 _VERSION = re.compile(r"\) ((\d+)(?:\.(\d+))?.*)")
 
 
@@ -67,7 +70,7 @@ def without_wrapper(context: EngineContext, login: Login, major: int) -> Login:
     if login.programs:
         return login
     folder, ask = f"/usr/lib/postgresql/{major}/bin", [*psql(context, login, ""), "-c", r"\echo :PORT :HOST"]
-    argv = ["sh", "-c", _IS_WRAPPER + _IF_WRAPPED, folder, *ask]
+    argv = ["sh", "-c", _IF_WRAPPED, folder, *ask]
     answer = capture(context, login.place, argv, feed=login.feed)
     if found := re.fullmatch(r"(\d+) (.+)\n", answer.stdout.decode("utf-8", "surrogateescape")):
         variables = (*login.variables, f"PGPORT={found[1]}", f"PGHOST={found[2]}")
@@ -77,7 +80,7 @@ def without_wrapper(context: EngineContext, login: Login, major: int) -> Login:
 
 def _installed(context: EngineContext, login: Login, which: str) -> list[tuple[str, Release, int]]:
     host = login.host or login.address.host
-    answer = capture(context, login.place, ["sh", "-c", _IS_WRAPPER + _LIST, "sh", which, host])
+    answer = capture(context, login.place, ["sh", "-c", _LIST, "sh", which, host])
     found = []
     for line in answer.stdout.decode("utf-8", "replace").splitlines():
         folder, of_psql, of_pg_dump = line.split("\t")

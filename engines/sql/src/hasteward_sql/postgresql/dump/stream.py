@@ -86,6 +86,7 @@ def _session(login: Login, statements: Sequence[str], without_rows: Sequence[Nam
             read_only_session(login, SECONDS),
             ANY_BYTES,
             "BEGIN ISOLATION LEVEL REPEATABLE READ;\nSELECT pg_export_snapshot() \\g /dev/fd/5\n",
+            "DEALLOCATE ALL;\n",  # a pooler need not reset its sessions
             f"PREPARE changes AS {changes_sql(without_rows)};\nEXECUTE changes('{{}}') \\gset\n",
             *(f"{sql.strip()};\n\\echo ,\n" for sql in statements),
             "COMMIT \\; EXECUTE changes(:'objects')\n",
@@ -99,4 +100,4 @@ def answers(login: Login, appendix: bytes) -> list[Any]:
         *documents, _unchanged = json.loads(f"[{decoded(appendix)}]")
     except ValueError as error:
         raise Unproven(f"psql in {login} answered with something that is not JSON: {error}") from error
-    return documents
+    return list(documents)
