@@ -68,9 +68,8 @@ class Pieces:
 
     def together(self, sections: Sequence[tuple[str, str, bytes]]) -> None:
         """Load small sections through one session. Each comes with its name, and the schema to load into."""
-        with self._feed(
-            partial(self._several, [name for name, _, _ in sections]), f"tables of {self.name}"
-        ) as feed:
+        names = [name for name, _, _ in sections]
+        with self._feed(partial(self._several, names), f"tables of {self.name}") as feed:
             _put(feed, (script([use(schema)]) + data for _, schema, data in sections))
 
     def cut(self, chunks: Chunks, head: int, spans: Sequence[Span], *, length: int) -> None:

@@ -175,7 +175,9 @@ class _Reconciled:
     def read(self, keys: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
         for section, chunks in self.stored.read(keys):
             if section.kind in {"tables", "views"} and (views := self.views.get(section.name)):
-                changed = without_views(chunks) if section.kind == "tables" else chain(chunks, [memoryview(views)])
+                changed = (
+                    without_views(chunks) if section.kind == "tables" else chain(chunks, [memoryview(views)])
+                )
                 yield replace(section, algorithm="", digest=""), _Changed(changed)
             else:
                 yield section, chunks
