@@ -18,7 +18,7 @@ CREATE TABLE kinds (n INT PRIMARY KEY); INSERT INTO kinds VALUES (1); CREATE TAB
 CREATE TABLE orders (n INT PRIMARY KEY DEFAULT NEXTVAL(numbers),
   kind INT DEFAULT 1 REFERENCES kinds (n), note TEXT);
 CREATE TRIGGER noted AFTER INSERT ON orders FOR EACH ROW INSERT INTO log VALUES (NEW.n);
-INSERT INTO orders (note) SELECT REPEAT('x', 5000) FROM seq_1_to_1000;
+INSERT INTO orders (note) SELECT REPEAT('x', 5000) FROM seq_1_to_1100;
 """
 EVENT = "CREATE EVENT {} ON SCHEDULE EVERY 1 DAY {} DO SELECT 1;"
 RESTORE = ("restore", "--database", "app", "--yes")
@@ -53,7 +53,7 @@ def enabled(site: Site) -> list[str]:
 def takes_orders(site: Site) -> bool:
     """A number that is given out twice would fail."""
     used = "INSERT INTO orders () VALUES (), (); SELECT COUNT(*) FROM orders JOIN log USING (n)"
-    return on_each(site, used) == ["1005", "1007", "1009"]
+    return on_each(site, used) == ["1105", "1107", "1109"]
 
 
 def test_events_and_sequences_work_as_before_after_a_restore_and_its_undo(site: Site) -> None:
