@@ -137,7 +137,7 @@ def test_a_round_trip_by_content_on_galera(shop: Node, steward: Steward) -> None
     assert result.outcome.restored == ("other", "shop")
     assert shop.sql("SHOW GRANTS FOR clerk@'%'").splitlines()[1] == "GRANT SELECT ON `shop`.* TO `clerk`@`%`"
     assert result.outcome.checks[-2:] == (
-        "db-0 have equal checksums of 5 tables",
+        "db-0 have equal checksums of 4 tables, and agree on 1 sequence",
         "db-0 are Synced after the restore",
     )
     stored = b"".join(steward.repository.files.values())

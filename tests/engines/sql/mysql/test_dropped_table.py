@@ -117,6 +117,7 @@ def test_what_no_longer_fits_is_named(server: Any, steward: Any) -> None:
     assert (server.sql(used), server.schemas()) == ("-51\tascii\n", ["far", "s"])
 
 
+@pytest.mark.long
 def test_its_sequences_come_if_they_are_missing(mariadb: Any, steward: Any) -> None:
     made = "".join(f"CREATE SEQUENCE {name} NOCACHE;" for name in ("a", "b", "c", "d", "unused"))
     mariadb.sql(
