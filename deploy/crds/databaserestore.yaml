@@ -214,6 +214,12 @@ spec:
                       type: array
                       items:
                         type: string
+                    snapshot:
+                      description: The full id of the snapshot.
+                      type: string
+                    manifest:
+                      description: The full id of its manifest.
+                      type: string
                 token:
                   description: A digest of this object's UID, the target, the snapshot and what is replaced.
                   type: string

@@ -117,9 +117,9 @@ class EngineInfo:
     format, a function that finds it in the manifest. `features` is as in `DumpLayout`, for an engine without
     the hook `layout`. `local` tells from the engine's options that a run without ``--via`` is meant for this
     machine, and not for Kubernetes. `locks` means that without Kubernetes the engine locks its target
-    itself, so that a run need not keep those of other clusters off the whole host. `dropped_tables` means that
-    it takes `RestoreOptions.table` without `rename`. That is no `Feature`, because engines that declare all
-    features would get it unawares.
+    itself, so that a run need not keep those of other clusters off the whole host. `dropped_tables` means
+    that it takes `RestoreOptions.table` without `rename`. That is no `Feature`, because engines that declare
+    all features would get it unawares.
     """
 
     name: str

@@ -42,7 +42,7 @@ class SnapshotEntry:
     """A data snapshot, whether it is proven, and the result of its last drill.
 
     `manifest_id` and `manifest_tree` are empty if it is unproven. `forecast` is the expected duration of a
-    restore in seconds, from its own drill, or from the newest drill at the same path if the sizes are similar.
+    restore in seconds, from its own drill, or from the newest at the same path if the sizes are similar.
 
     `damaged` means that a check has found that it cannot be restored, `suspect` that it is newer than known
     damage and may need the damaged data too. If it is of an empty or much smaller successor of another

@@ -47,7 +47,7 @@ class SnapshotTags:
 
     `host` and `version` are the machine and the hasteward that made a backup; `schedule` is when the next
     ones are due, in `zone`, and `schedule_name` the job that makes them. See `text_tag` for their encoding.
-    `incomplete` names the databases that a restore had marked as loading, encoded like a selection.
+    `incomplete` names the databases that a restore or a migration was changing, encoded like a selection.
     Only manifests have `follows`; see `domain.order`.
     """
 

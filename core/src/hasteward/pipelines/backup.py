@@ -8,7 +8,7 @@ For a tree the order is the other way round; see `hasteward.ports.tree`.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
@@ -40,6 +40,7 @@ from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_t
 from hasteward.domain.units import some_of
 from hasteward.pipelines.catalog import encode, incomplete_in
 from hasteward.pipelines.leased import leased_on_approval, sharing_host
+from hasteward.pipelines.manifests import read_manifest
 from hasteward.pipelines.owner import identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
@@ -75,7 +76,7 @@ class BackupResult:
     compression.
 
     `shrunk_from` is the usual size if this dump is much smaller, otherwise None. `incomplete` is as in
-    `Snapshot`.
+    `Snapshot`, and `left_out` are those of them that could not be dumped at all.
     """
 
     snapshot: str
@@ -89,6 +90,7 @@ class BackupResult:
     dry_run: bool = False
     shrunk_from: int | None = None
     incomplete: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
 
 
 class _Sink:
@@ -117,6 +119,7 @@ class _Sink:
         self._tree: Saved | None = None
         self.position = 0
         self.incomplete: tuple[str, ...] = ()
+        self.left_out: tuple[str, ...] = ()
 
     def flag_incomplete(self, databases: Sequence[str]) -> None:
         """Implements `DumpOptions.flag_incomplete`."""
@@ -130,6 +133,20 @@ class _Sink:
         if self.incomplete:
             # `identify` need not count a marked database as data
             self._tags = replace(self._tags, incomplete=selection_tag(self.incomplete), data="")
+
+    def restart(self, without: Sequence[str]) -> None:
+        """Implements `SectionWriter.restart`. Neither snapshot was committed, so restic saves nothing."""
+        if without and self._tags.reason == "escrow":
+            raise Unproven(
+                f"{some_of(without)} could not be dumped, and an escrow must be whole",
+                hint="run the same command again when the migration has ended",
+                code="dump.changing",
+            )
+        self._stack.close()
+        for stream in ("_data", "_proving"):
+            vars(self).pop(stream, None)
+        self.position, self.left_out = 0, tuple(sorted({*self.left_out, *without}))
+        self.flag_incomplete(without)
 
     def _begin(self, path: str, tags: SnapshotTags) -> SaveStream:
         stall = self._context.tuning.stall_seconds
@@ -256,6 +273,7 @@ def backup(
     """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
     engine.require(Capability.DUMP)
     _require_selectable(engine, context, options.selection)
+    context = replace(context, databases=options.selection.databases)
     found = read_identity(engine, context, cluster)
     info = repository.open()
     context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
@@ -320,10 +338,16 @@ def save_dump(
     spec = engine.require(Capability.DUMP)
     member = options.source if options.instance is None else options.instance
 
+    def earlier(names: Sequence[str]) -> Iterator[Manifest]:
+        wanted = SnapshotFilter(clusters=(cluster,), type=tags.type, path=path, selection=tuple(names))
+        for entry in entries(repository.snapshots()):
+            if entry.proven and not entry.damaged and wanted.matches(entry.snapshot):
+                yield read_manifest(repository, entry)
+
     def produce(sink: _Sink) -> DumpProof:
         able = layout.tree_format and hasattr(repository, "save_tree")
         trees = _Trees(sink, layout.tree_format) if able else None
-        asked = DumpOptions(member, trees, selection, sink.flag_incomplete)
+        asked = DumpOptions(member, trees, selection, sink.flag_incomplete, earlier)
         return spec.dump(context=context, cluster=cluster, sink=sink, options=asked)
 
     for _ in range(_RESTARTS if member is None else 0):
@@ -367,8 +391,8 @@ def save(
         seconds = context.clock.monotonic() - begun
         shrunk_from = _shrunk_from(context, listed, tags, path, saved)
         _warn_of_damage(context, listed)
-    if sink.incomplete:
-        context.reporter.emit(Warned("backup.incomplete", incomplete_in(saved.snapshot_id, sink.incomplete)))
+    if loading := [database for database in sink.incomplete if database not in sink.left_out]:
+        context.reporter.emit(Warned("backup.incomplete", incomplete_in(saved.snapshot_id, loading)))
     return BackupResult(
         snapshot=saved.snapshot_id,
         manifest=manifest.snapshot_id,
@@ -380,6 +404,7 @@ def save(
         seconds=round(seconds, 3),
         shrunk_from=shrunk_from,
         incomplete=sink.incomplete,
+        left_out=sink.left_out,
     )
 
 

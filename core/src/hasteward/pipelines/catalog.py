@@ -209,7 +209,7 @@ def incomplete_in(snapshot_id: str, databases: Sequence[str]) -> str:
     """Says that these databases are flagged in a snapshot."""
     return (
         f"database {', '.join(databases)} may be incomplete in snapshot {snapshot_id[:8]}, because a restore"
-        " had not finished loading it"
+        " or a migration was changing it"
     )
 
 

@@ -76,6 +76,8 @@ def restore(
     request = replace(request, command=request.command or f"hasteward restore {cluster.flags}")
     repository.open()
     context = sharing_host(engine, context, cluster)
+    named = (*request.options.databases, request.options.rename)
+    context = replace(context, databases=tuple(filter(None, named)))
     identity = identify(engine, context, cluster)
     entry, context = _choose_snapshot(engine, context, cluster, repository, request, identity=identity)
     begun = context.clock.monotonic()

@@ -108,7 +108,8 @@ class EngineContext:
     destructive act. `options` are the engine's own options by name, in the declared kinds. `via` is set if
     the run works without Kubernetes: commands are then run on that host, and `kubernetes` MUST NOT be used.
     `own_paths` lists what hasteward needs on this machine (repositories, passwords, configuration, state): a
-    restore of files MUST NOT move or replace them.
+    restore of files MUST NOT move or replace them. `databases` are those that a backup or a restore names: a
+    login may be allowed into no other.
     """
 
     kubernetes: Kubernetes
@@ -123,6 +124,7 @@ class EngineContext:
     host: Host = field(default_factory=NoHost)
     via: HostRef | None = None
     own_paths: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
+    databases: tuple[str, ...] = ()
 
 
 class DumpSink(Protocol):
@@ -161,12 +163,16 @@ class DumpOptions:
 
     A database with a user's name that a restore has marked as loading MUST be dumped, without the mark.
     Name these with `flag_incomplete` before the first byte: ``latest`` and retention then pass over them.
+
+    `earlier` gives the manifests of the cluster's proven backups that may hold these names of the layout's
+    selection, newest first. Each costs a read of the repository.
     """
 
     instance: int | None = None
     trees: TreeSink | None = None
     selection: Selection = WHOLE
     flag_incomplete: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
+    earlier: Callable[[Sequence[str]], Iterator[Manifest]] | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

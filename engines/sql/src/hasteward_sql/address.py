@@ -22,8 +22,8 @@ class Tls(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """What is empty is left to the client programs. `host` is a socket if it is a path. `ca`, and the client's
-    `cert` and `key`, are files where the client programs run; without `key`, it is in `cert`.
+    """What is empty is left to the client programs. `host` is a socket if it is a path. `ca`, and the
+    client's `cert` and `key`, are files where the client programs run; without `key`, it is in `cert`.
     """
 
     host: str = ""

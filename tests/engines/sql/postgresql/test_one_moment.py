@@ -218,7 +218,7 @@ def test_a_login_needs_only_its_own_database_and_no_excluded_rows(app: Postgres,
             keeper.backup()
         with pytest.raises(Refused) as refused:
             keeper.backup(auth_database="shop")
-        keeper.backup(auth_database="shop", exclude_table_data=("t",))
+        keeper.backup(databases=("shop",), exclude_table_data=("t",))
     finally:
         hba.write_text(usual)
         app.psql("SELECT pg_reload_conf()")

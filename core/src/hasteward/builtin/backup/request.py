@@ -44,8 +44,9 @@ class BackupData(Result):
 
     `shrunk_from` is the usual size if this backup is much smaller (exit status 5), else null. `native` is
     null unless ``--method native`` was given; then there is no snapshot, and its fields are empty.
-    `incomplete` are the databases that a restore has marked as loading (exit status 5): they are saved, but
-    this backup is not ``latest`` for them.
+    `incomplete` are the databases for which this backup is not ``latest`` (exit status 5). Those in
+    `left_out` are not in it, because migrations kept breaking their dump; a restore has marked the others as
+    loading.
     """
 
     cluster: ClusterData
@@ -63,6 +64,7 @@ class BackupData(Result):
     native: NativeData | None
     plan: PlanData | None
     incomplete: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -77,14 +79,19 @@ class BackupData(Result):
     def incomplete_error(self, database: str) -> ErrorData:
         """That this database is incomplete, with the ways out."""
         flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
-        name = shlex.quote(database)
-        error = RunFailed(
-            f"{incomplete_in(self.snapshot, [database])}; the backup is saved, but is not `latest` for it",
-            hint=f"to see which restore to repeat or undo: hasteward get kept {flags};"
-            f" if it is whole: hasteward discard {flags} --mark {name}",
-            code="backup.incomplete",
-        )
-        return error_data(error)
+        if database in self.left_out:
+            text = (
+                f"snapshot {self.snapshot[:8]} lacks database {database}, whose dump migrations kept breaking"
+            )
+            hint = "run the same command again when they have ended"
+        else:
+            text = incomplete_in(self.snapshot, [database])
+            hint = (
+                f"to see which restore to repeat or undo: hasteward get kept {flags};"
+                f" if it is whole: hasteward discard {flags} --mark {shlex.quote(database)}"
+            )
+        text += "; the backup is saved, but is not `latest` for it"
+        return error_data(RunFailed(text, hint=hint, code="backup.incomplete"))
 
     def _shrunk(self) -> tuple[ErrorData, ...]:
         if self.shrunk_from is None:
@@ -161,6 +168,7 @@ class BackupRequest:
             dry_run=result.dry_run,
             shrunk_from=result.shrunk_from,
             incomplete=result.incomplete,
+            left_out=result.left_out,
             native=None,
             plan=run.recorder.plan,
         )

@@ -26,7 +26,7 @@ class SnapshotData(Result):
     `damaged` means that a check has found that it cannot be restored. `selection` is what it holds, empty if
     that is the whole cluster or was not recorded. If it is of an empty or much smaller successor of another
     cluster, `predecessor` is the id of the last backup of that one. `incomplete` are the databases in it that
-    a restore had not finished loading.
+    a restore or a migration was changing.
     """
 
     id: str

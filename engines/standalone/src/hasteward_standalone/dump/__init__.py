@@ -37,6 +37,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
                 exclude=wanted.exclude_path,
                 trees=options.trees,
                 may_be_empty=wanted.may_be_empty,
+                earlier=options.earlier,
             )
         case DbType.MONGO:
             from hasteward_standalone.dump import mongo

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hasteward import (
     ClusterRef,
     EngineContext,
@@ -46,7 +48,8 @@ def restore(
         case DbType.POSTGRES:
             from hasteward_standalone.restore import postgres
 
-            found = postgresql_server(context, cluster, wanted, where)
+            named = context.databases or tuple(source.manifest.catalog.get("databases", ()))
+            found = postgresql_server(replace(context, databases=named), cluster, wanted, where)
             return postgres.restore(context, cluster, found, source, options)
         case DbType.MYSQL | DbType.MARIADB:
             from hasteward_sql import mysql

@@ -94,7 +94,7 @@ def state_of(context: EngineContext, login: Login) -> tuple[bool, str]:
 
 def _log_in_elsewhere(context: EngineContext, login: Login) -> tuple[Login, Any] | None:
     """The database "postgres" may have been dropped, and a shared server may open only the user's own."""
-    for home in dict.fromkeys((BUILTIN_DATABASES[1], login.user)):
+    for home in dict.fromkeys((BUILTIN_DATABASES[1], *context.databases, login.user)):
         with suppress(HastewardError):
             return _log_in(context, replace(login, home=home))
     return None
