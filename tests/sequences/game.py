@@ -39,7 +39,7 @@ class Pause:
 class Game:
     def __init__(self, target: Target, folder: Path) -> None:
         self.target, self.folder = target, folder
-        self.model = Model(of_files=isinstance(target, Directory))
+        self.model = Model(of_files=target.kind == "files", of_one_moment=target.kind == "mariadb")
         #: ends what lasts for one move of ours: a transaction, a revoked right, a wrong clock
         self.troubles = ExitStack()
         self.clock = ""

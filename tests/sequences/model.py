@@ -66,6 +66,8 @@ class Attempt:
     changed: set[Row] = field(default_factory=set)
     #: those that others did while it was unfinished: they may be from before or after its swap
     unsure: set[Row] = field(default_factory=set)
+    #: the states that the world has left while it ran
+    passed: list[State] = field(default_factory=list)
 
     @property
     def confirmed(self) -> bool:
@@ -109,9 +111,10 @@ class Backup:
 
     @property
     def versions(self) -> list[set[Row]]:
-        """What it may hold: the state before or after the move, and never one in between."""
+        """What it may hold: a state that the world has left, and never one in the middle of our move."""
         move = self.made_by.beside or self.made_by
-        return [within(state, self.made_by.command.scope) for state in (move.before, move.after)]
+        states = move.before, *move.passed, move.after
+        return [within(state, self.made_by.command.scope) for state in states]
 
     @property
     def sound(self) -> bool:
@@ -122,6 +125,8 @@ class Backup:
 class Model:
     #: a directory is saved file by file, and a restore of it removes what the backup lacks
     of_files: bool
+    #: all databases are saved at the same moment, since no move here breaks a dump twice
+    of_one_moment: bool = False
     state: State = frozenset()
     acknowledged: set[str] = field(default_factory=set)
     attempts: list[Attempt] = field(default_factory=list)
@@ -146,6 +151,9 @@ class Model:
 
     def world_moved(self, state: State) -> None:
         self.acknowledged -= values(self.state - state) - values(live(state))
+        for attempt in self.attempts:
+            if attempt.run.status is None:
+                attempt.passed.append(state)
         self._advance(state, None)
 
     def we_moved(self, attempt: Attempt, state: State, snapshots: set[str]) -> None:
@@ -255,11 +263,11 @@ def require_content(model: Model, backup: Backup, command: Command, state: State
         ]
     if model.of_files:
         places = {f"{row.database}/{row.table}" for row in within(state.union(*versions), places)}
-    for place in places:
-        saved = [within(version, [place]) for version in versions]
-        if all(saved) or model.of_files:
-            differences = [rows ^ within(state, [place]) for rows in saved]
-            require_none(min(differences, key=len), "rule 4: not as in the backup")
+    else:
+        places = {place for place in places if all(within(version, [place]) for version in versions)}
+    for together in [places] if model.of_one_moment else [{place} for place in places]:
+        differences = [within(version ^ state, together) for version in versions]
+        require_none(min(differences, key=len), "rule 4: not as in the backup")
 
 
 def a_restore_gives_what_was_saved(model: Model, attempt: Attempt) -> None:

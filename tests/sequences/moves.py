@@ -11,7 +11,7 @@ from typing import Protocol, TypeVar
 
 from .game import Game, Pause
 from .model import DATABASES, Attempt, Command, live
-from .targets import Directory, Row, Server
+from .targets import Directory, MariaDB, Row, Server
 
 T = TypeVar("T")
 
@@ -28,13 +28,20 @@ def weighted(weights: dict[T, int]) -> list[T]:
 
 
 def write(game: Game, _database: str = "") -> None:
-    """A new row in every table, so that no two states are alike."""
-    for table in sorted(row for row in live(game.model.state) if row.table and not row.value):
-        row = game.new_row(table.database, table.table)
+    """A new row in every table, so that no two states are alike. In MariaDB that is one transaction."""
+    tables = sorted(row for row in live(game.model.state) if row.table and not row.value)
+    rows = [game.new_row(table.database, table.table) for table in tables]
+    if isinstance(game.target, MariaDB):
+        game.world(game.target.write_together(rows), *rows)
+        return
+    for row in rows:
         game.world(game.target.write(row), row)
 
 
 def migrate(game: Game, database: str) -> None:
+    """A table is rewritten, which hides its rows from older snapshots, and one is added."""
+    if isinstance(game.target, Server):
+        game.world(game.target.rewrite(database))
     row = game.new_row(database, f"added{len(game.model.attempts):03}")
     game.world(game.target.load(row), row)
 
@@ -122,9 +129,7 @@ def world_move(game: Game, pick: Pick) -> None:
     """Mostly on the database that our last command was about."""
     move = pick(weighted(WORLD))
     last = game.model.attempts[-1].command
-    # a backup of MariaDB reads the catalog and the rows at different moments, and cannot bear this yet
-    dumping = game.paused and (game.target.kind, last.verb) == ("mariadb", "backup")
-    if move in {migrate, load_by_hand, drop} and (dumping or game.in_transaction):
+    if move in {migrate, load_by_hand, drop} and game.in_transaction:
         move = write
     databases = [place.partition("/")[0] for place in last.scope[:2]] * 4 + list(DATABASES)
     if move is not load_by_hand:
@@ -192,9 +197,20 @@ def restore_copy(game: Game, pick: Pick) -> Command:
 def restore_table(game: Game, pick: Pick) -> Command:
     if game.model.of_files:
         return restore_of(game, pick(["shop/orders", "shop/notes"]))
-    table = "public.orders" if game.target.kind == "postgres" else "orders"
-    name = pick(["orders_a", "orders_b"])
-    return Command(f"restore --database shop --table {table} --as {name}", (f"shop/{name}",), "shop/orders")
+    name = pick(["orders_a", "orders_b", "notes", "notes"])
+    if name == "notes":
+        return after_drop_of_notes(game)
+    return Command(f"{_restore_table(game, 'orders')} --as {name}", (f"shop/{name}",), "shop/orders")
+
+
+def after_drop_of_notes(game: Game) -> Command:
+    if not game.paused:
+        game.world(game.target.drop_table("shop", "notes"))
+    return Command(_restore_table(game, "notes"), ("shop/notes",))
+
+
+def _restore_table(game: Game, table: str) -> str:
+    return f"restore --database shop --table {'public.' * (game.target.kind == 'postgres')}{table}"
 
 
 def kept(game: Game) -> list[str]:

@@ -57,6 +57,8 @@ class Server(ABC):
     #: queries for the statements that cancel whoever waits for a lock, and for the sessions at work
     _CANCEL: str
     _ACTIVE: str
+    #: makes ALTER TABLE write all rows anew
+    _REWRITE: str
 
     @abstractmethod
     def client(self, database: str = "") -> str:
@@ -90,9 +92,17 @@ class Server(ABC):
     def drop(self, database: str) -> str:
         return self.sql(f"DROP DATABASE {database}")
 
+    def drop_table(self, database: str, table: str) -> str:
+        return self.sql(f"DROP TABLE {table}", database)
+
+    def rewrite(self, database: str) -> str:
+        return self.sql(f"ALTER TABLE orders {self._REWRITE}", database)
+
     def load(self, row: Row) -> str:
-        table = f"DROP TABLE IF EXISTS {row.table}; CREATE TABLE {row.table} (v varchar(20) PRIMARY KEY)"
-        return self.sql(f"{table}; INSERT INTO {row.table} VALUES ('{row.value}')", row.database)
+        table = (
+            f"BEGIN; DROP TABLE IF EXISTS {row.table}; CREATE TABLE {row.table} (v varchar(20) PRIMARY KEY)"
+        )
+        return self.sql(f"{table}; INSERT INTO {row.table} VALUES ('{row.value}'); COMMIT", row.database)
 
     def write(self, row: Row) -> str:
         return self.sql(f"INSERT INTO {row.table} VALUES ('{row.value}')", row.database)
@@ -108,6 +118,7 @@ class Server(ABC):
 class PostgreSQL(Server):
     kind = "postgres"
     rights = ("NOSUPERUSER", "NOSUPERUSER NOCREATEDB", "NOLOGIN")
+    _REWRITE = "ALTER v TYPE varchar(20) USING lower(v)"
     _CANCEL = "SELECT format('SELECT pg_cancel_backend(%s);', pid) FROM pg_locks WHERE NOT granted"
     _ACTIVE = (
         "SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename <> 'application'"
@@ -167,6 +178,7 @@ class PostgreSQL(Server):
 class MariaDB(Server):
     kind = "mariadb"
     rights = ("DROP", "ALTER", "CREATE", "INSERT")
+    _REWRITE = "FORCE"
     _SESSIONS = "FROM information_schema.PROCESSLIST WHERE USER IN ('steward', 'root')"
     _CANCEL = f"SELECT CONCAT('KILL QUERY ', ID, ';') {_SESSIONS} AND STATE LIKE 'Waiting for%lock'"
     _ACTIVE = f"SELECT ID {_SESSIONS}"
@@ -203,6 +215,10 @@ class MariaDB(Server):
         """`notes` has a trigger, which a swap cannot move along with its table."""
         trigger = self.sql("CREATE TRIGGER noted AFTER INSERT ON notes FOR EACH ROW DO 1", row.database)
         return super().load(row) + (f"\n{trigger}" if row.table == "notes" else "")
+
+    def write_together(self, rows: list[Row]) -> str:
+        inserts = (f"INSERT INTO {row.database}.{row.table} VALUES ('{row.value}');" for row in rows)
+        return self.sql(f"BEGIN; {' '.join(inserts)} COMMIT")
 
     def revoke(self, right: str) -> str:
         return self.sql(f"REVOKE {right} ON *.* FROM steward@localhost")
@@ -265,8 +281,11 @@ class Directory:
     def drop(self, database: str) -> str:
         return f"rm -r {self.path}/{database}"
 
+    def drop_table(self, database: str, table: str) -> str:
+        return f"rm -f {self.path}/{database}/{table}*"
+
     def load(self, row: Row) -> str:
-        commands = [f"rm -f {self.path}/{row.database}/{row.table}*"]
+        commands = [self.drop_table(row.database, row.table)]
         if row.table == "orders":
             commands += [f"{self.client(row.database)} 'PRAGMA journal_mode = WAL; CREATE TABLE orders (v)'"]
         return "\n".join([*commands, self.write(row)])

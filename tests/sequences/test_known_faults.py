@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -53,6 +54,25 @@ def test_a_token_dies_with_the_next_restore(game: Game) -> None:
     assert game.play(RESTORE).run.status == 0
     moves.write(game)
     assert game.play(moves.confirmation(planned)).run.status == 21
+
+
+@on(long=("mariadb", "postgres"))
+@pytest.mark.parametrize("move", [moves.migrate, moves.write, moves.load_by_hand])
+def test_others_act_before_each_command_of_a_backup(game: Game, move: Callable[[Game, str], None]) -> None:
+    for at in itertools.count():
+        backup = game.play(BACKUP, Pause(at, meanwhile=lambda: move(game, "shop")))
+        assert backup.run.status == 0
+        if not backup.disturbed:
+            break
+    game.restore_every_backup()
+
+
+@on(long=("mariadb", "postgres"))
+def test_a_dropped_table_comes_back_and_is_undone(game: Game) -> None:
+    restore = game.play(moves.after_drop_of_notes(game))
+    assert restore.run.status == 0
+    moves.write(game)
+    assert game.play(UNDO).changed > restore.changed
 
 
 @on(long=("files",))
