@@ -1,4 +1,4 @@
-"""What the command line says of a backup with a half-loaded database."""
+"""What the command line says of a backup with a half-loaded or a missing database."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 from toy_cli import Entry
 
-from hasteward import DumpProof, hookimpl
+from hasteward import Algorithm, DumpProof, SectionWriter, hookimpl
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.testing.toy.engine import ToyEngine
 
@@ -17,6 +17,24 @@ class HalfLoaded(ToyEngine):
     def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
         options.flag_incomplete(["a,b"])
         return super().dump(context, cluster, sink, options)
+
+
+class Migrating(ToyEngine):
+    @hookimpl
+    def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
+        SectionWriter(context, sink, Algorithm.BLAKE2B_256).restart(without=["busy"])
+        return super().dump(context, cluster, sink, options)
+
+
+def test_a_database_that_was_left_out_is_not_blamed_on_a_restore(cli: Any, there: Sequence[str]) -> None:
+    cli.entries[0] = Entry("toy", ENGINE_GROUP, Migrating())
+
+    done = cli("backup", *there)
+
+    assert done.code == 5
+    assert "lacks database busy" in done.out
+    assert "discard" not in done.out
+    assert "incomplete: busy" in cli("get", "backups", *there).out
 
 
 def test_it_is_saved_ends_with_5_and_names_the_ways_out(cli: Any, there: Sequence[str]) -> None:

@@ -18,7 +18,9 @@ from hasteward.pipelines.catalog import backups, find, manifest_of
 from hasteward.pipelines.export import export
 from hasteward.ports.context import DumpProof
 from hasteward.streams.proof import TRAILER_LENGTH
+from hasteward.testing import ToyWorld
 from hasteward.testing.kubernetes import Loss, StreamFault
+from hasteward.testing.toy.engine import ToyEngine
 
 ANY = SnapshotFilter()
 
@@ -65,6 +67,39 @@ def test_a_backup_is_saved_with_the_tags_and_path_of_the_readme(world: Any, clus
     manifest = manifest_of(world.repository, entry)
     assert [section.key for section in manifest.sections] == ["head", "body:box"]
     assert manifest.size == result.size == entry.snapshot.size
+
+
+class Restarting(ToyEngine):
+    def dumped(self, context: Any, sink: Any, place: Any) -> DumpProof:
+        sink.write(b"broken by a migration")
+        sink.restart(["busy"])
+        return super().dumped(context, sink, place)
+
+
+def test_a_dump_that_begins_again_leaves_nothing_of_its_first_attempt() -> None:
+    world, output = ToyWorld(engine=Restarting()), Collect()
+
+    result = run_backup(world, world.cluster)
+
+    export(world.context(), world.repository, result.snapshot, ANY, output)
+    assert b"migration" not in output.data
+    assert [snapshot.incomplete for snapshot in world.repository.snapshots()] == [("busy",)] * 2
+
+
+def test_an_escrow_leaves_out_no_database() -> None:
+    world = ToyWorld(engine=Restarting())
+
+    with pytest.raises(Unproven, match="an escrow must be whole"):
+        run_backup(world, world.cluster, reason="escrow")
+
+    assert not world.repository.snapshots()
+
+
+def test_an_engine_can_read_the_manifests_of_earlier_backups(world: Any, cluster: Any) -> None:
+    run_backup(world, cluster, type=SnapshotType.DIVERGED, instance=2)
+    run_backup(world, cluster)
+
+    assert [manifest.path for manifest in world.toy.given[-1].earlier(())] == ["db/box/toy.txt"]
 
 
 def test_a_diverged_capture_carries_the_ordinal_in_its_path(world: Any, cluster: Any) -> None:

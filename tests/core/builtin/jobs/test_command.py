@@ -123,6 +123,16 @@ def test_a_failing_job_does_not_stop_the_others(machine: Machine) -> None:
     ]
 
 
+def test_a_flag_in_a_hint_is_explained_by_its_key_in_the_job(machine: Machine) -> None:
+    def broken() -> None:
+        raise RunFailed("it is locked", hint="omit it with --exclude-database, or ask again with --yes")
+
+    machine.cli.toy.trouble = broken
+    keys = {line.strip() for line in machine("nightly").out.splitlines() if "job's table" in line}
+
+    assert keys == {"hint: in the job's table, --exclude-database is the key exclude_database"}
+
+
 def test_the_error_hook_is_told_which_job_has_failed_and_why(
     machine: Machine, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -173,12 +173,16 @@ class Jobs:
                 "config.unknown_name",
             )
         referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
-        engines = self._catalog.engine_options(command).values()
-        known = {one.name: one for options in engines for one in options if one.in_file} | job_settings(verb)
         # a plugin's command keeps an option that has the name of one of the job's own keys
-        known = OWN | known | {"schedule": OWN["schedule"]}
+        known = OWN | self._options(command, verb) | {"schedule": OWN["schedule"]}
         job = self._job(table, command, verb, table.resolved(known, referring))
         return job, resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
+
+    def _options(self, command: str, verb: Command) -> dict[str, Setting]:
+        """The settings of the command and of its engines that a job's table may have."""
+        engines = self._catalog.engine_options(command).values()
+        in_file = {option.name: option for options in engines for option in options if option.in_file}
+        return in_file | job_settings(verb)
 
     def _job(self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]) -> _Job:
         """Separate the job's own keys from the options of its command."""
@@ -272,6 +276,7 @@ class Jobs:
                 job.programs, [job.command], job.hook_seconds, os.environ, run.recorder.detail, job.name
             )
         again = complete(shlex.join(["hasteward", "run", job.name, "--failed"]))
+        keys = {setting.flag: name for name, setting in self._options(job.command, job.verb).items()}
         made = Job(
             job.name,
             job.command,
@@ -282,9 +287,9 @@ class Jobs:
             key=planned.key,
             limits=job.limits,
             hooks=hooks,
-            explain=partial(explanation, text, complete, again),
+            explain=partial(explanation, text, complete, keys, again),
         )
-        return Entry(made, text, complete)
+        return Entry(made, text, complete, keys)
 
     def ref(self, table: Table) -> ClusterRef | None:
         """The cluster of a table; None if the file does not name one."""

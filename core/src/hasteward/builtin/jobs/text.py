@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,11 +21,15 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A job, the function that formats its answer, and the one that completes the commands in it."""
+    """A job, the function that formats its answer, and the one that completes the commands in it.
+
+    `keys` has the key in the job's table for each flag.
+    """
 
     job: Job
     text: Text
     complete: Callable[[str], str]
+    keys: Mapping[str, str]
 
 
 def jobs(entries: Sequence[Entry], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
@@ -36,7 +41,7 @@ def jobs(entries: Sequence[Entry], *, quiet: bool = False) -> Callable[[JobsData
         for entry, done in zip(entries, data.jobs, strict=True):
             if done.answer and (data.dry_run or not done.answer.success):
                 yield paint.bold(str(entry.job))
-                yield from _told(entry.text, entry.complete, done.answer, paint)
+                yield from _told(entry.text, entry.complete, entry.keys, done.answer, paint)
         rows = [
             (one.name, one.command, one.cluster, one.repository, *_ending(one, paint, dry_run=data.dry_run))
             for one in data.jobs
@@ -53,17 +58,24 @@ def jobs(entries: Sequence[Entry], *, quiet: bool = False) -> Callable[[JobsData
     return text
 
 
-def explanation(text: Text, complete: Callable[[str], str], again: str, answer: Envelope) -> list[str]:
+def explanation(
+    text: Text, complete: Callable[[str], str], keys: Mapping[str, str], again: str, answer: Envelope
+) -> list[str]:
     """Why a job has failed, and the next command; if its error names none, the one to try `again`."""
-    lines = _told(text, complete, answer, Paint())
+    lines = _told(text, complete, keys, answer, Paint())
     has_next = any(line.lstrip().startswith("next: ") for line in lines)
     return lines if has_next else [*lines, f"    next: {again}"]
 
 
-def _told(text: Text, complete: Callable[[str], str], answer: Envelope, paint: Paint) -> list[str]:
+def _told(
+    text: Text, complete: Callable[[str], str], keys: Mapping[str, str], answer: Envelope, paint: Paint
+) -> list[str]:
     """The text output of the job's command. That of a result includes the errors within it."""
     lines = _errors(answer, paint) if answer.data is None else text(answer.data, paint)
-    return [f"  {pasted(line, complete)}" for line in lines]
+    told = [f"  {pasted(line, complete)}" for line in lines]
+    hints = " ".join(line for line in told if line.lstrip().startswith("hint: "))
+    flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", hints)) if flag in keys]
+    return told + [f"    hint: in the job's table, {flag} is the key {keys[flag]}" for flag in flags]
 
 
 def _errors(answer: Envelope, paint: Paint) -> Iterator[str]:
