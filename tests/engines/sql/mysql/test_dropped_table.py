@@ -18,6 +18,7 @@ from test_others_act import watched
 from test_schema_copies import become, oracle, restored, warned  # noqa: F401 - oracle is a fixture
 
 from hasteward import InvalidInput, Refused
+from hasteward_sql.mysql.parked import parked_name
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 #: the routine is older than the collation of the schema, so its dump alters the schema
@@ -115,6 +116,42 @@ def test_what_no_longer_fits_is_named(server: Any, steward: Any) -> None:
     ]
     used = "USE s; INSERT INTO orders () VALUES (); SELECT n, @@character_set_database FROM log"
     assert (server.sql(used), server.schemas()) == ("-51\tascii\n", ["far", "s"])
+
+
+def test_keys_that_others_have_lost_or_that_have_followed_a_rename_are_named(
+    server: Any, steward: Any
+) -> None:
+    server.sql(
+        "USE s; DROP TRIGGER a; DROP TRIGGER z;"
+        "CREATE TABLE notes (o INT, FOREIGN KEY (o) REFERENCES orders (n));"
+        "CREATE TABLE far.bills (o INT, c INT, FOREIGN KEY (o) REFERENCES s.orders (n),"
+        " FOREIGN KEY (c) REFERENCES s.customers (n))"
+    )
+    steward.backup()
+    server.sql("USE s; ALTER TABLE notes DROP FOREIGN KEY notes_ibfk_1; RENAME TABLE orders TO broken")
+
+    restored(steward, "s", table="orders")
+
+    taken, *lost = warned(steward, "restore.left_out")
+    assert taken.startswith("CONSTRAINT `away` ")
+    assert [text.partition(";")[0] for text in lost] == [
+        "foreign key items_ibfk_1 of s.items now refers to s.broken",
+        "foreign key notes_ibfk_1 of s.notes is gone",
+        "foreign key bills_ibfk_1 of far.bills now refers to s.broken, and may have referred to orders",
+    ]
+    for text, table in zip(lost, ("items", "notes"), strict=False):
+        assert "REFERENCES `orders`" in server.sql(f"{text.partition(': ')[2]}; SHOW CREATE TABLE s.{table}")
+
+
+@pytest.mark.parametrize("server", ["mariadb"], indirect=True)
+def test_a_backup_leaves_out_what_a_killed_restore_has_parked(server: Any, steward: Any) -> None:
+    home = "hasteward_new_20260101T000000Z_1"
+    server.sql(f"CREATE DATABASE {home}; USE s; DROP TABLE items; RENAME TABLE orders TO {parked_name(home)}")
+
+    steward.backup()
+
+    assert [b"hasteward_parked" in data for data in steward.repository.files.values()] == [False, False]
+    assert warned(steward, "dump.again") == []
 
 
 @pytest.mark.long

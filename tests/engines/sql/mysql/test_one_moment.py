@@ -221,6 +221,23 @@ def test_after_two_broken_attempts_each_schema_is_dumped_alone(site: Site, megab
     assert (catalog["one_moment"], catalog.get("binlog"), site.server.sql(ROWS)) == (False, None, "1\n1\n")
 
 
+@pytest.mark.parametrize("broken", [0, pytest.param(2, marks=pytest.mark.long)])
+def test_a_schema_comes_after_those_that_its_views_and_defaults_name(site: Site, broken: int) -> None:
+    site.server.sql(
+        "CREATE DATABASE c; CREATE DATABASE d; CREATE TABLE c.t SELECT 1 n;"
+        "CREATE VIEW b.v AS SELECT * FROM c.t"
+    )
+    if not isinstance(site.server, MySQL):
+        site.server.sql("CREATE SEQUENCE d.s; ALTER TABLE c.t MODIFY n INT DEFAULT NEXTVAL(d.s)")
+    site.backup(*["ALTER TABLE b.t FORCE"] * broken)
+
+    site.replay()
+    site.wipe()
+    site.steward.restore()
+
+    assert site.server.sql("SELECT * FROM b.v") == "1\n"
+
+
 def test_a_schema_that_never_rests_is_described_by_its_dump(site: Site) -> None:
     site.server.sql("CREATE TABLE a.job0 (n INT)")
     manifest = site.backup(before=tuple(f"RENAME TABLE a.job{n} TO a.job{n + 1}" for n in range(9)))

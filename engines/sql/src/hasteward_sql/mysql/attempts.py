@@ -31,6 +31,7 @@ _CODES = "1049|1054|1146|1213|1305|1347|1356|1360|1412|1539|1932"
 _MIGRATED = re.compile(
     rf"error:? (?:{_CODES})\b|\((?:{_CODES})\)|Couldn't find table|Error in field count", re.IGNORECASE
 )
+_TRUNCATED = "for a table that is truncated all the time, give --exclude-table-data SCHEMA.TABLE"
 
 
 class _ChangedError(Unproven):
@@ -39,7 +40,7 @@ class _ChangedError(Unproven):
     def __init__(self, schemas: Sequence[str], evidence: str) -> None:
         super().__init__(
             f"definitions changed during the dump: {evidence}",
-            hint="run the same command again when the migration has ended",
+            hint=f"run the same command again when the migration has ended; {_TRUNCATED}",
             code="dump.changing",
         )
         self.schemas = schemas
@@ -97,7 +98,7 @@ class Attempts:
         context, server, source = self.context, self.server, self.source
         log = read_log(context, server, source.without_snapshot)
         self._open()
-        stream = self._stream(list(source.schemas), [OPTION] if isinstance(log, Log) else [])
+        stream = self._stream(source.uses.in_order(source.schemas), [OPTION] if isinstance(log, Log) else [])
         after = read_stamps(context, server)
         changes = {
             name: self._changes(name, dumped, after.get(name, {})) for name, dumped in stream.dumped.items()
@@ -113,7 +114,8 @@ class Attempts:
     def _separately(self) -> None:
         """Busy schemas come first: a broken dump that is too large to take back costs all before it."""
         self._open()
-        for name in sorted(self.source.schemas, key=lambda name: -self._broken[name]):
+        busy_first = sorted(self.source.schemas, key=lambda name: -self._broken[name])
+        for name in self.source.uses.in_order(busy_first):
             while name not in self.saved and name not in self._left_out and self._still_there(name):
                 written = len(self.writer.sections)
                 try:
@@ -177,9 +179,8 @@ class Attempts:
             self._warn("dump.again", f"{error.message}; it begins again")
         else:
             self._left_out.append(name)
-            self._warn(
-                "dump.left_out", f"schema {name} is left out after {_GIVE_UP} attempts; {error.message}"
-            )
+            text = f"schema {name} is left out after {_GIVE_UP} attempts; {error.message}; {_TRUNCATED}"
+            self._warn("dump.left_out", text)
 
     def _restart(self, error: _ChangedError) -> None:
         self.context.check_lease()

@@ -7,18 +7,29 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward import EngineContext, HastewardError, RestoreSource, Warned
+from hasteward import EngineContext, HastewardError, Manifest, RestoreSource, Warned
 from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.accounts import own_grants, read_grants
 from hasteward_sql.mysql.catalog import PUBLIC, Schema, account_name, read_names, read_schemas
 from hasteward_sql.mysql.client import Server, plain_each
 from hasteward_sql.mysql.definitions import only_triggers, trigger_tables
+from hasteward_sql.mysql.keys import Key, read_parents
 from hasteward_sql.mysql.manifest import catalog_of
 from hasteward_sql.mysql.parked import PARKED_PREFIX, Link, Table, read_links
 from hasteward_sql.mysql.parts import FOREIGN_KEY
 from hasteward_sql.mysql.quoting import identifier, qualified
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
-from hasteward_sql.mysql.scanner import ANY_NAME, clauses, unquoted, with_clauses
+from hasteward_sql.mysql.scanner import (
+    ANY_NAME,
+    Chunks,
+    Unit,
+    clauses,
+    created,
+    edited,
+    tokens,
+    unquoted,
+    with_clauses,
+)
 
 _SEQUENCE = re.compile(
     rb"(?i)\b(?:(?:next|last|set)val\s*\(|VALUE\s+FOR\b)\s*(?:%b\.)?(%b)|(%b)\.(?:next|curr)val\b"
@@ -36,6 +47,22 @@ class Belongings:
     notes: Sequence[str] = ()
     #: the names that its defaults and triggers use as sequences
     sequences: set[str] = field(default_factory=set)
+    #: the foreign keys that other tables of its schema have into it
+    incoming: list[Key] = field(default_factory=list)
+
+    def find_incoming(self, chunks: Chunks, *, table: Table) -> Iterator[bytes]:
+        """Passes on the dump of the schema."""
+
+        def look(unit: Unit) -> bytes:
+            if (made := created(unit)) and made[1] != table[1]:
+                for key in filter(None, map(FOREIGN_KEY.match, clauses(unit.data)[1])):
+                    if not key[1] and unquoted(key[2]) == table[1]:
+                        name, clause = unquoted(tokens(key[0])[2]), key.string.decode(errors="replace")
+                        self.incoming.append(Key(table[0], made[1], name, clause))
+            return unit.data
+
+        self.incoming = []
+        return edited(chunks, look)
 
     def take_from(self, create: bytes) -> bytes:
         """Returns the definition without its foreign keys, which must not hold live rows during the load."""
@@ -103,6 +130,48 @@ def warn_of_sequences(
         if behind:
             text = f"sequence {name} is behind the snapshot: DO SETVAL({qualified(live, name)}, {behind}, 0)"
             context.reporter.emit(Warned("restore.sequence", text))
+
+
+def warn_of_incoming(
+    context: EngineContext, server: Server, manifest: Manifest, table: Table, keys: Sequence[Key]
+) -> None:
+    """Name the keys into `table` that other tables have lost, as they must before a DROP TABLE, or that have
+    followed a RENAME. A restore of one table alters no other.
+    """
+    try:
+        texts = list(_lost_keys(context, server, manifest, table, keys))
+    except HastewardError as error:
+        texts = [f"the foreign keys into {table[1]} were not compared with the snapshot: {error.message}"]
+    for text in texts:
+        context.reporter.emit(Warned("restore.left_out", text))
+
+
+def _lost_keys(
+    context: EngineContext, server: Server, manifest: Manifest, table: Table, own: Sequence[Key]
+) -> Iterator[str]:
+    """Of a key from another schema, the manifest knows neither its definition nor its parent."""
+    catalog, fold = catalog_of(manifest), str.lower if server.lower_case else str
+    far = [key for key in catalog.get("crossings", ()) if key["schema"] != table[0] == key["target"]]
+    if not (keys := [*own, *(Key(key["schema"], key["table"], key["key"], "") for key in far)]):
+        return
+    parents, schemas = read_parents(context, server), read_schemas(context, server)
+    for key in keys:
+        schema, child = fold(key.schema), fold(key.table)
+        parent = parents.get((schema, child, key.name))
+        right = [table[1]] if key.clause else catalog["schemas"][table[0]]["tables"]
+        if schema not in schemas or child not in schemas[schema].tables:
+            continue
+        if parent and parent[0] == fold(table[0]) and parent[1] in map(fold, right):
+            continue
+        text = f"foreign key {key.name} of {schema}.{child} "
+        text += f"now refers to {'.'.join(parent)}" if parent else "is gone"
+        if key.clause:
+            yield f"{text}; to have it as in the snapshot: {f'{key.drop}; ' if parent else ''}{key.add}"
+        else:
+            yield (
+                f"{text}, and may have referred to {table[1]}; hasteward export with --database {key.schema}"
+                f" --table {key.table} shows it"
+            )
 
 
 def warn_of_orphans(context: EngineContext, server: Server, table: Table) -> None:

@@ -14,7 +14,7 @@ from dataclasses import astuple, dataclass, replace
 
 from hasteward import EngineContext, Manifest, RunFailed, Warned
 from hasteward_sql.mysql.catalog import NEW_PREFIX, Crossing, is_ours, read_crossings
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.manifest import catalog_of
 from hasteward_sql.mysql.parts import FOREIGN_KEY, with_definitions
 from hasteward_sql.mysql.quoting import encoded, identifier, qualified
@@ -24,6 +24,14 @@ from hasteward_sql.mysql.scanner import NAME_STR, Chunks, clauses, unquoted, wit
 OWN, INCOMING = "keys", "incoming"
 #: keys refer to this schema, which never exists, while their table waits beside the live schemas
 _NOWHERE = f"{NEW_PREFIX}nowhere"
+_KEY = (
+    "CONSTRAINT_SCHEMA",
+    "TABLE_NAME",
+    "CONSTRAINT_NAME",
+    "UNIQUE_CONSTRAINT_SCHEMA",
+    "REFERENCED_TABLE_NAME",
+)
+_KEYS = f"SELECT {', '.join(map(shown, _KEY))} FROM information_schema.REFERENTIAL_CONSTRAINTS"  # noqa: S608 - words of ours
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +65,12 @@ def crossings_of(manifest: Manifest, schema: str) -> list[Crossing]:
     stored = catalog_of(manifest).get("crossings", [])
     found = (Crossing(one["schema"], one["table"], one["key"], one["target"]) for one in stored)
     return [one for one in found if one.schema == schema]
+
+
+def read_parents(context: EngineContext, server: Server) -> dict[tuple[str, str, str], tuple[str, str]]:
+    """By schema, table and name of every foreign key: the schema and the table that it refers to."""
+    rows = sorted(tuple(map(str, row)) for row in server.rows(context, _KEYS))
+    return {(schema, table, key): (target, parent) for schema, table, key, target, parent in rows}
 
 
 def read_keys(context: EngineContext, server: Server, crossings: Sequence[Crossing]) -> list[Key]:

@@ -333,6 +333,8 @@ def _adapters(
 ) -> list[Callable[[Chunks], Chunks]]:
     """What changes the dump on its way to the server, in this order."""
     steps: list[Callable[[Chunks], Chunks]] = [strip_first_sandbox] if plain else []
+    if item.belongings:
+        steps.append(partial(item.belongings.find_incoming, table=(item.name, item.table)))
     if item.table:
         steps.append(partial(only_table, table=item.table, sequences=item.entry.get("sequences", ())))
     if change := _change(server, item):

@@ -8,12 +8,12 @@ there tells which schema of ours it belongs to: its home.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
 from itertools import groupby
 
 from hasteward import EngineContext
-from hasteward_sql.mysql.catalog import MARK, Crossing, of_users, read_schemas
+from hasteward_sql.mysql.catalog import MARK, Crossing, Schema, of_users, read_schemas
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.keys import INCOMING, Key, add_keys
 from hasteward_sql.mysql.quoting import encoded, literal, qualified
@@ -55,6 +55,20 @@ def read_links(context: EngineContext, server: Server, table: Table) -> list[Lin
 def parked_name(home: str) -> str:
     """Short, because the server derives the names of constraints from it."""
     return f"{PARKED_PREFIX}{hashlib.sha256(encoded(home)).hexdigest()[:8]}"
+
+
+def without_parked(schema: Schema, parked: Collection[str]) -> Schema:
+    """The schema as a dump has it: a table that a killed restore has `parked` is no data of the user."""
+    triggers = {name: table for name, table in schema.trigger_tables.items() if table not in parked}
+    return replace(
+        schema,
+        tables={name: engine for name, engine in schema.tables.items() if name not in parked},
+        sizes={name: size for name, size in schema.sizes.items() if name not in parked},
+        versioned=tuple(name for name in schema.versioned if name not in parked),
+        standins=(*schema.standins, *(name for name in parked if name in schema.tables)),
+        triggers=tuple(triggers),
+        trigger_tables=triggers,
+    )
 
 
 def moving_sql(context: EngineContext) -> str:

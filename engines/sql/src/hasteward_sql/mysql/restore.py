@@ -33,6 +33,7 @@ from hasteward_sql.mysql.catalog import (
     read_schemas,
 )
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.dropped import warn_of_incoming
 from hasteward_sql.mysql.fresh import check_empty, make_live, publish
 from hasteward_sql.mysql.gates import (
     check_movable,
@@ -179,6 +180,9 @@ class _Restore:
         )
         self._announce()
         add_table(self.context, self.server, names, loaded, name, rows=rows, belongings=item.belongings)
+        if item.belongings:
+            table, keys = (item.name, item.table), item.belongings.incoming
+            warn_of_incoming(self.context, self.server, self.source.manifest, table, keys)
         self.context.reporter.emit(StepDone("restore", f"table {name} of {names.live} is live"))
         return f"{names.live}.{name}"
 

@@ -8,17 +8,10 @@ from fnmatch import fnmatchcase
 
 from hasteward import EngineContext, InvalidInput, Selection, Warned, some_of
 from hasteward_sql.mysql.catalog import Schema
-from hasteward_sql.mysql.client import Server, shown
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.keys import read_parents
 
 _UNCLOSED = re.compile(r"\[[^\]]*\Z")
-_KEY = (
-    "CONSTRAINT_SCHEMA",
-    "TABLE_NAME",
-    "CONSTRAINT_NAME",
-    "UNIQUE_CONSTRAINT_SCHEMA",
-    "REFERENCED_TABLE_NAME",
-)
-_KEYS = f"SELECT {', '.join(map(shown, _KEY))} FROM information_schema.REFERENTIAL_CONSTRAINTS"  # noqa: S608 - words of ours
 
 
 def select(schemas: Sequence[Schema], selection: Selection) -> tuple[list[Schema], dict[str, list[str]]]:
@@ -82,9 +75,7 @@ def matching(schemas: Sequence[Schema], pattern: str) -> set[tuple[str, str]]:
 def _warn_of_keys(
     context: EngineContext, server: Server, chosen: Sequence[str], empty: Mapping[str, Sequence[str]]
 ) -> None:
-    for schema, table, key, there, parent in sorted(
-        tuple(map(str, row)) for row in server.rows(context, _KEYS)
-    ):
+    for (schema, table, key), (there, parent) in read_parents(context, server).items():
         has_rows = schema in chosen and table not in empty.get(schema, ())
         if has_rows and (there not in chosen or parent in empty.get(there, ())):
             text = (

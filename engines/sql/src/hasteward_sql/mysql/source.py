@@ -6,10 +6,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from hasteward import EngineContext, Refused, Selection, some_of
-from hasteward_sql.mysql.catalog import Crossing, Schema, is_ours, read_all, read_all_marks
+from hasteward_sql.mysql.catalog import NEW_PREFIX, Crossing, Schema, is_ours, read_all, read_all_marks
 from hasteward_sql.mysql.changes import Stamps, read_stamps
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_ignored, fits, tables_options, without_history
+from hasteward_sql.mysql.order import Uses, read_uses
+from hasteward_sql.mysql.parked import parked_name, without_parked
 from hasteward_sql.mysql.rights import check_routines
 from hasteward_sql.mysql.selection import select
 from hasteward_sql.mysql.state import incomplete, interrupted_run, kept_and_loading
@@ -29,6 +31,7 @@ class Source:
     without_history: set[str]
     crossings: Sequence[Crossing]
     marks: Mapping[str, Mapping[str, bytes]]
+    uses: Uses
 
     @property
     def excluded(self) -> list[str]:
@@ -65,7 +68,9 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
     found, crossings = read_all(context, server)
     marks = read_all_marks(context, server, found)
     _refuse_half_swapped(marks)
-    available = [schema for name, schema in found.items() if not is_ours(name)]
+    parked = [parked_name(name) for name in marks if name.startswith(NEW_PREFIX)]
+    crossings = [key for key in crossings if key.table not in parked]
+    available = [without_parked(schema, parked) for name, schema in found.items() if not is_ours(name)]
     if not available:
         raise Refused(
             f"the server in {server.where} has no schema of a user: a backup of it would hide a data loss",
@@ -76,7 +81,8 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
     check_ignored(server, schemas)
     check_routines(context, server, schemas)
     by_name, current_only = {one.name: one for one in schemas}, without_history(context, server, schemas)
-    return Source(stamps, selection, available, by_name, empty, current_only, crossings, marks)
+    uses = read_uses(context, server, by_name)
+    return Source(stamps, selection, available, by_name, empty, current_only, crossings, marks, uses)
 
 
 def why_separately(server: Server, source: Source) -> str:
@@ -99,10 +105,13 @@ def why_separately(server: Server, source: Source) -> str:
 def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
     """Refuse while a restore is half done: the backup would hold a state that never existed."""
     kept, loading = kept_and_loading(marks)
-    run, half = interrupted_run(kept, loading), next((one.name for one in kept if one.half), "")
-    if half:
+    run, half = interrupted_run(kept, loading), next((one for one in kept if one.half), None)
+    if half and half.table:
+        about = f"table {half.table} of {half.live} was being moved, and may be {parked_name(half.name)} now"
+    elif half:
         about = (
-            f"schema {half} holds the replaced tables, and the live schema may lack its views and programs"
+            f"schema {half.name} holds the replaced tables, and the live schema may lack its views and"
+            " programs"
         )
     elif run:
         about = f"some schemas are those that run {run} restored, the others are older"

@@ -30,9 +30,13 @@ from hasteward_sql.mysql.swap import Names, finish_interrupted
 
 _Move = tuple[Table, Table]
 _ERROR = re.compile(r"ERROR (\d+) \(\w+\) at line (\d+): (.*)", re.DOTALL)
-#: Errors that a second try would have too: a right is missing; a column, an index or a type does not fit; a
-#: name is taken; an account is gone.
-_LASTING = {1044, 1142, 1143, 1005, 1054, 1215, 1822, 1825, 3734, 3780, 6125, 1359, 1826, 1133, 1410}
+#: errors that a second try would have too
+_LASTING = {
+    *(1044, 1142, 1143),  # a right is missing
+    *(1005, 1054, 1215, 1506, 1821, 1822, 1824, 1825, 3734, 3780, 6125),  # a column or a parent does not fit
+    *(1022, 1359, 1823, 1826),  # a name is taken
+    *(1133, 1410),  # an account is gone
+}
 
 
 @dataclass(frozen=True, slots=True)

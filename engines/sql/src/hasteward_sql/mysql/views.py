@@ -16,6 +16,7 @@ from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.client import Server, shown
+from hasteward_sql.mysql.order import needed_first
 from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal
 from hasteward_sql.mysql.scanner import NAME_STR, Kind, Unit, scan, unquoted
 
@@ -146,18 +147,7 @@ def in_order(schema: str, views: Iterable[View]) -> list[View]:
     """Sort the views so that each comes after those that it selects from."""
     by_name = {view.name: view for view in views}
     uses = {name: _refers(schema, view, by_name) for name, view in by_name.items()}
-    done: dict[str, View] = {}
-
-    def add(name: str, above: tuple[str, ...]) -> None:
-        if name in done or name in above:
-            return
-        for other in uses[name]:
-            add(other, (*above, name))
-        done[name] = by_name[name]
-
-    for name in by_name:
-        add(name, ())
-    return list(done.values())
+    return [by_name[name] for name in needed_first(by_name, uses)]
 
 
 def _refers(schema: str, view: View, names: Collection[str]) -> list[str]:
