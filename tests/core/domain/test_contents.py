@@ -20,6 +20,7 @@ SHOP: dict[str, Any] = {"databases": {"shop": {}}}
         ({"databases": ["api"]}, [], "", False),
         ({"schemas": {"shop": {"tables": {"orders": "InnoDB"}}}}, [], "orders", True),
         ({"schemas": {"shop": {"tables": {}}}}, [], "orders", False),
+        ({"schemas": {"shop": {"tables": {}}}}, ["table orders"], "orders", True),
         ({"databases": {"shop": {"counts": {"tables": 0}}}}, [], "orders", False),
         (SHOP, ["table public.orders"], "orders", True),
         (SHOP, ["table public.Orders"], 'public."Orders"', True),

@@ -25,15 +25,20 @@ def holds(manifest: Manifest, databases: Sequence[str], table: str) -> bool | No
     described = catalog[databases[0]] if isinstance(catalog, dict) else None
     match described:
         case {"tables": dict() | list() as tables}:
-            return table in tables
+            # after a migration, the catalog of an earlier version may lack what was dumped
+            return table in tables or f"table {table}" in _parts(manifest, databases[0])
         case {"counts": {"tables": 0}}:
             return False
         case _:
             return _has_part(manifest, databases[0], table)
 
 
+def _parts(manifest: Manifest, database: str) -> list[str]:
+    return [name for section in manifest.sections if section.name == database for name, *_ in section.parts]
+
+
 def _has_part(manifest: Manifest, database: str, table: str) -> bool | None:
-    parts = [name for section in manifest.sections if section.name == database for name, *_ in section.parts]
+    parts = _parts(manifest, database)
     tables = (name.removeprefix("table ").replace('"', "") for name in parts if name.startswith("table "))
     if any(table.replace('"', "") in {name, name.partition(".")[2]} for name in tables):
         return True
