@@ -22,7 +22,7 @@ class HalfLoaded(ToyEngine):
 class Migrating(ToyEngine):
     @hookimpl
     def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
-        SectionWriter(context, sink, Algorithm.BLAKE2B_256).restart(without=["busy"])
+        SectionWriter(context, sink, Algorithm.BLAKE2B_256).restart(without=["busy"], changing=["jobs"])
         return super().dump(context, cluster, sink, options)
 
 
@@ -33,6 +33,7 @@ def test_a_database_that_was_left_out_is_not_blamed_on_a_restore(cli: Any, there
 
     assert done.code == 5
     assert "lacks database busy" in done.out
+    assert "may lack rows of database jobs" in done.out
     assert "discard" not in done.out
     assert "incomplete: busy" in cli("get", "backups", *there).out
 

@@ -78,8 +78,8 @@ def test_a_range_is_the_same_section_as_its_bytes_in_one_piece() -> None:
 
 
 class RestartableSink(Sink):
-    def restart(self, without: Sequence[str]) -> None:
-        self.data, self.without = b"", without
+    def restart(self, without: Sequence[str], changing: Sequence[str]) -> None:
+        self.data, self.without = b"", [*without, *changing]
 
 
 def test_a_restart_drops_everything_if_the_sink_can() -> None:

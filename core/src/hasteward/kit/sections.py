@@ -72,11 +72,11 @@ class _BufferedSink:
         whole, self._kept, self._size, self._holding = self._holding, [], 0, False
         return whole
 
-    def restart(self, without: Sequence[str]) -> bool:
+    def restart(self, without: Sequence[str], changing: Sequence[str]) -> bool:
         if not hasattr(self._sink, "restart"):
             return False
         self.drop()
-        self._sink.restart(without)
+        self._sink.restart(without, changing)
         return True
 
 
@@ -90,12 +90,13 @@ class SectionWriter:
         self._sections: list[Section] = []
         self._parts = MAX_PARTS
 
-    def restart(self, *, without: Sequence[str] = ()) -> bool:
+    def restart(self, *, without: Sequence[str] = (), changing: Sequence[str] = ()) -> bool:
         """Drop all that was written, to begin again; False if the sink has no method ``restart`` for that.
 
-        The new dump lacks the databases `without`, so the backup is flagged as incomplete for them.
+        The new dump lacks the databases `without`, and may lack rows of those that keep `changing`. The
+        backup is flagged as incomplete for both.
         """
-        if not self._sink.restart(without):
+        if not self._sink.restart(without, changing):
             return False
         self._sections, self._parts = [], MAX_PARTS
         return True

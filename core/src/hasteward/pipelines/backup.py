@@ -76,7 +76,7 @@ class BackupResult:
     compression.
 
     `shrunk_from` is the usual size if this dump is much smaller, otherwise None. `incomplete` is as in
-    `Snapshot`, and `left_out` are those of them that could not be dumped at all.
+    `Snapshot`, and `left_out` are those of them that could not be dumped at all; `changing` may lack rows.
     """
 
     snapshot: str
@@ -91,6 +91,7 @@ class BackupResult:
     shrunk_from: int | None = None
     incomplete: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
+    changing: tuple[str, ...] = ()
 
 
 class _Sink:
@@ -120,6 +121,7 @@ class _Sink:
         self.position = 0
         self.incomplete: tuple[str, ...] = ()
         self.left_out: tuple[str, ...] = ()
+        self.changing: tuple[str, ...] = ()
 
     def flag_incomplete(self, databases: Sequence[str]) -> None:
         """Implements `DumpOptions.flag_incomplete`."""
@@ -134,11 +136,12 @@ class _Sink:
             # `identify` need not count a marked database as data
             self._tags = replace(self._tags, incomplete=selection_tag(self.incomplete), data="")
 
-    def restart(self, without: Sequence[str]) -> None:
+    def restart(self, without: Sequence[str], changing: Sequence[str] = ()) -> None:
         """Implements `SectionWriter.restart`. Neither snapshot was committed, so restic saves nothing."""
-        if without and self._tags.reason == "escrow":
+        flagged = [*without, *changing]
+        if flagged and self._tags.reason == "escrow":
             raise Unproven(
-                f"{some_of(without)} could not be dumped, and an escrow must be whole",
+                f"{some_of(flagged)} could not be dumped, and an escrow must be whole",
                 hint="run the same command again when the migration has ended",
                 code="dump.changing",
             )
@@ -146,7 +149,8 @@ class _Sink:
         for stream in ("_data", "_proving"):
             vars(self).pop(stream, None)
         self.position, self.left_out = 0, tuple(sorted({*self.left_out, *without}))
-        self.flag_incomplete(without)
+        self.changing = tuple(sorted({*self.changing, *changing}))
+        self.flag_incomplete(flagged)
 
     def _begin(self, path: str, tags: SnapshotTags) -> SaveStream:
         stall = self._context.tuning.stall_seconds
@@ -391,7 +395,7 @@ def save(
         seconds = context.clock.monotonic() - begun
         shrunk_from = _shrunk_from(context, listed, tags, path, saved)
         _warn_of_damage(context, listed)
-    if loading := [database for database in sink.incomplete if database not in sink.left_out]:
+    if loading := sorted({*sink.incomplete} - {*sink.left_out, *sink.changing}):
         context.reporter.emit(Warned("backup.incomplete", incomplete_in(saved.snapshot_id, loading)))
     return BackupResult(
         snapshot=saved.snapshot_id,
@@ -405,6 +409,7 @@ def save(
         shrunk_from=shrunk_from,
         incomplete=sink.incomplete,
         left_out=sink.left_out,
+        changing=sink.changing,
     )
 
 

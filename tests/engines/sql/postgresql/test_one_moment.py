@@ -17,6 +17,7 @@ from hasteward import Refused, RunFailed, Warned
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.domain.verdict import VerdictResult
 from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward_sql.postgresql.dump.sql import HEADER
 from hasteward_sql.postgresql.facts.inventory import DumpInventory
 from hasteward_sql.postgresql.facts.quoting import literal
 
@@ -91,16 +92,20 @@ def test_a_migration_between_the_snapshot_and_the_locks_is_noticed_before_any_ro
     assert stored.partition("COPY public.t ")[2].partition(") ")[2].startswith(ROWS)
 
 
-def test_a_table_that_is_always_truncated_makes_no_backup_unless_its_rows_are_excluded(
+def test_a_table_that_is_always_truncated_flags_the_backup_unless_its_rows_are_excluded(
     app: Postgres, keeper: Any, tmp_path: Path
 ) -> None:
-    migrating(keeper, app, tmp_path, "TRUNCATE t", "always; exec $real")
+    app.psql("CREATE TABLE queue (id int)", "app")
+    migrating(keeper, app, tmp_path, "TRUNCATE queue", "always; exec $real")
 
-    with pytest.raises(RunFailed, match=r"changed at each attempt.* table public\.t$"):
-        keeper.backup(databases=("app",))
+    result = keeper.backup(databases=("template1", "app"))
 
-    assert keeper.repository.listed == []
-    keeper.backup(databases=("app",), exclude_table_data=("t",))
+    stored = keeper.repository.files[result.snapshot].decode()
+    assert (result.incomplete, result.changing) == (("app",), ("app",))
+    assert (stored.count(ROWS), stored.count("database dump complete")) == (1, 2)
+    assert stored.startswith(HEADER.decode())
+    assert keeper.reporter.warnings() == [*["dump.again"] * 7, "dump.changing"]
+    assert keeper.backup(databases=("app",), exclude_table_data=("queue",)).incomplete == ()
 
 
 @pytest.mark.parametrize(
@@ -125,11 +130,9 @@ def test_other_changes_are_neither_in_the_dump_nor_in_its_catalog(
     assert app.psql("TABLE t", "app") == ""
 
 
-@pytest.mark.parametrize(
-    ("limited", "content", "again"), [("DATABASE", "", "dump.again"), long("ROLE", LARGE, "dump.changing")]
-)
+@pytest.mark.parametrize(("limited", "content"), [("DATABASE", ""), long("ROLE", LARGE)])
 def test_one_connection_is_enough_and_a_rewritten_table_is_still_noticed(
-    app: Postgres, keeper: Any, tmp_path: Path, limited: str, content: str, again: str
+    app: Postgres, keeper: Any, tmp_path: Path, limited: str, content: str
 ) -> None:
     as_owner(keeper, app)
     app.psql(f"ALTER {limited} app CONNECTION LIMIT 1; SET ROLE app; {content}", "app")
@@ -137,8 +140,19 @@ def test_one_connection_is_enough_and_a_rewritten_table_is_still_noticed(
 
     stored = keeper.repository.files[keeper.backup(databases=("app",)).snapshot].decode()
 
-    assert {"dump.one_session", again} <= {*keeper.reporter.warnings()}
+    assert {"dump.one_session", "dump.again"} <= {*keeper.reporter.warnings()}
     assert (stored.count(ROWS), entries(keeper)["app"]["one_moment"]) == (1, False)
+
+
+def test_a_conflict_with_recovery_at_the_start_is_tried_again_with_one_session(
+    app: Postgres, keeper: Any, tmp_path: Path
+) -> None:
+    conflict = "DO $$BEGIN RAISE 'terminating connection due to conflict with recovery'; END$$"
+    migrating(keeper, app, tmp_path, conflict, "once && exec $real")
+
+    stored = keeper.repository.files[keeper.backup(databases=("app",)).snapshot].decode()
+
+    assert (stored.count(ROWS), keeper.reporter.warnings()) == (1, ["dump.one_session"])
 
 
 def test_many_databases_take_one_command_each_and_keep_their_own_rows(app: Postgres, keeper: Any) -> None:

@@ -45,8 +45,8 @@ class BackupData(Result):
     `shrunk_from` is the usual size if this backup is much smaller (exit status 5), else null. `native` is
     null unless ``--method native`` was given; then there is no snapshot, and its fields are empty.
     `incomplete` are the databases for which this backup is not ``latest`` (exit status 5). Those in
-    `left_out` are not in it, because migrations kept breaking their dump; a restore has marked the others as
-    loading.
+    `left_out` are not in it, because migrations kept breaking their dump; those in `changing` may lack the
+    rows of tables that were truncated or replaced all the time; a restore has marked the others as loading.
     """
 
     cluster: ClusterData
@@ -65,6 +65,7 @@ class BackupData(Result):
     plan: PlanData | None
     incomplete: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
+    changing: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -84,6 +85,12 @@ class BackupData(Result):
                 f"snapshot {self.snapshot[:8]} lacks database {database}, whose dump migrations kept breaking"
             )
             hint = "run the same command again when they have ended"
+        elif database in self.changing:
+            text = f"snapshot {self.snapshot[:8]} may lack rows of database {database}, which kept changing"
+            hint = (
+                "run the same command again when the migration has ended; if a table is truncated all the"
+                " time, leave out its rows with --exclude-table-data"
+            )
         else:
             text = incomplete_in(self.snapshot, [database])
             hint = (
@@ -169,6 +176,7 @@ class BackupRequest:
             shrunk_from=result.shrunk_from,
             incomplete=result.incomplete,
             left_out=result.left_out,
+            changing=result.changing,
             native=None,
             plan=run.recorder.plan,
         )

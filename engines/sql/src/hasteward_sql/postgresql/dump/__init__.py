@@ -78,7 +78,8 @@ def write(
         text = f"a replica has no rows of unlogged tables, so these are dumped empty: {', '.join(unlogged)}"
         reporter.emit(Warned("dump.unlogged", text))
     writer = SectionWriter(context, sink, found.algorithm)
-    _write_globals(context, writer, found)
+    _write_globals(writer, found)
+    _warn_of_globals(context, found)
     login, major, width = source.login, source.release.major, 1
     if len(choice.databases) > _FEW:
         login = without_wrapper(context, login, major)
@@ -95,7 +96,8 @@ def write(
         without_rows=choice.without_rows,
         width=width,
     )
-    entries = databases.write(choice.databases)
+    while (entries := databases.write(choice.databases)) is None:
+        _write_globals(writer, found)
     rights = parameters.result() if parameters else []
     # last, so that a replay loads the content without these settings
     writer.text("everybody", "", everybody_sql(found.settings, rights, found.superuser))
@@ -128,7 +130,7 @@ def _width(context: EngineContext, login: Login) -> int:
     )
 
 
-def _write_globals(context: EngineContext, writer: SectionWriter, found: Globals) -> None:
+def _write_globals(writer: SectionWriter, found: Globals) -> None:
     writer.text("header", "", HEADER)
     for role in found.roles:
         writer.text("role", str(role["rolname"]), role_sql(role, found.superuser))
@@ -138,6 +140,9 @@ def _write_globals(context: EngineContext, writer: SectionWriter, found: Globals
     grants = [membership_entry(row) for row in found.memberships]
     writer.text("memberships", "", memberships_sql(grants, found.superuser))
     writer.text("tablespaces", "", tablespaces_sql(found.tablespaces))
+
+
+def _warn_of_globals(context: EngineContext, found: Globals) -> None:
     for what in found.garbled:
         text = f"{what}: characters that are not UTF-8 are left out; write it again from a UTF-8 database"
         context.reporter.emit(Warned("dump.encoding", text))

@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -17,7 +18,6 @@ from hasteward import (
     HastewardError,
     RunFailed,
     SectionWriter,
-    SourceLost,
     Warned,
     start_download,
 )
@@ -85,6 +85,10 @@ class _Dumped:
     before: Row | None = None
 
 
+class _RestartedError(Exception):
+    """All that was written has been dropped."""
+
+
 class DatabaseWriter:
     """Writes databases of one server into one dump; up to `width` small ones are dumped side by side."""
 
@@ -108,16 +112,21 @@ class DatabaseWriter:
         self._width = width
         self._statements = catalog_statements(source.release.major, superuser=source.login.superuser)
         self._running: dict[str, tuple[ExitStack, Download]] = {}
+        self._changes = Counter[str]()
+        self._one_session: set[str] = set()
         self._room = _SPAN_BYTES
         self.gone: list[str] = []
 
-    def write(self, databases: Sequence[Row]) -> dict[str, Any]:
-        """Dump all of them and return their manifest entries."""
+    def write(self, databases: Sequence[Row]) -> dict[str, Any] | None:
+        """Dump all of them and return their manifest entries; None if the whole dump has to begin again."""
         entries: dict[str, Any] = {}
+        self._room, self.gone = _SPAN_BYTES, []
         try:
             for place, row in enumerate(databases):
                 if entry := self._attempts(databases[place : place + self._width]):
                     entries[str(row["datname"])] = entry
+        except _RestartedError:
+            return None
         finally:
             self._end_running()
         return entries
@@ -126,38 +135,54 @@ class DatabaseWriter:
         """Dump the first of `rows`, and start on the others. Returns its entry; None if it is gone."""
         row, writer = rows[0], self._writer
         name, written = str(row["datname"]), len(writer.sections)
-        alone, left = False, _ATTEMPTS
         while True:
+            alone = name in self._one_session
             try:
                 with writer.together():
                     writer.text("create", name, self._create_sql(row))
                     return self._finish(row, self._alone(row) if alone else self._in_snapshot(rows))
             except HastewardError as error:
                 self._end_running()
-                left -= 1
-                changed, denied = migration(error), no_second_session(error)
-                if writer.torn or len(writer.sections) > written:
-                    raise self._explained(error, name, restart=bool(changed)) from error
-                if self._is_gone(row):
+                torn, denied = writer.torn or len(writer.sections) > written, no_second_session(error)
+                if not torn and self._is_gone(row):
                     self._leave_out(name)
                     return None
-                if not left or not (changed or (denied and not alone)):
+                if migration(error) and not self._keeps_changing(name):
+                    self._count_change(error, name, torn=torn)
+                elif torn or alone or not denied:
                     raise self._explained(error, name) from error
-                if changed:
-                    self._warn("dump.again", f"the dump of database {name} begins again; {changed}")
                 elif self._width > 1:
                     self._width = 1
                 else:
-                    alone = True
+                    self._one_session.add(name)
                     text = f"database {name} gets one session at a time, so its catalog is read before and"
                     self._warn("dump.one_session", f"{text} after its dump: {denied}")
                 rows = [row]
 
-    def _explained(self, error: HastewardError, name: str, *, restart: bool = False) -> HastewardError:
+    def _keeps_changing(self, name: str) -> bool:
+        return self._changes[name] >= _ATTEMPTS
+
+    def _count_change(self, error: HastewardError, name: str, *, torn: bool) -> None:
+        """Prepare the next attempt. The last takes what pg_dump gives, so that one busy table does not cost
+        all others their backup. That is flagged in the tags, which precede the first byte.
+        """
+        # what has reached the repository is taken back only with all before it, so that is tried less often
+        self._changes[name] += _ATTEMPTS // 2 if torn else 1
+        last = self._keeps_changing(name)
+        if last:
+            self._one_session.add(name)
+            text = f"database {name} keeps changing, so its busy tables may be saved empty"
+            self._warn("dump.changing", f"{text}; {migration(error)}")
+        else:
+            self._warn("dump.again", f"the dump of database {name} begins again; {migration(error)}")
+        if torn or last:
+            self._context.check_lease()
+            if not self._writer.restart(changing=[name] if last else []):
+                raise self._explained(error, name) from error
+            raise _RestartedError from error
+
+    def _explained(self, error: HastewardError, name: str) -> HastewardError:
         source = self._source
-        if restart:
-            hint = "run it again when the migration has ended, or allow a second connection to that database"
-            return SourceLost(f"database {name}: {migration(error)}", hint=hint, code="dump.changing")
         told = explained(error, source=source.login, database=name, where=source.parameters)
         # a replica only replays a lock: the session that holds it is on the primary
         asked = (source.primary if source.in_recovery else None) or source.login
@@ -173,7 +198,10 @@ class DatabaseWriter:
         return creation.sql(row["labels"] or (), converted=converted)
 
     def _in_snapshot(self, rows: Sequence[Row]) -> _Dumped:
-        for row in (rows[0], *takewhile(lambda row: (row["bytes"] or 0) <= _SMALL, rows)):
+        def may_wait(row: Row) -> bool:
+            return (row["bytes"] or 0) <= _SMALL and row["datname"] not in self._one_session
+
+        for row in (rows[0], *takewhile(may_wait, rows)):
             if row["datname"] not in self._running:
                 self._start(row, list(self._statements.values()))
         spans, appendix = self._receive(str(rows[0]["datname"]))
@@ -197,7 +225,8 @@ class DatabaseWriter:
         self._start(row, ())
         spans, _ = self._receive(name)
         after = read()
-        if changed := sorted({*before["tables"]} - {*after["tables"]}):
+        changed = sorted({*before["tables"]} - {*after["tables"]})
+        if changed and not self._keeps_changing(name):
             raise RunFailed(f"{CHANGED} {some([printable(table.partition(' ')[2]) for table in changed])}")
         return _Dumped(spans, after, before)
 

@@ -16,8 +16,9 @@ _CHANGED = re.compile(f"{CHANGED}.*")
 #: a function of the server has not found an object of the snapshot
 _VANISHED = re.compile(r"(?:cache lookup failed|could not open relation with OID).*")
 #: Connection limits of the server or a pooler; and a snapshot that cannot be exported, passed on or imported.
+#: On a standby, replay can wait for our snapshot while it holds a lock that pg_dump has yet to take.
 _NO_SECOND_SESSION = re.compile(
-    r"(?:connection to server .* failed|query_wait_timeout|idle transaction timeout"
+    r"(?:connection to server .* failed|query_wait_timeout|idle transaction timeout|conflict with recovery"
     r"|permission denied for function pg_export_snapshot|/dev/fd/[05]|SET TRANSACTION SNAPSHOT).*"
 )
 
