@@ -281,6 +281,7 @@ class RestoreOutcome:
     `restored` names what is live now, `kept` where the replaced data is, `checks` what was verified.
     `switched_off` names what a copy does not run, each with the statement that switches it on.
     `untriaged` is set for a cluster that has `FoundCluster.untriaged`, so that no triage is suggested.
+    `in_place` is set if an existing database was filled, so that no undo is suggested.
     """
 
     restored: tuple[str, ...] = ()
@@ -289,6 +290,7 @@ class RestoreOutcome:
     planned_only: bool = False
     switched_off: tuple[str, ...] = ()
     untriaged: bool = False
+    in_place: bool = False
 
 
 @dataclass(frozen=True, slots=True)

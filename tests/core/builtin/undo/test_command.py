@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
+from toy_cli import Entry
 
-from hasteward import hookimpl
+from hasteward import RestoreOutcome, hookimpl
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused
+from hasteward.hookspecs import ENGINE_GROUP
+from hasteward.testing.toy.engine import ToyEngine
 
 CLUSTER = ("-e", "toy", "-n", "db", "-c", "box")
 STORE = ("--backups-path", "/nowhere/store")
@@ -27,6 +31,21 @@ def restore(cli: Any) -> str:
     assert done.code == 0
     run: str = done.envelope["runId"]
     return run
+
+
+class Filling(ToyEngine):
+    @hookimpl
+    def restore(self, context: Any, cluster: Any, source: Any, options: Any) -> RestoreOutcome:
+        return replace(super().restore(context, cluster, source, options), in_place=True)
+
+
+def test_no_undo_is_suggested_for_a_database_that_was_filled_in_place(cli: Any) -> None:
+    cli.entries[0] = Entry("toy", ENGINE_GROUP, Filling())
+    cli("backup", *CLUSTER, *STORE)
+
+    done = cli("restore", *CLUSTER, *STORE, "--database", "box", "--as", "spare", "--output", "json")
+
+    assert (done.code, done.data["undo"]) == (0, "")
 
 
 def test_a_restore_names_the_command_that_undoes_it(cli: Any, restored: str) -> None:

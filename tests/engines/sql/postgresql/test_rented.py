@@ -137,7 +137,7 @@ def test_an_empty_database_is_filled_in_place_and_no_other(rented: Postgres, kee
         keeper.restore(force=True)
     rented.psql(f"DROP ROLE neighbour; {EMPTY}")
 
-    keeper.restore(keep_old=False)
+    assert keeper.restore(keep_old=False).outcome.in_place
 
     with pytest.raises(Refused, match="has kept nothing"):
         keeper.undo(keeper.last)

@@ -96,7 +96,9 @@ class RestoreRequest:
         with owned_by(self.owner, run, self.cluster) as context:
             result = operation.restore(engine, context, cluster, repository, request)
         added = self.options.only_adds and self.options.keep_old and not result.dry_run
-        undoes = (result.outcome.kept or added) and engine.supports("put_back")
+        undoes = (
+            (result.outcome.kept or added) and not result.outcome.in_place and engine.supports("put_back")
+        )
         return RestoreData(
             cluster=ClusterData.of(cluster),
             snapshot=result.snapshot,
