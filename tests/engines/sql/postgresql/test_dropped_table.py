@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 from postgres_kit import Postgres, programs_of
-from standalone_kit import PASSWORD, Death, DyingHost, Watched
+from standalone_kit import CLUSTER, PASSWORD, Death, DyingHost, Watched, engine
 
 from hasteward import HastewardError, Warned
 from hasteward.domain.verdict import VerdictResult
+from hasteward.pipelines.kept import list_kept
 from hasteward_sql.postgresql.facts.quoting import literal
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
@@ -169,6 +170,25 @@ def test_what_no_longer_fits_is_named_and_row_security_is_never_weakened(shop: P
     shop.psql("DELETE FROM items WHERE o = 3;" + lines[-2].partition("then run:")[2], "app")
     count = "SELECT count(*) FROM orders;"
     assert shop.psql(f"SELECT nextval('shared'); {count} SET ROLE clerk; {count}", "app") == "3\n2\n0"
+    # a new order 3 would have got the items of the lost one
+    assert shop.psql("SELECT nextval('orders_id_seq'), nextval('orders_n_seq')", "app") == "4|9"
+
+
+def test_an_undo_names_the_views_that_follow_and_its_partitions_count_as_kept(
+    shop: Postgres, keeper: Any
+) -> None:
+    keeper.backup(databases=("app",))
+    shop.psql("DROP TABLE log CASCADE", "app")
+    keeper.restore("app", table="public.log")
+    shop.psql("CREATE VIEW v AS TABLE log", "app")
+    size = shop.psql("SELECT sum(pg_total_relation_size(relid)) FROM pg_partition_tree('log')", "app")
+
+    keeper.undo()
+
+    assert keeper.approval.plans[-1].notes == (
+        "view public.v goes on reading this table, also if another one gets its name",
+    )
+    assert [data.size for data in list_kept(engine(), keeper.context(), CLUSTER)] == [int(size)]
 
 
 def test_nothing_that_exists_is_replaced(app: Postgres, keeper: Any) -> None:
@@ -196,17 +216,22 @@ def test_no_superuser_runs_the_functions_of_the_table(app: Postgres, keeper: Any
           ASSERT NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user); RETURN 0; END$$;
         CREATE TABLE u (t int CHECK (t > who()) REFERENCES t); INSERT INTO u VALUES (1);
         CREATE INDEX ON u ((t + who()));
+        CREATE TABLE p (i int) PARTITION BY LIST ((i + who()));
+        CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1);
         RESET ROLE; ALTER TABLE t OWNER TO postgres;
         """,
         "app",
     )
     keeper.backup()
     before = app.content("app")
-    app.psql("DROP TABLE u", "app")
+    app.psql("SET ROLE app; DROP TABLE u, p1", "app")
 
     keeper.restore("app", table="u")
+    keeper.restore("app", table="p1")
 
     assert (app.content("app"), left_out(keeper)) == (before, [])
+    keeper.undo()
+    assert app.psql("TABLE pg_inherits", "app") == ""
 
 
 @pytest.mark.long

@@ -6,7 +6,7 @@ A link acts on live tables, so it is made in the transaction in which the table 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -23,8 +23,8 @@ _ALTER = rf"ALTER TABLE (?:ONLY )?(?P<table>{DOTTED})\s+"
 _COLUMNS = rf"\({WORD}(?:,? {WORD})*\)"
 #: nothing but names and keywords
 _FOREIGN_KEY = re.compile(
-    rf"{_ALTER}ADD CONSTRAINT (?P<key>{WORD}) FOREIGN KEY {_COLUMNS} REFERENCES (?P<other>{DOTTED})"
-    rf"(?:{_COLUMNS}|[A-Z ])*;\n"
+    rf"{_ALTER}ADD CONSTRAINT (?P<key>{WORD}) FOREIGN KEY (?P<columns>{_COLUMNS})"
+    rf" REFERENCES (?P<other>{DOTTED})(?P<referred>{_COLUMNS})(?:{_COLUMNS}|[A-Z ])*;\n"
 )
 _ATTACH = re.compile(rf"{_ALTER}ATTACH PARTITION (?P<other>{DOTTED}) .*", re.DOTALL)
 _COMMENT = re.compile(rf"COMMENT ON CONSTRAINT ({WORD}) ON ({DOTTED}) IS E?{STRING};\n")
@@ -32,16 +32,17 @@ _COMMENT = re.compile(rf"COMMENT ON CONSTRAINT ({WORD}) ON ({DOTTED}) IS E?{STRI
 #: switch back; the refresh of a materialized view runs as its owner, and forbids that.
 _AS_OWNER = """
 CREATE SCHEMA {schema};
-CREATE FUNCTION {schema}.link() RETURNS int LANGUAGE plpgsql AS {body};
+CREATE FUNCTION {schema}.link() RETURNS bigint LANGUAGE plpgsql AS {body};
 GRANT EXECUTE ON FUNCTION {schema}.link() TO PUBLIC;
 CREATE MATERIALIZED VIEW {schema}.linked AS SELECT {schema}.link() WITH NO DATA;
 EXECUTE (SELECT 'ALTER TABLE {schema}.linked OWNER TO ' || relowner::regrole FROM pg_class WHERE oid = {oid});
 REFRESH MATERIALIZED VIEW {schema}.linked;
+n := (SELECT link FROM {schema}.linked);
 DROP MATERIALIZED VIEW {schema}.linked; DROP FUNCTION {schema}.link(); DROP SCHEMA {schema};
 """
 #: forced row security would hide rows from the owner's check
 _MAKE = """
-DECLARE t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE oid IN ({oids})
+DECLARE n bigint; t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE oid IN ({oids})
   AND relforcerowsecurity AND pg_has_role(relowner, 'USAGE'));
 BEGIN
   IF {state} <> 'missing' THEN RETURN; END IF;
@@ -49,6 +50,15 @@ BEGIN
   {attempts}
   FOREACH t IN ARRAY forced LOOP EXECUTE format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', t); END LOOP;
 END
+"""
+#: A new row that got the number of a lost one would inherit the rows that still refer to that.
+_SKIP_NUMBERS = """
+t := pg_get_serial_sequence({table}, {column});
+IF t IS NOT NULL THEN
+  {highest}
+  PERFORM setval(t, n) FROM pg_sequence WHERE seqrelid = t AND seqincrement > 0
+    AND n >= coalesce(pg_sequence_last_value(t), seqstart);
+END IF;
 """
 
 
@@ -106,14 +116,30 @@ class Link:
     def _validate(self) -> str:
         return f"ALTER TABLE {self.table.sql} VALIDATE CONSTRAINT {identifier(self.key)};"
 
-    def make(self, scratch: str) -> str:
-        """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema."""
+    def _as_owner(self, scratch: str, code: str) -> str:
+        """`code` is PL/pgSQL, and may set ``n``."""
+        if not scratch:
+            return code
+        body = literal(f"DECLARE n bigint; BEGIN {code} RETURN n; END")
+        return _AS_OWNER.format(schema=identifier(scratch), body=body, oid=self.table.oid)
+
+    def _skip_numbers(self, scratch: str) -> Iterator[str]:
+        found = _FOREIGN_KEY.fullmatch(self.statement)
+        assert found is not None  # noqa: S101  it has a key; for the type checker
+        columns, referred = (re.findall(WORD, names) for names in found.group("columns", "referred"))
+        for column, theirs in zip(columns, map(unquote, referred), strict=True):
+            asked = literal(f"SELECT max({column}) FROM {self.table.sql}")  # noqa: S608  quoted
+            highest = self._as_owner(scratch, f"EXECUTE {asked} INTO n;")
+            yield _SKIP_NUMBERS.format(table=literal(self.other.sql), column=literal(theirs), highest=highest)
+
+    def make(self, scratch: str, *, restored: bool = False) -> str:
+        """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema.
+
+        If `other` was just `restored`, its sequences skip the numbers that `table` refers to.
+        """
 
         def as_owner(statement: str) -> str:
-            if not scratch:
-                return execute(statement)
-            body = literal(f"BEGIN {execute(statement)} RETURN 0; END")
-            return _AS_OWNER.format(schema=identifier(scratch), body=body, oid=self.table.oid)
+            return self._as_owner(scratch, execute(statement))
 
         comment = execute(self.comment) if self.comment else ""
         if self._unchecked:
@@ -122,17 +148,22 @@ class Link:
             # an owner who may not refer to the other table may still validate the key
             validate = f"IF sqlstate = '42501' THEN {attempt(as_owner(self._validate))} END IF;"
             not_valid = execute(self.statement.removesuffix(";\n") + " NOT VALID")
-            attempts = attempt(as_owner(self.statement) + comment, attempt(not_valid + comment) + validate)
+            otherwise = attempt(not_valid + comment) + validate
+            otherwise += "".join(map(attempt, self._skip_numbers(scratch) if restored else ()))
+            attempts = attempt(as_owner(self.statement) + comment, otherwise)
         else:
             attempts = attempt(as_owner(self.statement))
         oids = f"{self.table.oid}, {self.other.oid}"
         return f"DO {literal(_MAKE.format(oids=oids, state=self.state, attempts=attempts))};\n"
 
-    @property
-    def remove(self) -> str:
-        """The statement that removes it."""
-        what = f"DROP CONSTRAINT {identifier(self.key)}" if self.key else f"DETACH PARTITION {self.other.sql}"
-        return f"ALTER TABLE {self.table.sql} {what};\n"
+    def remove(self, scratch: str) -> str:
+        """The statement that removes it. `scratch` is as in `make`."""
+        if self.key:
+            return f"ALTER TABLE {self.table.sql} DROP CONSTRAINT {identifier(self.key)};\n"
+        # this evaluates the partition key, and must see all rows that refer to the partition
+        detach = execute(f"ALTER TABLE {self.table.sql} DETACH PARTITION {self.other.sql}")
+        code = self._as_owner(scratch, f"SET LOCAL row_security = off; {detach}")
+        return f"DO {literal(f'DECLARE n bigint; BEGIN {code} END')};\n"
 
     def shortfall(self, state: LinkState) -> str:
         """What a person has to know and do; "" if nothing."""

@@ -79,7 +79,10 @@ class Dropped:
         if any(link.key for link in whole.links):
             yield "writes to the other table of a foreign key wait while its rows are checked"
         if {Kind.SEQUENCE, Kind.SERIAL, Kind.IDENTITY} & {*whole.objects.values()}:
-            yield "its sequences go on from their values in the backup, so later numbers are given out again"
+            yield (
+                "its sequences go on from their values in the backup, or from the highest that a foreign key"
+                " still refers to; later numbers are given out again"
+            )
         yield from (f"sequence {name} still exists, and keeps its value" for name in self.existing)
         owners = {(self.rights[name].owner, self.owners[name]) for name in whole.objects}
         for former, new in sorted(owners):
@@ -94,7 +97,7 @@ class Dropped:
         """How it is loaded."""
         whole, table, own = self.whole, self.whole.table, f"{NEW_PREFIX}{context.run.job}"
         staged = whole.staged(own)
-        links = make_links(context, login, whole.links)
+        links = make_links(context, login, whole.links, whole.objects)
         return Build(
             table=table,
             name=table.name,
@@ -147,9 +150,17 @@ def _optional(what: str, statement: str) -> str:
     return f"DO {literal(attempt(execute(statement), noted))};\n"
 
 
-def make_links(context: EngineContext, login: Login, links: Sequence[Link]) -> str:
-    """SQL that makes those of `links` that fit."""
-    return "".join(link.make(f"{NEW_PREFIX}{context.run.job}_0" if login.superuser else "") for link in links)
+def scratch_schema(context: EngineContext, login: Login) -> str:
+    """For `Link.make` and `Link.remove`."""
+    return f"{NEW_PREFIX}{context.run.job}_0" if login.superuser else ""
+
+
+def make_links(
+    context: EngineContext, login: Login, links: Sequence[Link], restored: Collection[Name] = ()
+) -> str:
+    """SQL that makes those of `links` that fit. `restored` are the tables that come from the backup."""
+    scratch = scratch_schema(context, login)
+    return "".join(link.make(scratch, restored=link.other in restored) for link in links)
 
 
 def report_links(context: EngineContext, login: Login, database: str, links: Sequence[Link]) -> None:

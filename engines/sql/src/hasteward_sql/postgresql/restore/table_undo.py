@@ -21,16 +21,21 @@ from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.history import restores_of
 from hasteward_sql.postgresql.restore.plan import leftover_steps
 from hasteward_sql.postgresql.restore.sql import require
-from hasteward_sql.postgresql.restore.table_dropped import make_links, report_links
+from hasteward_sql.postgresql.restore.table_dropped import make_links, report_links, scratch_schema
 from hasteward_sql.postgresql.restore.target import Destination, Leftovers, Survey
 
 #: asking for the size of a locked table would wait
 _NAMES = """
 SELECT coalesce(json_object_agg(c.oid, json_build_array(nspname, relname,
-  CASE WHEN c.oid NOT IN (SELECT relation FROM pg_locks WHERE relation = c.oid
-    AND mode = 'AccessExclusiveLock') THEN pg_total_relation_size(c.oid) END,
+  (WITH RECURSIVE f(id) AS (SELECT c.oid UNION SELECT inhrelid FROM f JOIN pg_inherits ON inhparent = id
+    WHERE c.relkind = 'p')
+   SELECT sum(pg_total_relation_size(id)) FROM f WHERE NOT EXISTS (SELECT FROM pg_locks
+    WHERE relation IN (TABLE f) AND mode = 'AccessExclusiveLock')),
   array(SELECT pubname FROM pg_publication_tables
-    WHERE (schemaname, tablename) = (nspname, relname)))), '{{}}')
+    WHERE (schemaname, tablename) = (nspname, relname)),
+  array(SELECT DISTINCT ev_class::regclass::text FROM pg_depend JOIN pg_rewrite r ON r.oid = objid
+    WHERE (classid, refclassid, refobjid) = (r.tableoid, c.tableoid, c.oid) AND ev_type = '1'
+    ORDER BY 1))), '{{}}')
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid IN ({})
 """
 _FAMILY = (
@@ -74,6 +79,7 @@ class LiveTable:
     schema: str
     size: int | None
     publications: Sequence[str]
+    views: Sequence[str]
 
     def __str__(self) -> str:
         return printable(f"{self.database}.{self.schema}.{self.added.name}")
@@ -96,9 +102,9 @@ def added_tables(context: EngineContext, login: Login, found: Survey) -> dict[st
             asked = _NAMES.format(", ".join(str(int(one.oid)) for one in added))
             names = query(context, login, asked, database=name)
             for one in added:
-                schema, table, size, publications = names.get(str(one.oid), ("", "", None, ()))
+                schema, table, size, publications, views = names.get(str(one.oid), ("", "", None, (), ()))
                 if table == one.name:
-                    tables[one.run] = LiveTable(one, name, schema, size, publications)
+                    tables[one.run] = LiveTable(one, name, schema, size, publications, views)
     return tables
 
 
@@ -120,6 +126,10 @@ def undo_table(
         f"subscribers of publication {publication} do not follow the rename"
         for publication in printable(table.publications)
     )
+    notes += tuple(
+        f"view {view} goes on reading this table, also if another one gets its name"
+        for view in printable(() if back else table.views)
+    )
     if not context.approve(Plan(title, steps, notes=notes, after=restores_of(found).last)):
         return PutBack(added.run, planned_only=True)
     with exclusive(context, destination) as held:
@@ -134,7 +144,10 @@ def undo_table(
         script += "".join(
             _rename(kind, oid, own if back else f"{name}_{oid}") for kind, oid, own in taken.names
         )
-        script = script + make_links(context, login, links) if back else _unlink(added.oid, links) + script
+        if back:
+            script += make_links(context, login, links)
+        else:
+            script = _unlink(added.oid, links, scratch_schema(context, login)) + script
         record = held.swapped(undo=True).with_table(renamed)
         held.commit(record, script, f"renaming {added.name}", database=table.database)
         report_links(context, login, table.database, links if back else ())
@@ -151,8 +164,8 @@ def _taken(context: EngineContext, login: Login, table: LiveTable) -> SetAside:
     return SetAside(**query(context, login, asked, database=table.database))
 
 
-def _unlink(oid: int, links: Sequence[Link]) -> str:
-    script = "".join(link.remove for link in reversed(links))
+def _unlink(oid: int, links: Sequence[Link], scratch: str) -> str:
+    script = "".join(link.remove(scratch) for link in reversed(links))
     detached = any(not link.key for link in links)
     return script + (_FAMILY + _DROP_INHERITED).format(oid=int(oid)) if detached else script
 
