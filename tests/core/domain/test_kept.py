@@ -73,7 +73,7 @@ def test_the_plan_names_what_is_lost() -> None:
         "old_shop (replaced data of database shop, 2.0 KiB, since 2026-03-01 00:00:00 UTC)",
         "new_1 (leftover data of database shop, ?)",
     )
-    assert plan.notes == ("backups leave kept data out, and run a1 can no longer be undone",)
+    assert plan.notes == ("kept data may be in no backup, and run a1 can no longer be undone",)
     assert (unmark.replaced, unmark.notes) == (("the mark of my shop",), ())
 
 

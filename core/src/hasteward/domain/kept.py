@@ -121,7 +121,9 @@ def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequen
         steps.append(Step(f"remove {subject}", Reversal.FORWARD_ONLY))
         gives_up.append(f"{subject} ({detail})")
     runs = sorted({data.run for data in chosen if data.kind is KeptKind.REPLACED and data.run})
-    notes = [f"backups leave kept data out, and run {some_of(runs)} can no longer be undone"] if runs else []
+    notes = (
+        [f"kept data may be in no backup, and run {some_of(runs)} can no longer be undone"] if runs else []
+    )
     about = (str(cluster), *(f"{data.name} {data.run} {data in chosen}" for data in listed))
     return Plan(
         f"discard kept data of {cluster}", tuple(steps), tuple(gives_up), tuple(notes), about, verb="removes"

@@ -67,8 +67,9 @@ GET = Command(
 )
 DISCARD = Command(
     _discard,
-    "Removes kept data for good: it is in no backup, and its run can no longer be undone. NAME is a name or a"
-    " run that `hasteward get kept` lists; without one, all kept data is meant. Live data is never removed.",
+    "Removes kept data for good: it may be in no backup, and its run can no longer be undone. NAME is a name"
+    " or a run that `hasteward get kept` lists; without one, all kept data is meant. Live data is"
+    " never removed.",
     settings=(_OLDER_THAN, _MARK, YES, CONFIRM, DRY_RUN, *_CLUSTER),
     exit_codes={
         **_CODES,
