@@ -25,6 +25,8 @@ import sweeps
 from bson import json_util
 from local_servers import free_port, make_certificate
 from mongo_kit import PREFIX, PROGRAMS, Mongo, connected, mongod, needs_mongo, replica_set
+from pymongo import WriteConcern
+from pymongo.errors import WTimeoutError
 from standalone_kit import CLUSTER, PASSWORD, Death, DyingHost, Steward, Watched, engine, local
 from standalone_kit import running as processes
 
@@ -768,10 +770,73 @@ def test_a_swap_by_copies_that_is_killed_stops_the_administrator_who_can_undo_it
         app.restore()
     with pytest.raises(Refused, match="shop may be half restored"):
         keeper.backup()
+    server.client.copy.hasteward_journal.insert_many(server.client.shop.hasteward_journal.find())
 
     keeper.undo()
 
     assert (server.content(), staged(server)) == (damaged, [])
+    assert keeper.backup().sections == 1, "the journal in a copy of the database does not count"
+
+
+@pytest.mark.long
+def test_a_killed_undo_by_copies_changes_nothing_once_a_kept_collection_is_gone(
+    server: Mongo, keeper: Steward
+) -> None:
+    def die() -> None:
+        raise Death
+
+    app = application(server, keeper)
+    app.backup()
+    saved, _ = server.content(), damage(server)
+    app.restore()
+    names = server.names()
+    once(app, lambda: server.names() != names, die)
+    with pytest.raises(Death):
+        app.undo()
+    server.client.shop.drop_collection(next(name[5:] for name in names if name.endswith("Z_orders")))
+
+    app.undo()
+
+    assert (server.content(), kept_data(app)) == (saved, [("later", "replaced")])
+    assert "is NOT undone" in app.approval.plans[-1].notes[-1]
+
+
+@pytest.mark.long
+def test_a_swap_by_copies_does_not_take_an_applications_collection_for_its_own(
+    server: Mongo, keeper: Steward
+) -> None:
+    app, shop = application(server, keeper), server.client.shop
+    shop.command("collMod", "totals", validator={"n": {"$exists": True}})
+    app.backup()
+    damaged = damage(server)
+    once(app, lambda: "shop.later" not in server.names(), lambda: shop.totals.insert_one({}))
+
+    with pytest.raises(RunFailed, match=r"half done.* created, renamed or dropped by others"):
+        app.restore()
+
+    app.undo()
+    assert server.content() == damaged
+
+
+@pytest.mark.long
+def test_a_backup_does_not_wait_for_a_majority(keeper: Steward, tmp_path: Path) -> None:
+    with (
+        mongod(tmp_path, "--replSet=rs", "--setParameter=enableTestCommands=1") as port,
+        connected(port, w=1) as client,
+    ):
+        client.admin.command(
+            "replSetInitiate", {"_id": "rs", "members": [{"_id": 0, "host": f"127.0.0.1:{port}"}]}
+        )
+        while not client.admin.command("hello")["isWritablePrimary"]:
+            time.sleep(0.1)
+        client.admin.command("configureFailPoint", "disableSnapshotting", mode="alwaysOn")
+        client.shop.orders.insert_one({})
+        with pytest.raises(WTimeoutError):
+            client.shop.orders.with_options(write_concern=WriteConcern("majority", 500)).insert_one({})
+
+        assert keeper.backup(db_port=port, secret_file=None).sections == 1
+
+    assert keeper.reporter.warnings() == []
 
 
 @pytest.mark.long

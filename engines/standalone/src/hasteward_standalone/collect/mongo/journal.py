@@ -58,13 +58,23 @@ class Record:
     copies: bool = False
     home: str = JOURNAL.database
 
+    @property
+    def is_at_home(self) -> bool:
+        """Whether it is in a journal that its run can have written to."""
+        return self.home in {JOURNAL.database, min(self.databases, default="")}
+
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The collections of a server, and its journal: a record for each phase of each run, oldest first."""
+    """The collections of a server, and its journal: a record for each phase of each run, oldest first.
+
+    `copied` are records that came along when somebody copied a database. They say nothing of the original,
+    whose own journal has gone on.
+    """
 
     listing: Prelude
     journal: tuple[Record, ...]
+    copied: tuple[Record, ...] = ()
 
     @property
     def open(self) -> list[Record]:
@@ -116,7 +126,7 @@ class State:
     @property
     def foreign(self) -> list[Name]:
         """What is staged by a run whose journal this login cannot see."""
-        jobs = {record.job for record in self.journal}
+        jobs = {record.job for record in (*self.journal, *self.copied)}
         return [name for name in self._named(NEW) if job_of(name) not in jobs]
 
     @property
@@ -191,7 +201,9 @@ def read_state(context: EngineContext, client: Client, listing: Prelude | None =
     listing = listing or client.listing(context)
     names = sorted(one.name for one in listing.collections if one.name == journal_in(one.name.database))
     journals = [_records(context, client, name) for name in names]
-    return State(listing, tuple(heapq.merge(*journals, key=lambda record: record.job)))
+    records = list(heapq.merge(*journals, key=lambda record: record.job))
+    copied = tuple(record for record in records if not record.is_at_home)
+    return State(listing, tuple(record for record in records if record.is_at_home), copied)
 
 
 def _records(context: EngineContext, client: Client, name: Name) -> list[Record]:
@@ -219,7 +231,8 @@ def require_none(foreign: Sequence[Name], databases: Sequence[str]) -> None:
     if name := next((name for name in foreign if name.database in databases), None):
         raise Refused(
             f"a restore by another login is at work or was interrupted: it has loaded {name}",
-            hint="wait until it has ended, or undo it with that login",
+            hint="wait until it has ended, or undo it with that login; if its journal was dropped, check the"
+            " data and discard the leftovers",
             code="restore.other_login",
         )
 

@@ -24,6 +24,9 @@ from hasteward_standalone.collect.mongo.journal import JOURNAL, databases_of, jo
 
 _WHOLE = Selection()
 GRANT = "grant the role restore, or restore with another --db-user"
+#: Even a rejected write waits for a majority, which a degraded replica set may never have. mongorestore sends
+#: applyOps without a write concern, so that wait is cut short: a denial comes before it.
+_UNREPLICATED, _IMPATIENT = "--writeConcern=1", "--socketTimeout=10"
 _NO_COMMAND = re.compile(r"no such (command|cmd)")
 _DENIED = re.compile(rf"Unauthorized|not authorized|not allowed|{_NO_COMMAND.pattern}")
 
@@ -75,13 +78,15 @@ class Rights:
     def _apply_ops(self) -> str:
         archive = oplog_archive(self.server, [{"op": "x", "ns": str(JOURNAL), "o": {"_id": 0}}])
         return self._error(
-            lambda: self._client.load(self._context, archive, "--oplogReplay", what="applyOps")
+            lambda: self._client.load(self._context, archive, "--oplogReplay", _IMPATIENT, what="applyOps")
         )
 
     def _inserts(self, database: str, *options: str) -> bool:
         if (key := (database, *options)) not in self._tried:
             name = journal_in(database)
-            said = self._error(lambda: self._client.import_json(self._context, name, [{"_id": []}], *options))
+            said = self._error(
+                lambda: self._client.import_json(self._context, name, [{"_id": []}], _UNREPLICATED, *options)
+            )
             self._tried[key] = not _DENIED.search(said)
         return self._tried[key]
 

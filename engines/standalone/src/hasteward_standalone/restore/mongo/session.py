@@ -65,7 +65,8 @@ class Session:
 
     def write(self, record: Record) -> None:
         """Append to the journal."""
-        name, number = journal_in(record.home), sum(one.home == record.home for one in self.state.journal)
+        name = journal_in(record.home)
+        number = sum(one.home == record.home for one in (*self.state.journal, *self.state.copied))
         self._runs.add(record.run)
         if self.rights.renames:
             create = [] if number else [command(name.database, create=name.collection)]

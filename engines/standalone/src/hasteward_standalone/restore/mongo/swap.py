@@ -27,6 +27,8 @@ _LONGEST = 250
 _DISPLACED = re.compile(r"tmp\w{5}\.renameCollection")
 #: how mongorestore quotes the answer of the server
 _SERVER_ERROR = re.compile(r"applyOps: \(\w+\)")
+#: the options that change what a collection accepts, finds or keeps
+_DEFINING = frozenset({"validator", "collation", "capped", "clusteredIndex", "changeStreamPreAndPostImages"})
 _COPY_NOTE = (
     "this login cannot rename collections, so the live ones are copied aside, then dropped and filled again;"
     " what is written to them meanwhile is LOST: stop the applications first"
@@ -156,7 +158,8 @@ def _swap_by_copies(session: Session, record: Record) -> Record:
         for name, source in incoming.items():
             copy(session, by_name[source], name, drop=name in outgoing)
         session.create({Name.of(name): definition for name, definition in record.views.items()})
-        record = replace(record, incoming=_uuids(session.look(), {name: name for name in incoming}))
+        _require_options(session.look(), {name: by_name[source] for name, source in incoming.items()})
+        record = replace(record, incoming=_uuids(session.state, {name: name for name in incoming}))
         session.write(replace(record, phase=Phase.DONE))
     except RunFailed as error:
         raise _half_done(error) from error
@@ -180,6 +183,13 @@ def _copy_aside(session: Session, record: Record) -> dict[str, str]:
     if new or record.incoming.keys() - there:
         raise _changed()
     return _uuids(state, names)
+
+
+def _require_options(state: State, sources: Mapping[Name, Collection]) -> None:
+    """If an application has just created a collection, mongorestore fills it, but gives it no options."""
+    for one in state.listing.collections:
+        if one.name in sources and _DEFINING.intersection(sources[one.name].options) - one.options.keys():
+            raise _changed()
 
 
 def _uuids(state: State, names: Mapping[Name, Name]) -> dict[str, str]:

@@ -41,7 +41,9 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     rights.require(sorted({record.home, *record.databases}))
     if not rights.renames:
         require_none(state.foreign, record.databases)
-    if record.phase is Phase.LOADING and not record.undoes:
+    # an undo that has changed nothing yet is given up if it can no longer be whole
+    there = {collection.uuid for collection in state.listing.collections}
+    if record.phase is Phase.LOADING and (not record.undoes or record.incoming.keys() - there):
         return _remove(context, cluster, client, state, record, rights=rights)
     record = replace(record, copies=not rights.renames)
     goal, exceptions = _goal(context, state, record)
@@ -141,12 +143,14 @@ def _copied_back(state: State, undone: Record) -> bool:
 def _remove(
     context: EngineContext, cluster: ClusterRef, client: Client, state: State, died: Record, *, rights: Rights
 ) -> PutBack:
-    title = f"remove what an unfinished restore of {cluster} was loading"
+    title = f"remove what an unfinished {'undo' if died.undoes else 'restore'} of {cluster} was loading"
     step = Step(f"drop what run {died.run} has loaded in {', '.join(died.databases)}", Reversal.FORWARD_ONLY)
-    series = tuple(f"time series {name} stays, and may be incomplete" for name in state.incomplete)
-    notes = ("the live collections stay as they are", *series)
+    limits = [f"time series {name} stays, and may be incomplete" for name in state.incomplete]
+    if died.undoes:
+        limits.append(f"the restore of run {died.undoes} is NOT undone: what it had replaced was dropped")
+    notes = ("the live collections stay as they are", *limits)
     if not context.approve(Plan(title, (step,), (), notes, after=state.restores.last)):
         return PutBack(died.run, planned_only=True)
     with exclusive(context, client, rights, died.home, state) as session:
         session.clean_up()
-    return PutBack(died.run, (f"dropped what run {died.run} was loading", *series))
+    return PutBack(died.run, (f"dropped what run {died.run} was loading", *limits))
