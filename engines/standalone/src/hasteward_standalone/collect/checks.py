@@ -70,7 +70,7 @@ def _files(context: EngineContext, where: Place, wanted: Choice) -> Iterator[Che
     troubles = {folder: measure(context, where, folder)[1] for folder in wanted.path}
     all_empty = set(troubles.values()) == {"empty"}
     for folder, trouble in troubles.items():
-        if trouble and not (trouble == "empty" and folder in wanted.may_be_empty):
+        if trouble and not (trouble == "empty" and folder in wanted.may_be_empty and not all_empty):
             verdict = Verdict.WARNING if trouble == "empty" and not all_empty else Verdict.PROBLEM
             yield Check("database", f"{folder} in {where} {_TROUBLES[trouble]}", verdict)
         else:

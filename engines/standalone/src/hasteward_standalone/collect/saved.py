@@ -18,6 +18,8 @@ from hasteward_standalone.resources import folder as name_of
 
 #: the kinds of sections
 FILES, SQLITE = "files", "sqlite"
+#: the key of the catalog for the directories that had nothing to save
+EMPTY = "empty"
 _PIECE = 256 * 1024
 #: pax headers that would override the name or the size of a renamed or expanded entry
 _REWRITTEN = ("path", "linkpath", "size", "hdrcharset", "GNU.sparse")

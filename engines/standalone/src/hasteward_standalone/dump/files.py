@@ -42,7 +42,7 @@ from hasteward_standalone.collect.files import LOCK, NEW, OLD, PREFIX, RECORD, m
 from hasteward_standalone.collect.host_path import host_path
 from hasteward_standalone.collect.listing import Finder, is_here, local_files
 from hasteward_standalone.collect.mounts import LOST, Parts, find_parts
-from hasteward_standalone.collect.saved import FILES, SQLITE
+from hasteward_standalone.collect.saved import EMPTY, FILES, SQLITE
 from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.tar import GNU, PLAIN, READ, Tar, find_tar, has_special
 from hasteward_standalone.collect.traces import read_traces
@@ -58,8 +58,6 @@ _RECORDED = 100
 _BLOCK = 512
 #: left out at every depth, because a subdirectory may have been restored by itself
 _OURS = (f"{RECORD}*", f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
-#: the key of the catalog for the directories that had nothing to save
-_EMPTY = "empty"
 #: as `DumpOptions.earlier`
 Earlier = Callable[[Sequence[str]], Iterable[Manifest]]
 #: saves a copy of a database, given its name, a place and its path there; returns the length
@@ -129,7 +127,7 @@ def dump(
             _survey(Finder(context, where, tar.algorithm), folder, databases=databases)
     if nested := _nested(context, where, found, walked=bool(trees)):
         before |= _settled(context, where, nested)
-    _check_empty(where, found, may_be_empty, earlier)
+    _check_empty(context, where, found, may_be_empty, earlier)
     _check_patterns(context, found, exclude)
     if not tar.gnu and not trees:
         text = (
@@ -226,9 +224,15 @@ def _survey(finder: Finder, folder: _Folder, *, databases: bool) -> None:
 
 
 def _check_empty(
-    where: Place, folders: Sequence[_Folder], allowed: Collection[str], earlier: Earlier | None
+    context: EngineContext,
+    where: Place,
+    folders: Sequence[_Folder],
+    allowed: Collection[str],
+    earlier: Earlier | None,
 ) -> None:
-    """Raises Refused if all directories are empty, or one that may have had files before."""
+    """Raises Refused if all directories are empty, or one that had files before. Warns of the others: their
+    files may be in backups of another path, name or repository, or their volume was never mounted.
+    """
     empty = [folder for folder in folders if folder.is_empty]
     all_empty = len(empty) == len(folders)
     for folder in empty:
@@ -241,14 +245,15 @@ def _check_empty(
         if name in allowed and not all_empty:
             continue
         if all_empty or earlier is None:
+            hint += "; --may-be-empty needs another --path that has files" if name in allowed else ""
             raise Refused(text, hint=hint, code="dump.empty")
+        hint += f"; if all is well, add --may-be-empty {shlex.quote(name)}"
         last = next((manifest for manifest in earlier([name]) if name in saved_folders(manifest)), None)
-        if last and name not in last.catalog.get(_EMPTY, ()):
+        if last and name not in last.catalog.get(EMPTY, ()):
             raise Refused(
-                f"{text}; it had files in the backup of {last.started}",
-                hint=f"{hint}; if all is well, add --may-be-empty {shlex.quote(name)}",
-                code="dump.empty",
+                f"{text}; it had files in the backup of {last.started}", hint=hint, code="dump.empty"
             )
+        context.reporter.emit(Warned("files.empty", f"{name} is saved without a file: {hint}"))
 
 
 def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]) -> None:
@@ -389,7 +394,7 @@ class _Saving:
             self._context.reporter.emit(Warned("files.changed", text))
         return {
             "folders": {folder.name: folder.size for folder in self._folders},
-            _EMPTY: [folder.name for folder in self._folders if folder.is_empty],
+            EMPTY: [folder.name for folder in self._folders if folder.is_empty],
             "changed": changed[:_RECORDED],
             SQLITE: self._copies,
             "sqlite_as_files": self._as_files,

@@ -35,7 +35,7 @@ from hasteward import (
 from hasteward_sql.formatting import human
 from hasteward_standalone.collect.files import RECORD, ask, measure, shown, wiping
 from hasteward_standalone.collect.listing import Finder, is_here
-from hasteward_standalone.collect.saved import Saved
+from hasteward_standalone.collect.saved import EMPTY, Saved
 from hasteward_standalone.collect.search import repository_above
 from hasteward_standalone.collect.tar import GNU, Tar, check_readable, find_tar
 from hasteward_standalone.facts.patterns import Patterns
@@ -318,6 +318,8 @@ def _notes_on_content(
 ) -> Iterator[str]:
     if skipped := [name for name in saved.sizes if all(name != one.folder for one in targets)]:
         yield f"in the snapshot, but not restored: {', '.join(skipped)}"
+    if empty := [one.folder for one in targets if one.folder in saved.catalog.get(EMPTY, ())]:
+        yield f"EMPTY in the snapshot: {', '.join(empty)}"
     if include:
         yield f"only what matches {', '.join(include)} is replaced"
     if exclude:
