@@ -9,7 +9,7 @@ import pytest
 from vault_kit import CLUSTER, ENGINE
 from vault_real import Bao
 
-from hasteward import Refused
+from hasteward import Refused, RunFailed
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.testing.reporter import RecordingReporter
 from hasteward.testing.repository import FakeRepository
@@ -45,6 +45,9 @@ def test_a_backup_renews_its_token_and_tells_when_it_has_ended(bao: Bao, tmp_pat
     with pytest.raises(Refused, match="has expired") as caught:
         bao.backup(FakeRepository(), token=f"file:{file}")
     assert caught.value.hint == NEW_TOKEN
+    with pytest.raises(RunFailed, match="permission denied") as failed:
+        bao.backup(FakeRepository(), int(leader[-1]), token=f"file:{file}")
+    assert failed.value.hint == NEW_TOKEN
 
 
 @pytest.mark.long

@@ -5,9 +5,23 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from toy_cli import Entry
 
-from hasteward import Check, ClusterRef, FoundCluster, Known, RunFailed, Unread, Verdict
+from hasteward import (
+    Check,
+    ClusterRef,
+    EngineContext,
+    FoundCluster,
+    Known,
+    OptionSpec,
+    RunFailed,
+    Unread,
+    Verdict,
+    hookimpl,
+)
+from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.ports.kubernetes import ApiUnavailable
+from hasteward.testing import ToyEngine
 
 BOX = FoundCluster(ClusterRef("toy", "db", "box"))
 ALWAYS = {"system", "python", "restic", "repository", "kubernetes", "rights", "engines"}
@@ -43,6 +57,23 @@ def test_what_an_engine_finds_is_shown_with_the_cluster_and_the_remedy(cli: Any)
     ]
     assert found[0]["cluster"] == {"engine": "toy", "namespace": "db", "name": "box"}
     assert "next: kubectl get boxes -n db\n" in cli("doctor", "-n", "db").out
+
+
+def test_a_cluster_is_checked_with_the_flags_of_its_engine(cli: Any) -> None:
+    class Keyed(ToyEngine):
+        @hookimpl
+        def options(self) -> tuple[OptionSpec, ...]:
+            return (OptionSpec("key_from", "Where the key is.", default="the drawer"),)
+
+        @hookimpl
+        def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
+            return (Check("key", f"the key of {cluster.name} is in {context.options['key_from']}"),)
+
+    keyed = Keyed()
+    keyed.clusters = cli.toy.clusters
+    cli.entries = [Entry("toy", ENGINE_GROUP, keyed)]
+
+    assert "is in a pocket" in cli("doctor", "-n", "db", "-e", "toy", "--key-from", "a pocket").out
 
 
 def test_a_problem_of_a_cluster_fails_the_run(cli: Any) -> None:

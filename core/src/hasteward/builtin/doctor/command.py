@@ -10,6 +10,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
+    from hasteward.domain.option import Value
     from hasteward.ports.request import RepositoryRequest
 
 
@@ -20,6 +21,17 @@ def _repository(inputs: Inputs) -> RepositoryRequest | HastewardError | None:
         return inputs.repository()
     except HastewardError as error:
         return error
+
+
+def _options(inputs: Inputs) -> dict[str, dict[str, Value]]:
+    """Those of all engines. The selected one also has its flags and its cluster's table, as in a backup."""
+    options = inputs.engine_options()
+    for one in inputs.settings.all():
+        if one.setting.engine:
+            options.setdefault(one.setting.engine, {})[one.setting.name] = one.value
+            if one.setting.secret and one.value:
+                inputs.execution.recorder.hide(str(one.value))
+    return options
 
 
 def _work(inputs: Inputs) -> Work:
@@ -38,7 +50,7 @@ def _work(inputs: Inputs) -> Work:
         inputs.access,
         repository,
         inputs.namespace,
-        inputs.engine_options(),
+        _options(inputs),
         clusters=tuple(one.cluster() for one in named if one.via is not None),
         only=name,
         unreachable=tuple(one.problem for one in tables if one.problem),

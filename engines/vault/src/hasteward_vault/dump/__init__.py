@@ -82,7 +82,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     end_orphans(context, pod)
     archive = Archive()
     writer = SectionWriter(context, _Checked(sink, archive), Algorithm.SHA256)
-    _stream(writer, pod, allowed)
+    _stream(writer, pod, allowed, invalid=bool(evidence.invalid_token))
     meta = _conclude(archive, pod)
     if status.applied is not None and meta.index < status.applied:
         raise Unproven(
@@ -98,7 +98,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     return DumpProof(member.name, status.version, writer.sections, catalog)
 
 
-def _stream(writer: SectionWriter, pod: PodRef, allowed: Access) -> None:
+def _stream(writer: SectionWriter, pod: PodRef, allowed: Access, *, invalid: bool) -> None:
     try:
         writer.stream(
             _SECTION,
@@ -113,7 +113,9 @@ def _stream(writer: SectionWriter, pod: PodRef, allowed: Access) -> None:
             raise
         raise RunFailed(
             f"{error.message} (the token is {allowed.source})",
-            hint="this policy allows it: hasteward get file deploy/vault/backup.hcl",
+            hint=NEW_TOKEN
+            if invalid
+            else "this policy allows it: hasteward get file deploy/vault/backup.hcl",
             code="token.refused",
         ) from error
 
