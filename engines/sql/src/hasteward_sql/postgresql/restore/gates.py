@@ -189,7 +189,7 @@ def check_restricts(destination: Destination) -> None:
         raise Refused(
             f"psql of PostgreSQL {destination.client.text} has no \\restrict, so commands in the dump could"
             " run programs",
-            hint=f"{destination.texts.update}; or {superuser_hint(destination)}",
+            hint=f"{destination.texts.update}; if that is not possible: {superuser_hint(destination)}",
             code="restore.unrestricted",
         )
 
