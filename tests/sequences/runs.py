@@ -1,7 +1,7 @@
 """One run of the command line, which advances only as far as the test lets it.
 
-Wrappers on its PATH ask the test before each `sh`, `restic` and `mv` that it starts. So it is stopped at a
-count of commands, and the speed of the machine does not matter.
+Wrappers on its PATH ask the test before each `sh`, `restic`, `mv` and dump that it starts. So it is stopped
+at a count of commands, and the speed of the machine does not matter.
 """
 
 from __future__ import annotations
@@ -48,9 +48,11 @@ class Run:
         self._folder = folder
         self._gate = socket.create_server(("127.0.0.1", 0))
         self._gate.settimeout(0.05)
-        for name in ("sh", "restic", "mv"):
+        for name in ("sh", "restic", "mv", "pg_dump", "mariadb-dump"):
             script = _WRAPPER.format(
-                port=self._gate.getsockname()[1], clock=clock, program=shutil.which(name)
+                port=self._gate.getsockname()[1],
+                clock=clock,
+                program=shutil.which(name, path=environment["PATH"]),
             )
             (folder / name).write_text(script)
             (folder / name).chmod(0o755)

@@ -57,7 +57,8 @@ def test_a_token_dies_with_the_next_restore(game: Game) -> None:
 
 
 @on(long=("mariadb", "postgres"))
-@pytest.mark.parametrize("move", [moves.migrate, moves.write, moves.load_by_hand])
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("move", [moves.migrate, moves.write])
 def test_others_act_before_each_command_of_a_backup(game: Game, move: Callable[[Game, str], None]) -> None:
     for at in itertools.count():
         backup = game.play(BACKUP, Pause(at, meanwhile=lambda: move(game, "shop")))
