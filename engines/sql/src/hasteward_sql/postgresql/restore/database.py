@@ -32,7 +32,7 @@ from hasteward_sql.postgresql.facts.without_rows import not_valid
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
 from hasteward_sql.postgresql.restore import attempts, copies, counts, timescale
 from hasteward_sql.postgresql.restore.content import Stream
-from hasteward_sql.postgresql.restore.gates import superuser_hint
+from hasteward_sql.postgresql.restore.gates import SUPERUSER_HINT
 from hasteward_sql.postgresql.restore.load_triggers import (
     FINDINGS,
     RUN_CHECKS,
@@ -225,7 +225,7 @@ class DatabaseLoader:
         """The failure of the content, with what helps if a right was missing."""
         if self.role is None or error.hint or not is_of_rights(error.message):
             return error
-        hint = f"it was loaded by an unprivileged role; {superuser_hint(self._destination)}"
+        hint = f"it was loaded by an unprivileged role; {SUPERUSER_HINT}"
         return RunFailed(error.message, hint=hint, code=error.code)
 
     def define(self, definitions: bytes) -> None:

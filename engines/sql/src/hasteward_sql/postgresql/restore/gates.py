@@ -14,11 +14,9 @@ from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, NAME_BYTES
 from hasteward_sql.postgresql.restore.replay import restricts
 from hasteward_sql.postgresql.restore.target import Destination, Item, LiveDatabase, Survey, Texts
 
-
-def superuser_hint(destination: Destination) -> str:
-    """How to load as superuser, and what that means."""
-    flag = "--as-superuser (in a job: as_superuser = true)" if destination.disposable else "--as-superuser"
-    return f"{flag} runs all code in the dump as superuser: only if you trust everyone who could write to it"
+SUPERUSER_HINT = (
+    "--as-superuser runs all code in the dump as superuser: only if you trust everyone who could write to it"
+)
 
 
 def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
@@ -189,13 +187,13 @@ def check_restricts(destination: Destination) -> None:
         raise Refused(
             f"psql of PostgreSQL {destination.client.text} has no \\restrict, so commands in the dump could"
             " run programs",
-            hint=f"{destination.texts.update}; if that is not possible: {superuser_hint(destination)}",
+            hint=f"{destination.texts.update}; if that is not possible: {SUPERUSER_HINT}",
             code="restore.unrestricted",
         )
 
 
 def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) -> None:
-    login, hint = destination.login, superuser_hint(destination)
+    login, hint = destination.login, SUPERUSER_HINT
     if not login.superuser:
         hint = f"--force leaves out those that {login.user} is denied; or give a superuser with --db-user"
     for item in items:
