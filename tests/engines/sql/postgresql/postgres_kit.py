@@ -184,10 +184,7 @@ class Postgres:
             self.psql(f'ALTER DATABASE "{quoted}" IS_TEMPLATE false; DROP DATABASE "{quoted}" WITH (FORCE)')
         for role in self.psql("SELECT quote_ident(rolname) FROM pg_roles WHERE oid > 16383").splitlines():
             self.psql(f"DROP OWNED BY {role}; DROP ROLE {role}")
-        self.psql(
-            "SELECT format('DROP TABLE IF EXISTS %s CASCADE', relid::regclass) FROM pg_stat_user_tables"
-            " \\gexec\nALTER ROLE CURRENT_USER IN DATABASE template0 RESET ALL"
-        )
+        self.psql("DROP TABLE IF EXISTS kept; ALTER ROLE CURRENT_USER IN DATABASE template0 RESET ALL")
 
     def stop(self) -> None:
         """End it and remove its folder."""

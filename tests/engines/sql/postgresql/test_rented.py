@@ -60,6 +60,16 @@ def warned(keeper: Any, *codes: str) -> list[str]:
     return [one.text for one in keeper.reporter.events if isinstance(one, Warned) and one.code in codes]
 
 
+@pytest.mark.long
+def test_an_empty_database_postgres_that_was_made_anew_is_no_obstacle(rented: Postgres, keeper: Any) -> None:
+    rented.psql("DROP DATABASE postgres WITH (FORCE); CREATE DATABASE postgres", "shop")
+    rented.psql("ALTER ROLE customer CREATEDB")
+
+    keeper.backup()
+
+    assert warned(keeper, "dump.restore_rights") == []
+
+
 @pytest.mark.parametrize("createdb", [True, pytest.param(False, marks=pytest.mark.long)])
 def test_what_the_provider_has_made_is_announced_and_left_out_only_by_force(
     rented: Postgres, keeper: Any, createdb: bool

@@ -224,7 +224,7 @@ _LACKS = f"""
  'owners', array(SELECT o.rolname FROM pg_roles o WHERE used AND NOT o.rolsuper
    AND NOT pg_has_role(o.oid, 'USAGE') AND o.oid IN (SELECT refobjid FROM pg_shdepend
      WHERE dbid = d.oid AND deptype = 'o') ORDER BY 1))
- FROM pg_roles, pg_database d, LATERAL (SELECT d.oid >= {FIRST_OWN_OID}
+ FROM pg_roles, pg_database d, LATERAL (SELECT datname NOT IN ('postgres', 'template1')
    OR EXISTS (SELECT FROM pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind = 'r')) u(used)
  WHERE rolname = current_user AND NOT rolsuper AND datname = current_database())
 """
