@@ -7,18 +7,15 @@ advice offers choices, `every_choice` follows each in a separate cluster.
 from __future__ import annotations
 
 import json
-import os
 import re
 import shlex
-import subprocess
-import sys
 import time
 from collections.abc import Callable, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 from hasteward_lab.conformance.commandline import Hasteward
 
@@ -34,6 +31,12 @@ _PAUSE_SECONDS = 2.0
 
 class DeadEnd(AssertionError):
     """The advice does not lead to a healthy cluster, or loses rows. The message has the transcript."""
+
+
+class _Clock(Protocol):
+    def monotonic(self) -> float: ...
+
+    def sleep(self, seconds: float, /) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +55,7 @@ class Patient:
     captured: Callable[[int], AbstractSet[str]]
     by_hand: Mapping[str, Callable[[str], None]] = field(default_factory=dict)
     patience: float = 120.0
+    clock: _Clock = time
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,11 +100,14 @@ class Walk:
     transcript: list[str] = field(default_factory=list)
     _met: set[tuple[str, str]] = field(default_factory=set)
 
-    def run(self) -> None:
-        """Follow the advice until the cluster is healthy; raises DeadEnd otherwise."""
-        todo: list[str] = []
+    def run(self, *, after: str = "", said: str = "") -> None:
+        """Follow the advice until the cluster is healthy; raises DeadEnd otherwise.
+
+        If the command `after` was run before, the walk begins with the advice in what that `said`.
+        """
+        todo = self._follow(advice_in(said))
         # Follow the first advice even if it only belongs to a warning.
-        while not (report := self._at_rest(self._recovers))["healthy"] or not self.commands:
+        while not _well(report := self._at_rest(self._recovers)) or not self.commands:
             todo = todo or self._ask_triage()
             if not todo:  # it is healthy
                 break
@@ -115,18 +122,18 @@ class Walk:
             todo = self._follow(advice_in(self._shell(command))) or todo
             if not todo and not command.startswith("hasteward "):
                 self._at_rest(lambda now, before=step[0]: _state(now) == before)  # type: ignore[misc]
-        self._count_rows()
+        self._count_rows([after, *self.commands])
 
     def _ask_triage(self) -> list[str]:
         """Repeat triage while it gives no command, which means that the user should wait."""
-        deadline = time.monotonic() + self.patient.patience
+        deadline = self.patient.clock.monotonic() + self.patient.patience
         while not (todo := self._follow(advice_in(self._shell(f"hasteward triage {self._where}")))):
             if self._report()["healthy"]:
                 break
-            if time.monotonic() > deadline:
+            if self.patient.clock.monotonic() > deadline:
                 raise self._dead("it is not healthy, and nothing says what to do")
             self.transcript.pop()
-            time.sleep(_PAUSE_SECONDS)
+            self.patient.clock.sleep(_PAUSE_SECONDS)
         return todo
 
     def _follow(self, advice: Advice) -> list[str]:
@@ -148,19 +155,7 @@ class Walk:
                 self.transcript.append(f"$ {command}   (by hand)")
                 act(command)
                 return ""
-        tool = self.patient.hasteward
-        path = f"{Path(sys.executable).parent}{os.pathsep}{tool.environment.get('PATH', '')}"
-        done = subprocess.run(
-            ["sh", "-c", command],
-            env=tool.environment | {"PATH": path},
-            cwd=tool.folder,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            timeout=tool.patience,
-            check=False,
-        )
+        done = self.patient.hasteward.shell(command)
         self.transcript.append(f"$ {command}\n{done.stdout}[exit status {done.returncode}]")
         if done.returncode not in _RAN:
             raise self._dead(f"it does not run as printed: {command}")
@@ -180,23 +175,23 @@ class Walk:
         return bool(self.commands) and waits and not self.commands[-1].startswith("hasteward triage ")
 
     def _at_rest(self, moving: Callable[[Mapping[str, Any]], bool]) -> dict[str, Any]:
-        deadline = time.monotonic() + self.patient.patience
-        while moving(report := self._report()) and time.monotonic() < deadline:
-            time.sleep(_PAUSE_SECONDS)
+        deadline = self.patient.clock.monotonic() + self.patient.patience
+        while moving(report := self._report()) and self.patient.clock.monotonic() < deadline:
+            self.patient.clock.sleep(_PAUSE_SECONDS)
         return report
 
-    def _count_rows(self) -> None:
+    def _count_rows(self, commands: list[str]) -> None:
         """Check that every member has all rows, except those of a discarded and captured branch."""
         patient = self.patient
-        deadline = time.monotonic() + patient.patience
+        deadline = self.patient.clock.monotonic() + patient.patience
         held = patient.held()
         while len({frozenset(one or ()) for one in held.values()}) > 1:
-            if time.monotonic() > deadline:
+            if self.patient.clock.monotonic() > deadline:
                 raise self._dead(f"it is called healthy, but the members differ: {held}")
-            time.sleep(_PAUSE_SECONDS)
+            self.patient.clock.sleep(_PAUSE_SECONDS)
             held = patient.held()
         missing = set(patient.acknowledged) - set(next(iter(held.values())) or ())
-        if missing and not any(re.search(r" --(force|yes)\b", command) for command in self.commands):
+        if missing and not any(re.search(r" --(force|yes)\b", command) for command in commands):
             raise self._dead(f"rows are lost although nobody gave them up: {sorted(missing)}")
         names = [Path(one["path"]).name for one in patient.hasteward.backups() if one["type"] == "diverged"]
         for ordinal in sorted({int(name.partition("-")[0]) for name in names}):
@@ -207,6 +202,10 @@ class Walk:
 
     def _dead(self, why: str) -> DeadEnd:
         return DeadEnd("\n\n".join([*self.transcript, why]))
+
+
+def _well(report: Mapping[str, Any]) -> bool:
+    return report["healthy"] and all(one["id"] != "repair-unfinished" for one in report["diagnoses"])
 
 
 def _state(report: Mapping[str, Any]) -> str:

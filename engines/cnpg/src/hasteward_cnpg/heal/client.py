@@ -197,6 +197,16 @@ class ClusterClient:
                 return False
         return True
 
+    def in_service(self, context: EngineContext, member: str) -> bool:
+        """Whether it is not fenced, and its server answers."""
+        if read_cluster(context, self.cluster).is_fenced(member):
+            return False
+        try:
+            read_server(short(context), pod_of(self.cluster, member))
+        except (HastewardError, ValueError):
+            return False
+        return True
+
     def _is_standby(self, context: EngineContext, member: str) -> bool:
         """Whether its server runs as a standby."""
         try:

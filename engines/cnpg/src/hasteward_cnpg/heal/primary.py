@@ -101,7 +101,7 @@ class PrimaryClient(ClusterClient):
 
     def _is_stopped(self, context: EngineContext) -> bool:
         body = self.pod(context, self.member)
-        if body is not None and parse_pod(body).container is not ContainerState.RUNNING:
+        if body is None or parse_pod(body).container is not ContainerState.RUNNING:
             return True
         own = pod_of(self.cluster, self.member)
         try:

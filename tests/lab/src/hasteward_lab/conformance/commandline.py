@@ -91,6 +91,21 @@ class Hasteward:
         out, err = process.communicate(timeout=self.patience)
         return subprocess.CompletedProcess(process.args, process.returncode, out, err)
 
+    def shell(self, command: str) -> subprocess.CompletedProcess[str]:
+        """Run a line as a user would paste it; stderr is part of stdout."""
+        path = f"{Path(sys.executable).parent}{os.pathsep}{self.environment.get('PATH', '')}"
+        return subprocess.run(
+            ["sh", "-c", command],
+            env=self.environment | {"PATH": path},
+            cwd=self.folder,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=self.patience,
+            check=False,
+        )
+
     def told(self, *argv: str, status: int = 0, **environment: str) -> tuple[str, str]:
         """Run a command that must exit with `status`; returns stdout and stderr."""
         done = self(*argv, **environment)
