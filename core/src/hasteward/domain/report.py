@@ -131,6 +131,20 @@ class Assessment:
 
 
 @dataclass(frozen=True, slots=True)
+class ForcedRelief:
+    """The stopped `primary` gets free space only by removing the log that `replicas` still need, so they have
+    to be cloned afterwards. A person chooses that by naming one of them with ``-i N --force``.
+
+    `gives_up` says what is lost. `remedy` names that command, and any other way out.
+    """
+
+    primary: str
+    replicas: tuple[str, ...]
+    gives_up: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
 class TriageReport:
     """The result of triage. `details` is JSON of the engine's own.
 
@@ -149,6 +163,12 @@ class TriageReport:
     not illegible. Then a person may decide with ``--force``, and the files are captured first. All that
     the report says of the other members holds as if the illegible ones did not exist. After
     ``--deep=stop``, core adds the members that were read then, and hang again.
+
+    `unrepaired` is the reason why the engine triages this cluster, but does not repair it like its others.
+    Every repair is then refused, with the remedy of the first diagnosis that has one.
+
+    `forced_relief` is set only if all members but its replicas are proven to have no commit that the primary
+    lacks, and those are not known to have one.
     """
 
     cluster: ClusterRef
@@ -164,6 +184,8 @@ class TriageReport:
     maintenance: str = ""
     switchable: tuple[str, ...] = ()
     illegible: tuple[str, ...] = ()
+    unrepaired: str = ""
+    forced_relief: ForcedRelief | None = None
 
     def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
         """The evidence, if it is of type `kind`; otherwise RunFailed."""

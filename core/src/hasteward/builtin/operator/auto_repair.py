@@ -88,7 +88,7 @@ class Observation:
         if not isinstance(decision, Refusal):
             return replace(observation, treated=tuple(target.member for target in decision.targets))
         readable = [one for one in report.assessments if one.member in unhealthy and _is_readable(one)]
-        unread = report.authority is Authority.UNDETERMINABLE and not report.illegible
+        unread = report.authority is Authority.UNDETERMINABLE and not (report.illegible or report.unrepaired)
         if unread and any(one.remediation in _PRELIMINARY for one in readable):
             return replace(observation, treated=tuple(one.member for one in readable))
         return replace(observation, refusal=decision.message)
@@ -262,4 +262,5 @@ def _report(found: TriageData) -> TriageReport:
         primaries=found.primaries,
         donors=found.donors,
         illegible=found.illegible,
+        unrepaired=found.unrepaired,
     )

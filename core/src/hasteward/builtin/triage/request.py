@@ -68,6 +68,7 @@ class TriageData(Result):
     rebuilt from. `plan` shows which servers ``--deep=stop`` would stop; it is null without a dry run.
     `maintenance` says how a user has disabled the automation around the cluster, "" if nobody has.
     `illegible` are stopped members whose files give no position, if that is all that is unknown.
+    `unrepaired` says why the engine does not repair this kind of cluster, "" if it does.
     """
 
     cluster: ClusterData
@@ -83,6 +84,7 @@ class TriageData(Result):
     plan: PlanData | None
     maintenance: str
     illegible: tuple[str, ...] = ()
+    unrepaired: str = ""
 
     @property
     def status(self) -> ExitCode:
@@ -148,4 +150,5 @@ def data_of(report: TriageReport) -> TriageData:
         plan=None,
         maintenance=report.maintenance,
         illegible=report.illegible,
+        unrepaired=report.unrepaired,
     )
