@@ -25,6 +25,8 @@ class Rule(StrEnum):
     UNKNOWN_MEMBER = "unknown_member"
     DISCARD_OTHER = "discard_other"
     NOT_NEWEST = "not_newest"
+    RETAINED = "retained"
+    UNSUPPORTED = "unsupported"
 
 
 @dataclass(frozen=True, slots=True)
