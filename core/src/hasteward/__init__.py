@@ -50,7 +50,9 @@ if TYPE_CHECKING:
     from hasteward.domain.errors import DependencyError as DependencyError
     from hasteward.domain.errors import ExitCode as ExitCode
     from hasteward.domain.errors import HastewardError as HastewardError
+    from hasteward.domain.errors import Held as Held
     from hasteward.domain.errors import InvalidInput as InvalidInput
+    from hasteward.domain.errors import Overtaken as Overtaken
     from hasteward.domain.errors import PermissionDenied as PermissionDenied
     from hasteward.domain.errors import Refused as Refused
     from hasteward.domain.errors import RunFailed as RunFailed
@@ -97,6 +99,7 @@ if TYPE_CHECKING:
     from hasteward.domain.report import Authority as Authority
     from hasteward.domain.report import Branch as Branch
     from hasteward.domain.report import Diagnosis as Diagnosis
+    from hasteward.domain.report import ForcedRelief as ForcedRelief
     from hasteward.domain.report import Health as Health
     from hasteward.domain.report import Remediation as Remediation
     from hasteward.domain.report import Severity as Severity
@@ -263,7 +266,9 @@ _HOMES = {
     "kit.drill": "ServerKind helper_like in_a_pod on_this_machine",
     "kit.scratch": "ScratchLocation scratch_folder",
     # the answer of triage
-    "domain.report": "Assessment Authority Branch Diagnosis Health Remediation Severity TriageReport",
+    "domain.report": (
+        "Assessment Authority Branch Diagnosis ForcedRelief Health Remediation Severity TriageReport"
+    ),
     # plans, and the execution of a repair
     "domain.plan": "Plan Reversal Step outdated",
     "domain.repair": (
@@ -291,7 +296,7 @@ _HOMES = {
     "domain.events": "PhaseStarted Progress StepDone Warned",
     "domain.errors": (
         "DependencyError ExitCode HastewardError InvalidInput PermissionDenied Refused RunFailed Unproven"
-        " SourceLost Untried"
+        " Held Overtaken SourceLost Untried"
     ),
     "kit.notes": "noted",
     "domain.saved": "NotText text_of",

@@ -133,6 +133,9 @@ class FullTruth(Truth):
         assert self.moved
         _, _, _, _, keep, archive, *statements = words
         for statement in statements:
+            if "pg_drop_replication_slot" in statement:
+                self.slots.pop(statement.split("'")[1], None)
+                continue
             _, slot, _, position, _ = statement.split("'")
             self.slots[slot] = max(self.slots[slot], Lsn.parse(position).position // SEGMENT)
         oldest = min([5 - int(keep) // 16, *self.slots.values()])

@@ -8,7 +8,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from real_kit import CLUSTER, Writer, everything_is_well, picture, tool, unused
+from real_kit import CLUSTER, Writer, everything_is_well, kill_at, of, picture, tool, unused
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
@@ -94,3 +94,28 @@ def test_the_printed_commands_end_the_freeze_that_a_full_replica_causes(tmp_path
             subprocess.run(["sh", "-c", command], env=environment, check=True)
 
         lab.wait(lambda: hasteward("triage", *CLUSTER)[0] == 0, 120)
+
+
+def test_the_slot_of_an_absent_replica_is_given_up_by_a_run_that_is_killed_and_finished(
+    tmp_path: Path,
+) -> None:
+    scenario = next(one for one in load.all_scenarios() if one.name == "primary-stopped-by-slot")
+    with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
+        run.reach(lab, scenario)
+        lab.client.call(
+            "PATCH", "/apis/storage.k8s.io/v1/storageclasses/lab", {"allowVolumeExpansion": False}
+        )
+        lab.operator_up()
+        hasteward = tool(lab, tmp_path)
+        (refusal,) = hasteward("repair", *CLUSTER)[1]["errors"]
+        assert (refusal["code"], "kubectl" in refusal["hint"]) == ("gate.retained", False), refusal
+        chosen = (*refusal["hint"].partition(": hasteward ")[2].split(), "--yes")
+
+        code, lines = kill_at(hasteward, chosen, of("drop the copies"))
+        assert code == -9, lines
+        code, answer = hasteward("repair", *CLUSTER, "--yes")
+
+        assert code == 0, answer["said"]
+        treated = [(one["member"], one["remediation"]) for one in answer["data"]["treated"]]
+        assert treated == [("pg-3", "reseed")]
+        everything_is_well(lab, [1])

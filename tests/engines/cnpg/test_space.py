@@ -57,7 +57,7 @@ LEFT: dict[str, tuple[dict[str, Any], str]] = {
         {"slots": {"_cnpg_pg_2": 1, "_cnpg_pg_3": 1, "dbz": 1}, "logical": frozenset({"dbz"})},
         "replication slot dbz retains",
     ),
-    "nothing is old": ({"segments": [5], "size": 1}, "its WAL takes little of it"),
+    "nothing is old": ({"segments": [5], "size": 1}, "a checkpoint frees too little of its 16 MiB of WAL"),
 }
 
 

@@ -15,7 +15,7 @@ from evidence_kit import UP, cluster_of, primary_at
 
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward_cnpg.analyse.authority import Standing
-from hasteward_cnpg.analyse.space import Relief, relief
+from hasteward_cnpg.analyse.space import Relief, blocking_replicas, relief
 from hasteward_cnpg.evidence import (
     ControlFacts,
     Evidence,
@@ -93,17 +93,20 @@ def _replica(who: str, end: int, *, hidden: bool) -> MemberEvidence:
     return MemberEvidence(who, named=True, pod=Known(UP, "pods"), server=Unread("it is down"), files=files)
 
 
-def removed(truth: Hidden, unread: frozenset[str] = frozenset(), *, later: int = 0) -> set[int]:
+def removed(
+    truth: Hidden, unread: frozenset[str] = frozenset(), *, later: int = 0, without: tuple[str, ...] = ()
+) -> set[int]:
     """The segments that PostgreSQL removes under the planned settings, after `later` more were written."""
     evidence = evidence_of(truth, unread)
     standing = {"pg-1": Standing.REFERENCE} | {
         who: Standing.UNKNOWN if who in unread else Standing.BEHIND for who in REPLICAS
     }
-    found = relief(evidence, standing, evidence.members[0])
+    found = relief(evidence, standing, evidence.members[0], without)
     if not isinstance(found, Relief):
         return set()
     last = truth.end // SEGMENT + later
     slots = truth.slots | {slot: at.position for slot, at in found.retention.slots.items()}
+    slots = {slot: at for slot, at in slots.items() if slot not in found.retention.dropped}
     oldest = min([last - found.retention.keep, *(at // SEGMENT for at in slots.values())])
     kept = truth.unarchived if found.archive else frozenset[int]()
     gone = {number for number in range(truth.end // SEGMENT + 1) if number < oldest and number not in kept}
@@ -161,6 +164,21 @@ def check(count: int, first: int = 0) -> int:
 
 def test_nothing_that_anybody_needs_is_removed_and_hiding_a_reading_never_removes_more() -> None:
     assert check(300) > 30
+
+
+def test_replicas_are_given_up_only_if_that_is_needed_and_nobody_else_loses_wal() -> None:
+    forced = 0
+    standing = {"pg-1": Standing.REFERENCE} | dict.fromkeys(REPLICAS, Standing.BEHIND)
+    for truth in states(range(400)):
+        evidence = evidence_of(truth)
+        without = blocking_replicas(evidence, standing, evidence.members[0])
+        if not without:
+            continue
+        forced += 1
+        assert not removed(truth, without=without[:-1]), truth
+        last = max(removed(truth, later=1, without=without))
+        assert all(last < at // SEGMENT for who, at in truth.needs.items() if who not in without), truth
+    assert forced > 10
 
 
 @pytest.mark.long

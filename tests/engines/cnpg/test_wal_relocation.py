@@ -20,7 +20,7 @@ from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.collect.files import Place, read_files
 from hasteward_cnpg.collect.wal import read_wal
 from hasteward_cnpg.evidence import Lsn
-from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, RECOVER
+from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, RECOVER, REMOVE_OLDER
 
 RUN = "run1"
 CHANGING = ("cp", "mv", "ln", "rm", "sync")
@@ -143,6 +143,21 @@ def test_a_server_never_gets_an_empty_directory_instead_of_its_wal(volumes: Volu
     assert "there is no WAL in" in done.stderr
     assert volumes.run(MOVE_BACK).returncode != 0
     assert volumes.wal.is_symlink()
+
+
+def test_a_standby_keeps_the_wal_from_a_segment_on_and_what_waits_for_the_archive(tmp_path: Path) -> None:
+    gone = ["000000010000000000000009", "archive_status/000000010000000000000009.done"]
+    kept = ["000000010000000000000008", "archive_status/000000010000000000000008.ready", "00000002.history"]
+    kept += ["00000001000000000000000A", "00000002000000000000000A", "000000020000000100000000"]
+    wal = tmp_path / "pg_wal"
+    (wal / "archive_status").mkdir(parents=True)
+    for name in (*gone, *kept):
+        (wal / name).touch()
+
+    argv = ["sh", "-c", REMOVE_OLDER, "sh", str(tmp_path), "00000002000000000000000A"]
+    subprocess.run(argv, env={"PATH": PATH, "LC_ALL": "C"}, check=True)
+
+    assert {str(path.relative_to(wal)) for path in wal.rglob("*") if path.is_file()} == set(kept)
 
 
 def segments(server: Server) -> list[str]:

@@ -13,6 +13,7 @@ POOLERS: Final = Resource("postgresql.cnpg.io", "v1", "poolers")
 DATABASES: Final = Resource("postgresql.cnpg.io", "v1", "databases")
 PUBLICATIONS: Final = Resource("postgresql.cnpg.io", "v1", "publications")
 SUBSCRIPTIONS: Final = Resource("postgresql.cnpg.io", "v1", "subscriptions")
+STORAGE_CLASSES: Final = Resource("storage.k8s.io", "v1", "storageclasses")
 
 #: selected by name, because sidecars may come first
 CONTAINER: Final = "postgres"

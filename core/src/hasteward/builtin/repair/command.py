@@ -79,8 +79,9 @@ COMMAND = Command(
         "instance": "Repair only this member. If the members have diverged, it is the one to overwrite; if a"
         " majority is lost for good, the one to continue with.",
         "force": "With -i: overwrite a member of a diverged cluster, or a healthy one; continue with the"
-        " remaining members if a majority is lost. With --promote: choose whose data stays if the members"
-        " have diverged. With either: decide where the files of a stopped member give no position.",
+        " remaining members if a majority is lost; give up a replica whose absence has filled the primary's"
+        " volume. With --promote: choose whose data stays if the members have diverged. With either: decide"
+        " where the files of a stopped member give no position.",
     },
     needs_repository=lambda settings: not settings.flag("no_escrow"),
     repository_on_demand=True,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from hasteward.domain.repair import RepairRequest, Target
-from hasteward.domain.report import Remediation, TriageReport
-from hasteward.pipelines.repair.decision import Choice, has_branch
+from hasteward.domain.report import Authority, Remediation, TriageReport
+from hasteward.pipelines.repair.decision import Choice, Decision, Refusal, Rule, has_branch
 
 
 def candidates(report: TriageReport) -> Iterator[RepairRequest]:
@@ -36,7 +36,8 @@ def choice(report: TriageReport, request: RepairRequest, target: Target) -> Choi
     else:
         does, flag = f"repair {target.member} first ({target.remediation})", "-i"
     lost = target.gives_up.replace("; captured first", " (captured first)").replace("; ", ", and ")
-    command = f"hasteward repair {report.cluster.flags} {flag} {target.ordinal} --force"
+    named = request.instance if request.promote is None else request.promote
+    command = f"hasteward repair {report.cluster.flags} {flag} {named} --force"
     return Choice(request, target, f"{does}, which gives up {lost or 'nothing that is known'}", command)
 
 
@@ -44,3 +45,25 @@ def offered(choices: Sequence[Choice]) -> str:
     """The choices as a hint, one on each line."""
     leads = ["either ", *["or "] * (len(choices) - 1)] if len(choices) > 1 else [""]
     return "\n".join(f"{lead}{one.text}: {one.command}" for lead, one in zip(leads, choices, strict=False))
+
+
+def decide_forced_relief(report: TriageReport, request: RepairRequest) -> Decision | Refusal | None:
+    """The answer while a primary can start only at the cost of replicas; None if other gates decide.
+
+    No member is overwritten here. The replicas are cloned by a later run, which passes all gates.
+    """
+    forced = report.forced_relief
+    if forced is None or request.promote is not None:
+        return None
+    primary = next(one for one in report.assessments if one.member == forced.primary)
+    replicas = [one.ordinal for one in report.assessments if one.member in forced.replicas]
+    doubt = "" if report.authority is Authority.PROVABLE else f"; {report.authority_reason}"
+    if request.force and request.instance is not None and request.instance in replicas:
+        why = f"its volume is full, and --force gives up {' and '.join(forced.replicas)}{doubt}"
+        ordinal = -1 if primary.ordinal is None else primary.ordinal
+        target = Target(primary.member, ordinal, Remediation.RELIEF, why, gives_up=forced.gives_up)
+        return Decision((target,), (), tuple(f"{name} is left to the next run" for name in forced.replicas))
+    if report.illegible or request.instance not in {None, *(one.ordinal for one in report.assessments)}:
+        return None
+    text = f"{primary.member} cannot start, because {primary.reason}{doubt}"
+    return Refusal(Rule.RETAINED, text, forced.remedy)

@@ -3,22 +3,25 @@
 A server that stopped because its volume is full cannot start, and needs all WAL since its last checkpoint. If
 it is brought to the next checkpoint, PostgreSQL itself removes the older WAL, unless a replication slot, the
 archive or `wal_keep_size` retains it. So nothing is deleted here. The server is only told which WAL the
-replicas still need; for a replica whose position is unknown, the WAL stays.
+replicas still need; for a replica whose position is unknown, the WAL stays. Only a person can give up
+what a replica needs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from string import digits
 
 from hasteward import Assessment, Known, Remediation
 from hasteward_cnpg.analyse.authority import Standing, cluster_of
 from hasteward_cnpg.analyse.remedy import full_volume
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble
+from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble, failed
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
 from hasteward_cnpg.facts.capacity import MIB, human
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_cnpg.facts.wal import segment_number
+from hasteward_cnpg.resources import SLOT_PREFIX
 
 #: what must be free afterwards: the instance manager starts no server without space for one segment
 _SEGMENTS_FREE = 2
@@ -32,19 +35,22 @@ class Retention:
 
     `slots` are the positions to which their replication slots can be advanced. `keep` is the number of
     segments before the current one that replicas without a slot need. `complete` is whether the position of
-    every replica is known, and not only what its slot retains.
+    every replica is known, and not only what its slot retains. `keep_for` is the replica that needs all of
+    `keep`. `dropped` are the slots of replicas that are given up.
     """
 
     slots: Mapping[str, Lsn] = field(default_factory=dict)
     keep: int = 0
     complete: bool = True
+    keep_for: str = ""
+    dropped: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Relief:
     """A checkpoint frees `frees` bytes of WAL, with this `retention`. `archive` is whether segments that are
     not archived stay. `saved` are those that do not, and have to be saved first. `running` is whether the
-    server makes the checkpoint while it serves clients. `held` names the slot that retains most of the rest.
+    server makes the checkpoint while it serves clients. `held` names what retains most of the rest.
     """
 
     frees: int
@@ -105,10 +111,39 @@ def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: 
     return replace(assessed, remediation=Remediation.RELIEF, reason=why)
 
 
-def relief(evidence: Evidence, standing: Mapping[str, Standing], member: MemberEvidence) -> Relief | str:
-    """How the primary gets free space, or why it does not."""
+def blocking_replicas(
+    evidence: Evidence, standing: Mapping[str, Standing], member: MemberEvidence
+) -> tuple[str, ...]:
+    """The fewest replicas, those furthest behind, without which the stopped primary gets free space. Empty if
+    it does anyway, or if that does not help. Those that could not be read are always among them, because
+    nothing is done beside such a member unless a person says so.
+    """
+    wal = _wal_of(member)
+    if wal is None or isinstance(member.server, Known):
+        return ()
+    stored = {slot.name: slot.restart for slot in wal.facts.slots}
+
+    def oldest(other: MemberEvidence) -> int:
+        known = (_end(other, standing), stored.get(_slot_of(evidence, other.name)))
+        unbound = wal.end.position if standing.get(other.name) is Standing.NOTHING else 0
+        return max((at.position for at in known if at is not None), default=unbound)
+
+    others = [other for other in sorted(evidence.members, key=oldest) if other is not member]
+    unread = [other.name for other in others if failed(other.position) and not other.seeding]
+    rest = [other.name for other in others if other.name not in unread]
+    tried = ((*unread, *rest[:count]) for count in range(len(rest) + 1))
+    return next((some for some in tried if isinstance(relief(evidence, standing, member, some), Relief)), ())
+
+
+def relief(
+    evidence: Evidence,
+    standing: Mapping[str, Standing],
+    member: MemberEvidence,
+    without: Collection[str] = (),
+) -> Relief | str:
+    """How the primary gets free space, or why it does not. No WAL is kept for the replicas in `without`."""
     cluster, wal = cluster_of(evidence), _wal_of(member)
-    enlarge = full_volume(member, cluster)
+    enlarge = full_volume(member)
     if cluster is None or wal is None:
         return enlarge
     field_of_wal = "walStorage" if "walStorage" in dict(cluster.sizes) else "storage"
@@ -117,14 +152,25 @@ def relief(evidence: Evidence, standing: Mapping[str, Standing], member: MemberE
     running = isinstance(member.server, Known)
     if wal.facts.special and not running:
         return f"{enlarge}; its server would not start normally ({', '.join(wal.facts.special)})"
-    retention = needed_by(evidence, standing, member, wal)
+    retention = needed_by(evidence, standing, member, wal, without)
     if isinstance(retention, str):
         return f"{enlarge}; its WAL is retained, because {retention}"
     if running:  # its slots advance by themselves, and its configuration counts
         kept = (wal.facts.keep or 0) * MIB // wal.segment_bytes
-        retention = replace(retention, slots={}, keep=max(retention.keep, kept))
+        retention = replace(retention, slots={})
+        if kept >= retention.keep:
+            retention = replace(retention, keep=kept, keep_for="wal_keep_size")
     found = _least(wal, retention, archives=cluster.archives, running=running)
-    return found or f"{enlarge}; {_held(wal, retention) or 'its WAL takes little of it'}"
+    return found or f"{enlarge}; {_why_none(wal, retention)}"
+
+
+def _why_none(wal: _Wal, retention: Retention) -> str:
+    """Why a checkpoint frees too little."""
+    waiting = wal.facts.unarchived & set(removable(wal, retention, archive=False))
+    unarchived = f"{human(len(waiting) * wal.segment_bytes)} of WAL is not archived" if waiting else ""
+    size = human(len(wal.facts.segments) * wal.segment_bytes)
+    causes = "; ".join(filter(None, (_held(wal, retention), unarchived)))
+    return causes or f"a checkpoint frees too little of its {size} of WAL"
 
 
 def _least(wal: _Wal, retention: Retention, *, archives: bool, running: bool) -> Relief | None:
@@ -142,44 +188,61 @@ def _least(wal: _Wal, retention: Retention, *, archives: bool, running: bool) ->
     return None
 
 
+def _slot_of(evidence: Evidence, member: str) -> str:
+    cluster = cluster_of(evidence)
+    return slot_name(member, SLOT_PREFIX if cluster is None else cluster.slot_prefix)
+
+
+def _end(replica: MemberEvidence, standing: Mapping[str, Standing]) -> Lsn | None:
+    """From where on the replica needs the primary's WAL; None if that is unknown."""
+    follows = standing.get(replica.name) in _FOLLOWING
+    return replica.position.value.end if follows and isinstance(replica.position, Known) else None
+
+
 def needed_by(
     evidence: Evidence,
     standing: Mapping[str, Standing],
     member: MemberEvidence,
     wal: _Wal,
+    without: Collection[str] = (),
 ) -> Retention | str:
     """What the other members still need of the member's WAL; the reason if that is unknown."""
     if not isinstance(evidence.inventory, Known):
         return "not all members are known"
-    stored = {slot.name: slot for slot in wal.facts.slots if not slot.logical}
-    slots: dict[str, Lsn] = {}
-    keep, complete = 0, True
+    stored = {
+        slot.name: slot.restart for slot in wal.facts.slots if not slot.logical and slot.restart is not None
+    }
+    # the operator drops the slot of a former member, but only on a server that runs
+    former = stored.keys() - {_slot_of(evidence, other.name) for other in evidence.members}
+    generated = _slot_of(evidence, member.name).rstrip(digits)
+    slots = {name: wal.end for name in sorted(former) if name.rstrip(digits) == generated}
+    keep, complete = (0, ""), True
     for other in evidence.members:
-        if other.name == member.name or standing.get(other.name) is Standing.NOTHING:
+        if other.name in {member.name, *without} or standing.get(other.name) is Standing.NOTHING:
             continue
-        end = other.position.value.end if isinstance(other.position, Known) else None
-        if standing.get(other.name) not in _FOLLOWING:
-            end = None
+        end, slot = _end(other, standing), _slot_of(evidence, other.name)
         complete = complete and end is not None
-        slot = stored.get(slot_name(other.name))
-        if slot is not None and slot.restart is not None:
-            if end is not None and end > slot.restart:
-                slots[slot.name] = min(end, wal.end)
+        if slot in stored:
+            if end is not None and end > stored[slot]:
+                slots[slot] = min(end, wal.end)
         elif end is None:
             return f"it is unknown what {other.name} needs"
         else:
             # the server may be in the next segment when it removes WAL
-            keep = max(keep, wal.last + 1 - end.position // wal.segment_bytes)
-    return Retention(slots, keep, complete)
+            keep = max(keep, (wal.last + 1 - end.position // wal.segment_bytes, other.name))
+    return Retention(slots, keep[0], complete, keep[1], tuple(_slot_of(evidence, name) for name in without))
+
+
+def _restarts(wal: _Wal, retention: Retention) -> list[tuple[Lsn, str]]:
+    """From where on each slot retains WAL at the checkpoint."""
+    found = ((retention.slots.get(slot.name, slot.restart), slot.name) for slot in wal.facts.slots)
+    return [(at, name) for at, name in found if at is not None and name not in retention.dropped]
 
 
 def removable(wal: _Wal, retention: Retention, *, archive: bool) -> tuple[str, ...]:
     """The segments that the server removes at a checkpoint at the end of its WAL."""
-    oldest = wal.last - retention.keep
-    for slot in wal.facts.slots:
-        restart = retention.slots.get(slot.name, slot.restart)
-        if restart is not None:
-            oldest = min(oldest, restart.position // wal.segment_bytes)
+    restarts = (at.position // wal.segment_bytes for at, _ in _restarts(wal, retention))
+    oldest = min([wal.last - retention.keep, *restarts])
     return tuple(
         name
         for name in wal.facts.segments
@@ -188,9 +251,12 @@ def removable(wal: _Wal, retention: Retention, *, archive: bool) -> tuple[str, .
 
 
 def _held(wal: _Wal, retention: Retention) -> str:
-    """The replication slot that retains most of the WAL, as text; "" if none retains a segment."""
-    held = [(retention.slots.get(slot.name, slot.restart), slot.name) for slot in wal.facts.slots]
-    oldest = min(((at, name) for at, name in held if at is not None), default=None)
-    if oldest is not None and wal.end - oldest[0] >= wal.segment_bytes:
-        return f"replication slot {oldest[1]} retains {human(wal.end - oldest[0])} of WAL"
+    """What retains most of the WAL, as text; "" if nothing retains a segment."""
+    at, slot = min(_restarts(wal, retention), default=(wal.end, ""))
+    numbers = [segment_number(name, wal.segment_bytes) for name in wal.facts.segments]
+    kept = wal.segment_bytes * sum(wal.last - retention.keep <= number < wal.last for number in numbers)
+    if kept > max(wal.end - at, wal.segment_bytes):
+        return f"{human(kept)} of WAL is kept for {retention.keep_for}"
+    if wal.end - at >= wal.segment_bytes:
+        return f"replication slot {slot} retains {human(wal.end - at)} of WAL"
     return ""

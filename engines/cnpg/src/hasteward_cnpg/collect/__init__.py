@@ -25,6 +25,7 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse.authority import leader_of, reference_of
 from hasteward_cnpg.analyse.grace import advanced, in_transition
+from hasteward_cnpg.collect.capacity import with_fixed_volumes
 from hasteward_cnpg.collect.deep import compare_with, deepen, file_reader
 from hasteward_cnpg.collect.files import Place, read_files
 from hasteward_cnpg.collect.logs import log_lines
@@ -79,7 +80,7 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
         now = _cluster(context, cluster)[1]
         if _primaries(now) in {None, _primaries(evidence.cluster)}:
             break
-    return evidence
+    return with_fixed_volumes(short(context), cluster, evidence)
 
 
 def _primaries(cluster: Reading[ClusterFacts]) -> tuple[str, str] | None:

@@ -4,11 +4,24 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
+from dataclasses import replace
 
-from hasteward import EngineContext, HastewardError, PodRef, Question, Reading, capture_each
+from hasteward import (
+    PERSISTENT_VOLUME_CLAIMS,
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    PodRef,
+    Question,
+    Reading,
+    capture_each,
+)
+from hasteward_cnpg.evidence import Evidence, MemberEvidence
 from hasteward_cnpg.evidence.volumes import VolumeFacts
-from hasteward_cnpg.facts.capacity import parse_volume_facts
-from hasteward_cnpg.resources import DATA_DIRECTORY, TABLESPACE_MOUNT
+from hasteward_cnpg.facts.capacity import nearly_full, parse_volume_facts
+from hasteward_cnpg.facts.names import claim_of
+from hasteward_cnpg.facts.objects import mapping, name_of
+from hasteward_cnpg.resources import DATA_DIRECTORY, STORAGE_CLASSES, TABLESPACE_MOUNT, volume_selector
 from hasteward_sql.postgresql.collect import capacity
 from hasteward_sql.postgresql.facts.capacity import Volume
 
@@ -65,3 +78,38 @@ def volumes_each(
 ) -> list[tuple[Volume, Volume] | HastewardError | ValueError]:
     """`volumes` for several members, with an error in place of each failed answer."""
     return capacity.volumes_each(context, pods, DATA_DIRECTORY)
+
+
+def with_fixed_volumes(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
+    """Add which volumes cannot be enlarged, if a member is short of space."""
+    if not any(
+        one.full or one.failed_write or any(map(nearly_full, one.volumes)) for one in evidence.members
+    ):
+        return evidence
+    claims = fixed_claims(context, cluster)
+
+    def fixed(member: MemberEvidence) -> frozenset[str]:
+        fields = {*member.full, *(volume.field for volume in member.volumes)}
+        return frozenset(field for field in fields if claim_of(member.name, field) in claims)
+
+    return replace(evidence, members=tuple(replace(one, fixed=fixed(one)) for one in evidence.members))
+
+
+def fixed_claims(context: EngineContext, cluster: ClusterRef) -> set[str]:
+    """The claims whose storage class is known not to enlarge them. The roles of a namespace cannot grant the
+    right to read a class.
+    """
+    api = context.kubernetes
+    by_class: dict[str, set[str]] = {}
+    fixed: set[str] = set()
+    with contextlib.suppress(HastewardError):
+        for claim in api.list(
+            PERSISTENT_VOLUME_CLAIMS, cluster.namespace, labels=volume_selector(cluster.name)
+        ):
+            if name := mapping(claim.get("spec")).get("storageClassName"):
+                by_class.setdefault(name, set()).add(name_of(claim))
+        for name, claims in by_class.items():
+            readable = api.may("get", STORAGE_CLASSES, "", name=name)
+            if readable and not api.get(STORAGE_CLASSES, "", name).get("allowVolumeExpansion"):
+                fixed |= claims
+    return fixed

@@ -9,6 +9,7 @@ from typing import Any
 from hasteward import (
     Absent,
     Assessment,
+    Authority,
     ClusterRef,
     Diagnosis,
     Forbidden,
@@ -21,9 +22,10 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
 from hasteward_cnpg.analyse.authority import accepting_writes
+from hasteward_cnpg.analyse.grace import source_disconnected
 from hasteward_cnpg.analyse.members import readable_when_stopped
-from hasteward_cnpg.analyse.operator import rewound_at_start
-from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS
+from hasteward_cnpg.analyse.operator import fences_in_the_way, rewound_at_start
+from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, only_if_named
 from hasteward_cnpg.diagnose import availability, commands, outlook
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.member import (
@@ -34,8 +36,10 @@ from hasteward_cnpg.diagnose.member import (
     replay_paused,
     restart_in_vain,
     slot_findings,
+    source_lost,
 )
-from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, DatabaseSize, Evidence, MemberEvidence
+from hasteward_cnpg.diagnose.space import forced_relief
+from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, DatabaseSize, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import RECONCILIATION
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
@@ -70,6 +74,7 @@ def report(
         evidence=evidence,
         maintenance=_maintenance(evidence),
         illegible=analysis.illegible,
+        forced_relief=forced_relief(cluster, evidence, analysis),
     )
 
 
@@ -131,9 +136,13 @@ def _of_member(
     heal = _repair(cluster, analysis, assessed)
     primary = evidence.member(analysis.primary)
     reference = primary.server.value if primary is not None and isinstance(primary.server, Known) else None
-    yield from log_findings(cluster, member, heal)
     yield from replay_paused(cluster, member)
     yield from not_ready(cluster, member, primary=member is primary)
+    if facts is not None and source_disconnected(member, facts) and assessed.health is not Health.DOWN:
+        if not member.advancing:
+            yield source_lost(cluster, facts, assessed)
+        return
+    yield from log_findings(cluster, member, heal)
     if assessed.health is Health.HEALTHY:
         return
     yield from slot_findings(cluster, member, reference, heal)
@@ -141,8 +150,11 @@ def _of_member(
     yield from never_received(cluster, member, reference, heal)
     if assessed.health is Health.DOWN:
         yield from restart_in_vain(cluster, member, assessed, patience)
-    if assessed.health is Health.DOWN and facts is not None and facts.is_fenced(member.name):
-        yield _fenced(cluster, facts, assessed, rewound_at_start(evidence, analysis.standing, member.name))
+    # a fence does not stop every server
+    runs = Trouble.NO_LOGIN in member.troubles or member in readable_when_stopped(evidence, patience=patience)
+    if assessed.health is Health.DOWN and facts is not None and facts.is_fenced(member.name) and not runs:
+        endangered = rewound_at_start(evidence, analysis.standing, member.name)
+        yield _fenced(cluster, facts, assessed, endangered, heal if only_if_named(assessed) else "")
     else:
         yield from _state(cluster, evidence, assessed, heal, patience)
 
@@ -153,16 +165,20 @@ def _repair(cluster: ClusterRef, analysis: Analysis, assessed: Assessment) -> st
         return commands.repair(cluster)
     if not analysis.primary and assessed.remediation is not Remediation.RELIEF:
         return ""
+    if only_if_named(assessed) and analysis.authority is Authority.PROVABLE:
+        return commands.repair(cluster, assessed.ordinal)
     return commands.repair_for(cluster, analysis.authority, assessed)
 
 
 def _fenced(
-    cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment, endangered: tuple[str, ...]
+    cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment, endangered: tuple[str, ...], heal: str
 ) -> Diagnosis:
-    """The remedy lifts the fence only if that loses no commit."""
+    """The remedy lifts the fence only if that loses no commit, and the member needs no repair (`heal`)."""
     name = assessed.member
     seen, remedy = assessed.evidence, commands.unfence(cluster, facts, name)
-    if endangered:
+    if heal:
+        seen, remedy = (*seen, assessed.reason), heal
+    elif endangered:
         seen = (*seen, f"without the fence, the operator may rewind {', '.join(endangered)} and lose commits")
         remedy = commands.repair(cluster)
     severity = Severity.CRITICAL if name == facts.current_primary else Severity.WARNING
@@ -279,6 +295,17 @@ def _down(
         identifier = "cnpg-server-hangs"
         summary = f"the server of {name} runs but does not answer, so its data could not be checked"
         remedy = commands.triage(cluster, "--deep=stop")
+    member = evidence.member(name)
+    if member is not None and Trouble.NO_LOGIN in member.troubles:
+        identifier = "cnpg-logins-refused"
+        summary = f"the server of {name} runs, but refuses logins because its files are damaged"
+    elif (
+        member is not None
+        and isinstance(member.pod, Absent)
+        and (fenced := fences_in_the_way(evidence, name))
+    ):
+        summary = f"{name} has no pod, and the operator creates none while {fenced[0]} is fenced"
+        remedy = commands.describe(cluster)
     return Diagnosis(identifier, Severity.CRITICAL, summary, assessment.evidence, remedy, name)
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import ClusterRef, Diagnosis, Known, Remediation, Severity, Unread
-from hasteward_cnpg.analyse import Analysis, Standing
+from hasteward import ClusterRef, Diagnosis, Known, Severity, Unread
+from hasteward_cnpg.analyse import Analysis
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.diagnose.outlook import nearly_full
-from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.diagnose.space import disk_full, more_space
+from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
-from hasteward_cnpg.facts.capacity import counted
+from hasteward_cnpg.facts.capacity import counted, nearly_full
 from hasteward_sql.postgresql.facts.quoting import literal
 
 #: a commit that waits longer is not just slow
@@ -24,54 +24,11 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
     facts = evidence.cluster.value if isinstance(evidence.cluster, Known) else None
     named = facts.current_primary if facts is not None else ""
     for member in sorted(evidence.members, key=lambda one: one.name != named):
-        yield from _full(cluster, facts, analysis, member, primary=member.name == named)
+        yield from disk_full(cluster, evidence, analysis, member)
         yield from _writes_fail(cluster, facts, member)
         yield from _out_of_connections(cluster, member)
         if isinstance(member.server, Known) and member.name == analysis.primary:
             yield from _hanging_commits(cluster, facts, member, member.server.value.synchronous)
-
-
-def _full(
-    cluster: ClusterRef,
-    facts: ClusterFacts | None,
-    analysis: Analysis,
-    member: MemberEvidence,
-    *,
-    primary: bool,
-) -> Iterator[Diagnosis]:
-    if Trouble.DISK_FULL not in member.troubles:
-        return
-    effect = "writes fail" if primary else "its server stops or will stop soon"
-    # the log does not say which volume is full
-    fields = member.full or (() if facts is not None and len(facts.sizes) > 1 else ("storage",))
-    seen = tuple(f"less than one WAL segment fits on the volume of spec.{field}" for field in member.full)
-    larger = [commands.enlarge_stopped(cluster, facts, field, member.name) for field in fields]
-    assessed = analysis.assessment(member.name)
-    if assessed is not None and assessed.remediation is Remediation.RELIEF:
-        seen = (*seen, assessed.reason)
-        larger = [commands.repair_for(cluster, analysis.authority, assessed), *larger]
-    elif assessed is not None and _stopped_with_latest_data(analysis, member):
-        seen = (*seen, assessed.reason)
-    elif not fields or (primary and _needs_helper(member)):
-        larger = [commands.triage(cluster, "--deep"), *larger]
-    yield Diagnosis(
-        "cnpg-disk-full",
-        Severity.CRITICAL,
-        f"a volume of {member.name} is full: {effect}",
-        seen or (f"its log: {Trouble.DISK_FULL.value}",),
-        "\n".join(filter(None, larger)),
-        member.name,
-    )
-
-
-def _needs_helper(member: MemberEvidence) -> bool:
-    """Only its files tell whether a repair can free space."""
-    return isinstance(member.files, Unread) and BY_HELPER in member.files.reason
-
-
-def _stopped_with_latest_data(analysis: Analysis, member: MemberEvidence) -> bool:
-    """Then its assessment says what retains its WAL. On a running server, that is a finding of its own."""
-    return isinstance(member.files, Known) and analysis.standing.get(member.name) is Standing.REFERENCE
 
 
 def _writes_fail(
@@ -89,7 +46,7 @@ def _writes_fail(
         seen.append(f"its log, {write.age:.0f} s ago: {write.line}")
         tightest = min(member.volumes, key=lambda volume: volume.free, default=None)
         if write.for_space and tightest is not None and not grave:
-            remedy = commands.enlarge(cluster, facts, tightest.field, member.name)
+            remedy = more_space(cluster, facts, member, tightest.field)
         grave = grave or not write.for_space or any(map(nearly_full, member.volumes))
     if seen:
         severity = Severity.CRITICAL if grave else Severity.WARNING

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from hasteward import Check, ClusterRef, Known, Reading, Verdict, why_not
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.cluster import findings
+from hasteward_cnpg.diagnose.space import cannot_grow
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.facts.capacity import MIB, human
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
@@ -27,8 +30,10 @@ def operator(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInpu
     return Check("operator", f"CloudNativePG {told} appears to work")
 
 
-def capacity(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs]) -> Check:
-    """During a restore both copies must fit on every member's volume."""
+def capacity(
+    cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInputs], fixed: Collection[str] = ()
+) -> Check:
+    """During a restore both copies must fit on every member's volume. The claims in `fixed` cannot grow."""
     servers = [member.server.value for member in evidence.members if isinstance(member.server, Known)]
     primary = next((server for server in servers if not server.in_recovery), None)
     if primary is None:
@@ -50,7 +55,9 @@ def capacity(cluster: ClusterRef, evidence: Evidence, inputs: Reading[RepairInpu
             " the"
             " live data",
             Verdict.WARNING,
-            commands.enlarge(cluster, facts, "storage", name),
+            cannot_grow(cluster, name)
+            if name in fixed
+            else commands.enlarge(cluster, facts, "storage", name),
         )
     if unread := [why for one in free.values() if (why := why_not(one))]:
         return Check("capacity", "; ".join(unread), Verdict.SKIPPED)

@@ -9,7 +9,7 @@ import shlex
 from hasteward import Assessment, Authority, ClusterRef, Remediation
 from hasteward_cnpg.evidence import ClusterFacts
 from hasteward_cnpg.facts.connections import TITLES
-from hasteward_cnpg.facts.names import claim_of_tablespace
+from hasteward_cnpg.facts.names import claim_of
 from hasteward_cnpg.resources import CONTAINER, FENCED_INSTANCES, LABEL_CLUSTER, LABEL_INSTANCE, SUPERUSER
 from hasteward_sql.formatting import doubled
 
@@ -151,9 +151,7 @@ def enlarge_stopped(cluster: ClusterRef, facts: ClusterFacts | None, field: str,
     size, declared = _twice(facts, field), enlarge(cluster, facts, field, member)
     if not size:
         return declared
-    kind, _, name = field.partition(" ")
-    claims = {"storage": member, "walStorage": f"{member}-wal"}
-    claim = claims.get(kind) or claim_of_tablespace(member, name)
+    claim = claim_of(member, field)
     change = json.dumps({"spec": {"resources": {"requests": {"storage": size}}}}, separators=(",", ":"))
     own = f"kubectl patch pvc {claim} -n {cluster.namespace} --type merge -p {shlex.quote(change)}"
     return f"{own}\n{declared}"

@@ -10,9 +10,10 @@ from hasteward_cnpg.analyse import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of, reference_of
 from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.diagnose import commands
+from hasteward_cnpg.diagnose.space import more_space
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Slot, Trouble
 from hasteward_cnpg.evidence.volumes import VolumeFacts
-from hasteward_cnpg.facts.capacity import MIB, counted, human
+from hasteward_cnpg.facts.capacity import counted, human, nearly_full
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_sql.postgresql.facts.quoting import literal
 
@@ -24,8 +25,6 @@ _HANGS_SECONDS = 600.0
 _USUAL_SEGMENTS = 4
 #: shares of a volume
 _NOTABLE, _LARGE = 0.1, 0.25
-#: a tenth of a large volume is still plenty
-_PLENTY = 1024 * MIB
 
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
@@ -40,11 +39,6 @@ def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Ite
         yield from _low_space(cluster, facts, member)
 
 
-def nearly_full(volume: VolumeFacts) -> bool:
-    """Whether less than a tenth is free, and that is not plenty."""
-    return volume.free < min(volume.size * _NOTABLE, _PLENTY)
-
-
 def _low_space(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence) -> Iterator[Diagnosis]:
     for volume in member.volumes:
         if nearly_full(volume) and volume.field not in member.full:
@@ -53,7 +47,7 @@ def _low_space(cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence)
                 Severity.WARNING,
                 f"a volume of {member.name} is nearly full",
                 (f"spec.{volume.field}: {_space(volume)}",),
-                commands.enlarge(cluster, facts, volume.field, member.name),
+                more_space(cluster, facts, member, volume.field),
                 member.name,
             )
 
@@ -154,6 +148,9 @@ def _slots(
             size = 0 if slot.restart is None else max(0, server.reached - slot.restart)
             by_name.setdefault(slot.name, []).append(_Retained(member, slot, size, server.segment_bytes))
     for original, *copies in by_name.values():
+        if stale := _stale_copies(cluster, facts, original, copies):
+            yield stale
+            continue
         # a copy is never in use and is advanced only now and then, so it counts when space runs out
         worst = next((one for one in (original, *copies) if one.pressing), original)
         if worst.severity is None:
@@ -168,6 +165,26 @@ def _slots(
             remedy,
             worst.member.name,
         )
+
+
+def _stale_copies(
+    cluster: ClusterRef, facts: ClusterFacts, original: _Retained, copies: list[_Retained]
+) -> Diagnosis | None:
+    """The operator makes a dropped slot again, without a position. It neither advances nor drops the copies
+    of such a slot.
+    """
+    stale = [copy for copy in copies if copy.severity is not None]
+    if original.member.name != facts.current_primary or original.slot.restart is not None or not stale:
+        return None
+    sql = f"SELECT pg_drop_replication_slot({literal(original.slot.name)})"
+    return Diagnosis(
+        "cnpg-slot-fills-volume",
+        Severity.CRITICAL,
+        f"slot {original.slot.name} retains no WAL on the primary, but its copies still do",
+        tuple(f"its copy on {copy}" for copy in stale),
+        "\n".join(commands.psql(cluster, copy.member.name, sql) for copy in stale),
+        stale[0].member.name,
+    )
 
 
 def _owner(

@@ -227,6 +227,8 @@ class FileFacts:
     control: ControlFacts
     position: Position
     free: tuple[int, int] | None = None
+    #: whether it has ``standby.signal``
+    standby: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -262,6 +264,7 @@ class Trouble(StrEnum):
     CERTIFICATE = "certificate rejected"
     MODE = "its data directory has a mode that its server refuses"
     NO_CONTROL = "its control file is broken"
+    NO_LOGIN = "its server refuses logins because its files are damaged"
 
 
 class ClaimState(StrEnum):
@@ -306,6 +309,9 @@ class ClusterFacts:
     archive_error: str = ""
     #: what the names of the members' replication slots begin with
     slot_prefix: str = SLOT_PREFIX
+    #: whether `source` is declared with a connection to stream from, and with a WAL archive
+    source_streams: bool = False
+    source_archives: bool = False
 
     @property
     def creating(self) -> bool:
@@ -324,6 +330,8 @@ class ClusterFacts:
 
 #: reason for unread files in a plain triage
 BY_HELPER = "--deep reads its files through a helper pod"
+#: reason for unread files that only a stop makes readable
+IN_USE = "a server uses them but does not answer"
 _NO_CLAIM: Reading[ClaimState] = Unread("the volume claim was not read")
 _NO_FILES: Reading[FileFacts] = Unread("the files were not read")
 _NO_WAL: Reading[WalFacts] = Unread("the WAL was not read, because the volume is not full")
@@ -359,6 +367,8 @@ class MemberEvidence:
     last_error: str = ""
     #: empty unless its container runs
     volumes: tuple[VolumeFacts, ...] = ()
+    #: its volumes, by field, whose storage class is known not to enlarge them; read if space is short
+    fixed: frozenset[str] = frozenset()
     failed_write: FailedWrite | None = None
 
     @property

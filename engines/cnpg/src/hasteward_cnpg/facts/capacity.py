@@ -23,6 +23,7 @@ __all__ = [
     "counted",
     "declared",
     "human",
+    "nearly_full",
     "parse_df",
     "parse_memory",
     "parse_volume_facts",
@@ -32,6 +33,13 @@ __all__ = [
 
 #: the blocks that are used, in a line of ``df -Pk``
 _BLOCKS = re.compile(r"\s(\d+)\s+-?\d+\s+\d+%\s")
+#: a tenth of a large volume is still plenty
+_PLENTY = 1024 * MIB
+
+
+def nearly_full(volume: VolumeFacts) -> bool:
+    """Whether less than a tenth is free, and that is not plenty."""
+    return volume.free < min(volume.size / 10, _PLENTY)
 
 
 def _field(volumes: Sequence[Volume], place: int) -> str:

@@ -20,6 +20,12 @@ def claim_of_tablespace(member: str, tablespace: str) -> str:
     return f"{member}-tbs-{re.sub('[_$]', '-', first).lower()}"
 
 
+def claim_of(member: str, field: str) -> str:
+    """The member's claim for the volume that `field` of the Cluster's spec declares."""
+    kind, _, name = field.partition(" ")
+    return {"storage": member, "walStorage": f"{member}-wal"}.get(kind) or claim_of_tablespace(member, name)
+
+
 def next_member(members: Iterable[str], gone: str) -> str:
     """The name of the member that replaces `gone`: the lowest free number."""
     taken = {ordinal_of(member) for member in members if member != gone}

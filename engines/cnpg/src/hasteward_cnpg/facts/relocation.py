@@ -3,7 +3,7 @@
 POSIX sh; each can safely be repeated. The WAL is copied and compared before the original is removed, and a
 symbolic link replaces it. The link is valid only in the helper pod, so no other server can start meanwhile.
 Their first arguments are the same: data directory, WAL directory, the mount point of the other volume, and
-the run. `FREE_BLOCKS` and `MARK_SAVED` are for a running server, and have their own arguments.
+the run. The scripts from `FREE_BLOCKS` on are for a running server, and have their own arguments.
 """
 
 from __future__ import annotations
@@ -98,5 +98,16 @@ cd "${PGDATA:-$1}/pg_wal/archive_status" || exit
 for f in ????????????????????????.ready; do
   n=${f%.ready}
   if [ -f "$f" ] && [ ! "$n" \> "$2" ]; then mv "$f" "$n.done"; fi
+done
+"""
+#: Removes what a restartpoint would, on a standby that has no space to receive the next checkpoint. $1 data
+#: directory if PGDATA is not set, $2 the oldest segment to keep, of any timeline.
+REMOVE_OLDER: Final = r"""
+cd "${PGDATA:-$1}/pg_wal" || exit
+for f in ????????????????????????; do
+  case $f in *[!0-9A-F]*) continue ;; esac
+  if [ "${2#????????}" \> "${f#????????}" ] && [ ! -e "archive_status/$f.ready" ]; then
+    rm -f "$f" "archive_status/$f.done"
+  fi
 done
 """

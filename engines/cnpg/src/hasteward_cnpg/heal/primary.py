@@ -65,6 +65,20 @@ class PrimaryClient(ClusterClient):
         except (HastewardError, ValueError):
             return False
 
+    def runs_again(self, context: EngineContext) -> bool:
+        """Whether somebody has lifted our fence and its server answers. Then its WAL is in place, and it is
+        left alone. Raises RunFailed if a server may run there that does not answer us.
+        """
+        if self.in_service(context, self.member):
+            return True
+        if read_cluster(context, self.cluster).is_fenced(self.member) or self._is_stopped(context):
+            return False
+        raise RunFailed(
+            f"{self.member} is no longer fenced, and may be serving although it does not answer",
+            hint=f"hasteward repair {self.cluster.flags}",
+            code="heal.not_stopped",
+        )
+
     def await_stopped(self, context: EngineContext, helper: PodRef, data: str) -> Algorithm:
         """Wait until no server uses the volumes, at several checks in a row: neither in the member's own
         container, nor in the helper pod, where a killed run may have left one. Returns the digest algorithm

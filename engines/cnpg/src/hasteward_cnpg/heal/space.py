@@ -27,8 +27,10 @@ from hasteward import (
     RunFailed,
     StepDone,
     StepHandler,
+    Warned,
 )
 from hasteward_cnpg.capture.wal import save_wal
+from hasteward_cnpg.collect import read_cluster
 from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.objects import mapping, name_of, parse_fences, parse_pod
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVER
@@ -37,7 +39,7 @@ from hasteward_cnpg.heal.client import POLL_SECONDS
 from hasteward_cnpg.heal.data import run_tool
 from hasteward_cnpg.heal.pods import HelperPod
 from hasteward_cnpg.heal.primary import PrimaryClient
-from hasteward_cnpg.heal.recycle import MarkSaved, Recycle, SaveReady, warn_of_gap
+from hasteward_cnpg.heal.recycle import DropCopies, MarkSaved, Recycle, SaveReady, drop_slot, warn_of_gap
 from hasteward_cnpg.heal.switches import Fence, Pause, annotation
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.plan.space import SpaceKind
@@ -50,6 +52,8 @@ from hasteward_sql.postgresql.facts.quoting import literal
 
 #: the steps that keep every other server off the volumes, in their order
 _ISOLATION = (Kind.PAUSE, Kind.FENCE, SpaceKind.CLAIM, Kind.HELPER)
+#: the operator creates a pod within seconds, unless something prevents it
+_POD_SECONDS = 60.0
 
 
 def relief_handlers(cluster: ClusterRef, member: str, captures: Captures) -> dict[str, StepHandler]:
@@ -64,6 +68,7 @@ def relief_handlers(cluster: ClusterRef, member: str, captures: Captures) -> dic
     shrinking: dict[str, StepHandler] = {
         SpaceKind.SAVE_WAL.value: SaveWal(client, isolation, captures),
         SpaceKind.CHECKPOINT.value: Checkpoint(client, isolation),
+        SpaceKind.DROP_COPIES.value: DropCopies(client),
     }
     return {
         **isolation,
@@ -104,6 +109,13 @@ class FencePrimary(Fence):
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Afterwards the server runs, or its container is in a crash loop as before."""
+        if self.client.pod(context, act.member) is None:
+            # without the fence, the operator would fail over instead of recreating the pod
+            pause = next(entry for entry in record.entries if entry.act.kind == Kind.PAUSE)
+            Pause(self.client).undo(context, pause.act, record, pause.memo)
+            deadline = context.clock.monotonic() + _POD_SECONDS
+            while not self.client.uid(context, act.member) and context.clock.monotonic() < deadline:
+                context.clock.sleep(POLL_SECONDS)
         super().undo(context, act, record, memo)
         self.client.restart_if_stuck(context)
 
@@ -198,6 +210,8 @@ class MoveWal(_WalStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The original is removed only after the copy was compared with it."""
         del memo
+        if self.client.runs_again(context):
+            raise self.client.refused("member_well", f"{act.member} runs again: it needs no repair")
         self.run(context, record, MOVE_OUT, act)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -207,6 +221,8 @@ class MoveWal(_WalStep):
         more. Then the remaining steps up to the checkpoint are performed first, to make it smaller.
         """
         del memo
+        if self.client.runs_again(context):
+            return
         try:
             self.run(context, record, MOVE_BACK, act)
         except _NoRoom as error:
@@ -220,6 +236,10 @@ class MoveWal(_WalStep):
                 except Refused as refusal:
                     text = f"{error.message}; {refusal.message}"
                     raise _NoRoom(text, hint=error.hint, code=error.code) from refusal
+            if record.target.gives_up:
+                context.reporter.emit(
+                    Warned("undo.given_up", f"given up all the same: {record.target.gives_up}")
+                )
             self.run(context, record, MOVE_BACK, act)
 
 
@@ -255,11 +275,14 @@ class Checkpoint(_WalStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """If it is interrupted, the next recovery continues from the last checkpoint, like any other."""
         del memo
+        if self.client.runs_again(context):
+            return
+        drop = map(drop_slot, json.loads(act.args.get("drop", "[]")))
         advance = [
             f"SELECT pg_replication_slot_advance({literal(slot)}, {literal(position)})"
             for slot, position in sorted(json.loads(act.args["slots"]).items())
         ]
-        self.run(context, record, RECOVER, act, act.args["keep"], act.args["archive"], *advance)
+        self.run(context, record, RECOVER, act, act.args["keep"], act.args["archive"], *drop, *advance)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Nothing to undo: the data is the same, and nobody needs the WAL that was removed."""
@@ -278,22 +301,27 @@ class Serve:
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """A container that has failed several times is restarted only after up to five minutes."""
-        del record, memo
+        del memo
         deadline = context.clock.monotonic() + context.tuning.heal_seconds
         told = False
         while not self.client.accepts_writes(context):
-            body = None if told else self.client.pod(context, act.member)
-            if body is not None and parse_pod(body).container is ContainerState.WAITING:
+            body = self.client.pod(context, act.member)
+            if body is None or read_cluster(context, self.client.cluster).target_primary != act.member:
+                return  # it never will while reconciliation is paused
+            if not told and parse_pod(body).container is ContainerState.WAITING:
                 told = True
                 text = f"Kubernetes starts the container of {act.member} after its back-off"
                 context.reporter.emit(StepDone("heal", f"{text}, within five minutes"))
             if context.clock.monotonic() > deadline:
-                raise RunFailed(
+                text = (
                     f"{act.member} has free space, but does not accept writes after"
-                    f" {context.tuning.heal_seconds:.0f} s (--heal-timeout)",
-                    hint=f"hasteward triage {self.client.cluster.flags} --deep",
-                    code="heal.not_serving",
+                    f" {context.tuning.heal_seconds:.0f} s (--heal-timeout)"
                 )
+                if record.point_of_no_return is not None:  # no rollback would resume reconciliation
+                    context.reporter.emit(Warned("heal.not_serving", text))
+                    return
+                hint = f"hasteward triage {self.client.cluster.flags} --deep"
+                raise RunFailed(text, hint=hint, code="heal.not_serving")
             context.clock.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:

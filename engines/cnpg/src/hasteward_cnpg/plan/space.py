@@ -2,8 +2,8 @@
 
 Its pod stays, because deleting it would start a failover. It is fenced, and a helper pod on the same volumes
 brings the server over its next checkpoint, with the WAL on a temporary volume. Then the WAL that is still
-needed returns, and the server starts in its own pod. Each of these steps can be undone. A server that still
-runs is not stopped: it makes the checkpoint itself.
+needed returns, and the server starts in its own pod. Each of these steps can be undone, unless a person has
+given up replicas. A server that still runs is not stopped: it makes the checkpoint itself.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.authority import cluster_of
-from hasteward_cnpg.analyse.space import Relief, relief
+from hasteward_cnpg.analyse.space import Relief, blocking_replicas, relief
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.capacity import MIB, human
@@ -55,6 +55,7 @@ class SpaceKind(StrEnum):
     MOVE_WAL = "move-wal"
     SAVE_WAL = "save-wal"
     CHECKPOINT = "checkpoint"
+    DROP_COPIES = "drop-copies"
     SERVE = "serve"
     RECYCLE = "recycle"
     SAVE_READY = "save-ready"
@@ -127,7 +128,9 @@ class _Planner(Checked):
         member = self._evidence.member(target.member)
         how = "it is no longer a member"
         if member is not None:
-            found = relief(self._evidence, analyse(self._evidence).standing, member)
+            standing = analyse(self._evidence).standing
+            without = blocking_replicas(self._evidence, standing, member) if target.gives_up else ()
+            found = relief(self._evidence, standing, member, without)
             if isinstance(found, Relief):
                 return member, found
             how = found
@@ -136,11 +139,14 @@ class _Planner(Checked):
     def notes(self, member: MemberEvidence, found: Relief) -> tuple[str, ...]:
         """What else the user should know."""
         larger = (commands.enlarge(self._cluster, self._facts, field, member.name) for field in member.full)
+        small = f"the volume stays as small as it is; enlarge it afterwards: {'; '.join(larger)}"
+        if member.fixed.intersection(member.full):
+            small = (
+                "the volume cannot grow; it fills again unless wal_keep_size, max_wal_size and"
+                " max_slot_wal_keep_size in spec.postgresql.parameters fit on it"
+            )
         paused = f"there is no failover until {member.name} accepts writes, because reconciliation is paused"
-        return (
-            *(() if found.running else (paused,)),
-            f"the volume stays as small as it is; enlarge it afterwards: {'; '.join(larger)}",
-        )
+        return (small,) if found.running else (paused, small)
 
     def treat(self, target: Target, inputs: RepairInputs, member: MemberEvidence, found: Relief) -> Treatment:
         """The steps for one member."""
@@ -199,20 +205,33 @@ def _acts(
         ),
         act(SpaceKind.MOVE_WAL, f"move the WAL of {name} to the temporary volume", change, **args),
         *((save,) if found.saved else ()),
-        act(
-            SpaceKind.CHECKPOINT,
-            f"recover {name} there up to its next checkpoint, at which PostgreSQL removes about"
-            f" {human(found.frees)} of WAL that nobody needs",
-            change,
-            **args,
-            **_settings(member, found),
-        ),
+        *_checkpoint(member, found, args),
         release(SpaceKind.MOVE_WAL, f"move the rest of the WAL of {name} back"),
         release(Kind.HELPER, "delete the helper pod"),
         release(Kind.FENCE, f"remove our fence of {name}: its server starts"),
         act(SpaceKind.SERVE, f"wait until {name} accepts writes", Reversal.READ_ONLY),
         release(Kind.PAUSE, "resume reconciliation"),
         release(SpaceKind.CLAIM, "delete the temporary volume"),
+    )
+
+
+def _checkpoint(member: MemberEvidence, found: Relief, args: dict[str, str]) -> tuple[Act, ...]:
+    """The steps that remove WAL. The standbys retain the same WAL, on volumes of the same size, so they get
+    their space before the primary sends them more.
+    """
+    name, kind, copies = member.name, SpaceKind.CHECKPOINT.value, SpaceKind.DROP_COPIES.value
+    args = args | _settings(member, found)
+    text = (
+        f"recover {name} there up to its next checkpoint, at which PostgreSQL removes about"
+        f" {human(found.frees)} of WAL"
+    )
+    if not found.retention.dropped:
+        return (Act(kind, kind, name, f"{text} that nobody needs", Reversal.REVERSIBLE, args),)
+    slots = f"replication slot {', '.join(found.retention.dropped)}"
+    drop, final = {"drop": json.dumps(found.retention.dropped)}, Reversal.FORWARD_ONLY
+    return (
+        Act(kind, kind, name, f"drop {slots}, and {text}", final, args | drop),
+        Act(copies, copies, name, f"drop the copies of {slots} on the standbys, with their WAL", final, drop),
     )
 
 
