@@ -12,6 +12,8 @@ The tree:
       RepositoryLocked       11
       WrongPassword          12
       Refused                21    a safety gate stopped the run; nothing was changed
+        Held                 21    a fence or pause of a repair stays, because it protects data
+        Overtaken            21    others have changed the cluster, so a repair is given up
       Unproven               22    data could not be proven complete; nothing was saved
       SourceLost             22    the member that was dumped has left its cluster; nothing was saved
       Interrupted           130    Ctrl-C or SIGTERM
@@ -130,6 +132,24 @@ class Refused(HastewardError):
 
     exit_code = ExitCode.REFUSED
     code = "gate.refused"
+
+
+class Held(Refused):
+    """Raised by the undo of a fence or a pause: without it, data that is not captured could be overwritten.
+
+    The journal stays. The next repair works behind this fence, and lifts it at its end.
+    """
+
+    code = "undo.held"
+
+
+class Overtaken(Refused):
+    """Raised by an act: others have changed the cluster so that its treatment must not be finished.
+
+    Its reversible acts are undone, also past its point of no return, and the next repair plans anew.
+    """
+
+    code = "heal.overtaken"
 
 
 class Unproven(HastewardError):

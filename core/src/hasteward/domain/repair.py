@@ -7,7 +7,7 @@ arguments, never a secret), so that another process can finish or undo it.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from hasteward.domain.plan import Plan, Reversal, Step
@@ -112,6 +112,7 @@ class ActState(StrEnum):
     POSTPONED = "postponed"
     #: undone by a later act of kind `RELEASE`, as part of the repair
     RELEASED = "released"
+    #: also a forward-only act of a treatment that was given up
     UNDONE = "undone"
 
 
@@ -168,8 +169,27 @@ class Record:
 
     @property
     def forward(self) -> bool:
-        """Whether a later run finishes the treatment; otherwise it undoes it and plans anew."""
-        return self.over or self.point_of_no_return is not None
+        """Whether a later run finishes the treatment; otherwise it undoes it and plans anew.
+
+        Members that were only stopped to be read have no remediation; that is always undone.
+        """
+        finished = self.over and self.target.remediation is not Remediation.NONE
+        return finished or self.point_of_no_return is not None
+
+    @property
+    def backward(self) -> bool:
+        """Whether a later run has something of it to undo."""
+        return self.begun and not self.forward
+
+    def given_up(self) -> Record:
+        """The record in which only the reversible acts count as begun, so that it can be undone."""
+        entries = (
+            entry
+            if entry.act.reversal is Reversal.REVERSIBLE or entry.state is ActState.PENDING
+            else replace(entry, state=ActState.UNDONE)
+            for entry in self.entries
+        )
+        return replace(self, entries=tuple(entries))
 
 
 def words(

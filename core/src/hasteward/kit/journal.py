@@ -160,12 +160,19 @@ class StoredTreatment:
         """Record that the act is undone."""
         self._set(index, ActState.UNDONE)
 
+    def give_up(self) -> None:
+        """Record that the treatment is not to be finished."""
+        self._store(self.record.given_up())
+
     def _set(self, index: int, state: ActState, memo: Mapping[str, str] | None = None) -> None:
         entries = list(self.record.entries)
         kept = entries[index].memo if memo is None else dict(memo)
         entries[index] = replace(entries[index], state=state, memo=kept)
+        self._store(replace(self.record, entries=tuple(entries)))
+
+    def _store(self, record: Record) -> None:
         records = list(self.stored.records)
-        records[self.place] = replace(self.record, entries=tuple(entries))
+        records[self.place] = record
         self.stored.set(tuple(records))
 
 

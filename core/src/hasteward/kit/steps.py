@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Protocol
 
-from hasteward.domain.errors import HastewardError, Refused, RunFailed
+from hasteward.domain.errors import HastewardError, Held, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RELEASE, Act, ActState, Entry, Record
@@ -41,7 +41,8 @@ class StepHandler(Protocol):
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Undo the act; idempotent, also if the act was never or only partly carried out.
 
-        Never called for a forward-only act.
+        Never called for a forward-only act. It MUST NOT stop a member that serves, and raises Held instead of
+        lifting a fence that protects data which is not captured.
         """
 
 
@@ -156,6 +157,8 @@ def _undo_act(
             if changed:
                 handlers[entry.act.kind].undo(context, entry.act, order.journal.record, entry.memo)
             order.journal.taken_back(index)
+        except Held:
+            raise
         except HastewardError as error:
             if attempt == _TRIES:
                 # the kubectl command that removes the cause has to run before the undo

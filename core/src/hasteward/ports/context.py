@@ -14,6 +14,7 @@ from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
+from hasteward.domain.report import TriageReport
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import Kubernetes
@@ -372,11 +373,18 @@ class Direction(IntEnum):
 class HealRequest:
     """What `heal` has to do. `journal` holds the acts and how far each has come, also those of an earlier
     process.
+
+    The rest is for an undo. `report` is a plain triage made just before, None if that failed. With `force`,
+    a person wants the fences lifted whatever they protect, so `Held` is not raised. `replans` is set if a new
+    repair follows at once: an engine may then keep a fence that it would only have to set again.
     """
 
     journal: Journal
     captures: Captures
     direction: Direction = Direction.FORWARD
+    report: TriageReport | None = None
+    force: bool = False
+    replans: bool = False
 
 
 #: the name in 0.1.0

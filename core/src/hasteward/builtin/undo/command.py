@@ -19,7 +19,9 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.undo.text import undo
 
     cluster = inputs.cluster()
-    request = UndoRequest(cluster, inputs.word("run"), inputs.settings.text(OBJECT.name))
+    request = UndoRequest(
+        cluster, inputs.word("run"), inputs.settings.text(OBJECT.name), inputs.settings.flag("force")
+    )
     return Work(request, partial(undo, looks=inputs.has_triage(cluster)))
 
 
@@ -33,12 +35,14 @@ COMMAND = Command(
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the unfinished repair is that of another run",
         ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
-        ExitCode.REFUSED: "it cannot be undone any more, was not confirmed, or another run is active",
+        ExitCode.REFUSED: "it cannot be undone any more, a fence protects data, it was not confirmed, or"
+        " another run is active",
     },
     arguments=(Argument("run", required=False),),
     notes={
         "instance": "Accepted; the journal names the member.",
-        "force": "Accepted; undo has nothing to override.",
+        "force": "Lift the fence of a repair although the operator may then overwrite data that is not"
+        " captured.",
     },
     data="hasteward.builtin.undo.request:UndoData",
     examples=("hasteward undo -c shop -n db --dry-run", "hasteward undo -c shop -n db --yes"),

@@ -40,13 +40,14 @@ class UndoData(Result):
 @dataclass(frozen=True, slots=True)
 class UndoRequest:
     """Undo an unfinished repair, or the last restore. `run_id` selects an earlier run. `owner` is the
-    DatabaseRestore that asks for it, as ``NAME/UID``.
+    DatabaseRestore that asks for it, as ``NAME/UID``. `force` lifts a fence that protects data.
     """
 
     command: ClassVar[str] = "undo"
     cluster: ClusterRequest
     run_id: str = ""
     owner: str = ""
+    force: bool = False
 
     def perform(self, run: Execution) -> UndoData:
         """Undo it. Raises Refused after a step that cannot be undone."""
@@ -56,7 +57,7 @@ class UndoRequest:
             rights.connect(context.kubernetes, cluster.namespace)
         rights.require(run, self.cluster, engine, *needed(engine, context, cluster))
         with owned_by(self.owner, run, self.cluster) as owned:
-            result = undo(engine, owned, cluster, self.run_id)
+            result = undo(engine, owned, cluster, self.run_id, force=self.force)
         if (unseen := result.unseen) is not None:
             # the check for a restore failed, so "nothing to undo" could be false
             unseen.message = f"cannot tell whether there is a restore to undo: {unseen.message}"

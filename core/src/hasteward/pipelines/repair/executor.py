@@ -2,7 +2,8 @@
 
 The journal exists from before the first act until every treatment of the run has ended. If a run finds the
 journal of a dead one, it finishes the treatments that have passed their point of no return, and undoes the
-others.
+others. Every undo triages first. A fence that protects data stays in the journal until a repair has made it
+needless.
 """
 
 from __future__ import annotations
@@ -12,15 +13,17 @@ from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, Refused, RunFailed
+from hasteward.domain.errors import HastewardError, Held, Overtaken, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import CAPTURE, Act, Entry, Record, RepairPlan, RepairRequest, Target, Treatment
+from hasteward.domain.report import TriageReport
 from hasteward.kit.journal import StoredJournal, StoredTreatment, start, unfinished
 from hasteward.pipelines.leased import leased_on_approval
 from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.pipelines.triage import triage_once
 from hasteward.plugins import Engine
-from hasteward.ports.context import Direction, EngineContext, HealRequest
+from hasteward.ports.context import Depth, Direction, EngineContext, HealRequest
 from hasteward.ports.repository import Repository
 
 
@@ -46,10 +49,10 @@ class RepairRun:
 def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> StoredJournal:
     """Execute the treatments one after the other, and then the acts that were postponed.
 
-    `carried` is the journal of an earlier run of which only postponed acts are left.
+    `carried` is the journal of an earlier run of which only postponed acts and fences are left.
     """
     new = tuple(new_record(run, treatment) for treatment in plan.treatments)
-    late = () if carried is None else tuple(record for record in carried.records if record.postponed)
+    late = () if carried is None else _left(carried)
     if carried is None:
         journal = start(run.context, run.cluster, new)
     else:
@@ -67,7 +70,7 @@ def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> St
 def _finish_postponed(run: RepairRun, treatment: StoredTreatment) -> None:
     """Execute the postponed acts of a treatment, now that all members have been treated."""
     try:
-        heal(run, treatment, Direction.FORWARD)
+        advance(run, treatment)
     except (HastewardError, KeyboardInterrupt) as error:
         report_unfinished(run, f"the repair of {treatment.record.target.member} is not finished", error)
         raise
@@ -85,10 +88,16 @@ def close_journal(run: RepairRun, journal: StoredJournal) -> None:
 
 
 def postponed_steps(journal: StoredJournal | None) -> tuple[Step, ...]:
-    """The acts that an earlier run postponed, for the plan."""
+    """The acts that an earlier run postponed, and the end of its fences, for the plan."""
     records = () if journal is None else journal.records
     acts = [entry.act for record in records for entry in record.postponed]
-    return tuple(Step(act.text, act.reversal) for act in acts)
+    fences = [step for record in reversed(records) if record.backward for step in _undo_steps(record)]
+    return (*(Step(act.text, act.reversal) for act in acts), *fences)
+
+
+def _undo_steps(record: Record) -> list[Step]:
+    acts = [entry.act for entry in reversed(record.entries) if entry.begun]
+    return [Step(f"undo: {act.text}", act.reversal) for act in acts if act.reversal is Reversal.REVERSIBLE]
 
 
 def new_record(run: RepairRun, treatment: Treatment) -> Record:
@@ -98,18 +107,22 @@ def new_record(run: RepairRun, treatment: Treatment) -> Record:
     return Record(info.id, info.job, treatment.target, treatment.preconditions, entries)
 
 
-def heal(run: RepairRun, treatment: StoredTreatment, direction: Direction) -> None:
-    """Have the engine execute or undo a treatment. Raises RunFailed if it returns before all
-    acts are done.
-    """
-    run.engine.require(Capability.HEAL).heal(
-        context=run.context,
-        cluster=run.cluster,
-        order=HealRequest(journal=treatment, captures=run.escrow, direction=direction),
-    )
+def _heal(run: RepairRun, order: HealRequest) -> None:
+    run.engine.require(Capability.HEAL).heal(context=run.context, cluster=run.cluster, order=order)
+
+
+def advance(run: RepairRun, treatment: StoredTreatment) -> None:
+    """Have the engine execute a treatment. Raises RunFailed if it returns before all acts are done."""
+    try:
+        _heal(run, HealRequest(treatment, run.escrow))
+    except Overtaken as error:
+        text = f"{error.message}; the repair of {treatment.record.target.member} is given up"
+        run.context.reporter.emit(Warned("heal.overtaken", text))
+        treatment.give_up()
+        raise
     done = sum(entry.over for entry in treatment.record.entries)
     total = len(treatment.record.entries)
-    if direction is Direction.FORWARD and done < total:
+    if done < total:
         raise RunFailed(
             f"the engine stopped after {done} of {total} acts without an error", code="heal.short"
         )
@@ -120,20 +133,31 @@ def treat_member(run: RepairRun, journal: StoredJournal, place: int) -> None:
     treatment = journal.treatment(place)
     member = treatment.record.target.member
     try:
-        heal(run, treatment, Direction.FORWARD)
+        advance(run, treatment)
     except (HastewardError, KeyboardInterrupt) as error:
         barrier = treatment.record.point_of_no_return
         if barrier is not None:
             text = f"the repair of {member} has passed the point of no return ({barrier.act.text})"
             report_unfinished(run, text, error)
             raise
-        _undo_treatment(run, treatment)
-        run.context.reporter.emit(StepDone("undo", f"all changes to {member} were undone"))
+        if held := roll_back(run, journal):
+            mention(held, error)
+            raise
+        changes = "the reversible" if isinstance(error, Overtaken) else "all"
+        run.context.reporter.emit(StepDone("undo", f"{changes} changes to {member} were undone"))
         if journal.point_of_no_return is None:
             journal.remove()
             raise
         report_unfinished(run, f"{member} is unchanged, but other members have been repaired", error)
         raise
+
+
+def mention(held: Held, error: BaseException) -> None:
+    """Let the error that ends the run say that a fence stays, and name a command that goes on."""
+    if isinstance(error, HastewardError):
+        error.message = f"{error.message}; {held.message}"
+        if "hasteward repair " not in error.hint:
+            error.hint = f"{error.hint}\n{held.hint}".lstrip()
 
 
 def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
@@ -146,26 +170,50 @@ def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
         raise RunFailed(f"{error.message}; {text}", hint=hint, code="repair.unfinished") from error
 
 
-def _undo_treatment(run: RepairRun, treatment: StoredTreatment) -> None:
-    """Undo a treatment. If that fails, emit a warning with the command that continues."""
-    try:
-        heal(run, treatment, Direction.BACK)
-    except (HastewardError, KeyboardInterrupt):
-        text = f"the changes to {treatment.record.target.member} are not undone yet"
-        hint = f"hasteward {'undo' if treatment.stored.point_of_no_return is None else 'repair'}"
-        run.context.reporter.emit(
-            Warned("undo.unfinished", f"{text}; continue with: {hint} {run.cluster.flags}")
-        )
-        raise
+def roll_back(
+    run: RepairRun, journal: StoredJournal, *, whole: bool = False, force: bool = False, replans: bool = False
+) -> Held | None:
+    """Undo the treatments that are not to be finished, the last one first; with `whole`, all that have begun.
 
-
-def undo_all(run: RepairRun, journal: StoredJournal) -> None:
-    """Undo every treatment that has begun, the last one first. None may have passed its point
-    of no return.
+    Returns the reason if a fence has to stay. The journal then keeps only what is left to do.
     """
-    for place in reversed(range(len(journal.records))):
-        if journal.records[place].begun:
-            _undo_treatment(run, journal.treatment(place))
+    for place, record in reversed(list(enumerate(journal.records))):
+        if not (record.begun if whole else record.backward):
+            continue
+        try:
+            report = _look(run)
+            _heal(
+                run, HealRequest(journal.treatment(place), run.escrow, Direction.BACK, report, force, replans)
+            )
+        except Held as held:
+            held.hint = held.hint or f"hasteward repair {run.cluster.flags}"
+            journal.set(_left(journal) or journal.records)
+            lift = f"to lift the fence all the same: hasteward undo {run.cluster.flags} --force"
+            warning = Warned("undo.held", f"{held.message}; a repair goes on from here; {lift}")
+            run.context.reporter.emit(StepDone("undo", held.message) if replans else warning)
+            return held
+        except (HastewardError, KeyboardInterrupt):
+            text = f"the changes to {record.target.member} are not undone yet"
+            hint = f"hasteward {'undo' if journal.point_of_no_return is None else 'repair'}"
+            run.context.reporter.emit(
+                Warned("undo.unfinished", f"{text}; continue with: {hint} {run.cluster.flags}")
+            )
+            raise
+    return None
+
+
+def _look(run: RepairRun) -> TriageReport | None:
+    """The cluster as it is now: people and operators may have acted since the journal was written."""
+    try:
+        return triage_once(run.engine, replace(run.context, depth=Depth.PLAIN), run.cluster)
+    except HastewardError as error:
+        run.context.reporter.emit(StepDone("undo", f"the triage before the undo failed: {error.message}"))
+        return None
+
+
+def _left(journal: StoredJournal) -> tuple[Record, ...]:
+    """The records with postponed acts, or with a fence that has stayed."""
+    return tuple(record for record in journal.records if record.postponed or record.backward)
 
 
 # --- treatments of an earlier run -------------------------------------------------------------------------
@@ -174,35 +222,34 @@ def undo_all(run: RepairRun, journal: StoredJournal) -> None:
 def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: bool = False) -> Plan:
     """The plan that finishes or undoes the treatments of a dead run."""
     where = f"{cluster.namespace}/{cluster.name}"
-    back: list[Act] = []
+    back: list[Step] = []
     on: list[Act] = []
     for record in journal.records:
         if record.forward and not only_back:
             on += [one.act for one in record.entries if not one.over]
         else:
-            acts = [one.act for one in record.entries if one.begun]
-            back = [act for act in reversed(acts) if act.reversal is Reversal.REVERSIBLE] + back
+            back = _undo_steps(record) + back
     members = ", ".join(dict.fromkeys(one.target.member for one in journal.records if one.begun))
     only_journal = not back and not only_back and any(record.forward for record in journal.records)
     verb = "finish" if on or only_journal else "undo"
-    steps = [
-        *(Step(f"undo: {act.text}", Reversal.REVERSIBLE) for act in back),
-        *(Step(act.text, act.reversal) for act in on),
-    ]
+    steps = (*(Step(act.text, act.reversal) for act in on), *back)
+    notes = ("a fence stays as long as it protects data that is not captured",) if back else ()
     whom = f"{members} of {where}" if members else where
-    return Plan(f"{verb} what run {journal.run} began on {whom}", tuple(steps))
+    return Plan(f"{verb} what run {journal.run} began on {whom}", steps, notes=notes)
 
 
 @dataclass(frozen=True, slots=True)
 class EarlierRun:
     """The result of `finish_earlier_run`. `treated` are the members whose treatments were finished.
 
-    `journal` is set if acts are left that must wait until other members have been treated.
+    `journal` is set if acts are left that must wait until other members have been treated, or a fence
+    that has stayed for the reason `held`.
     """
 
     agreed: bool
     treated: tuple[Target, ...] = ()
     journal: StoredJournal | None = None
+    held: Held | None = None
 
 
 def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
@@ -222,15 +269,14 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
         if not run.context.approve(plan):
             return EarlierRun(agreed=False)
         journal = reread_journal(run, journal)
-        treated = tuple(record.target for record in journal.records if record.forward)
-        for place, record in enumerate(journal.records):
-            if record.begun and not record.forward:
-                _undo_treatment(run, journal.treatment(place))
         for place, record in enumerate(journal.records):
             if record.forward and not record.over:
-                heal(run, journal.treatment(place), Direction.FORWARD)
-        if any(record.postponed for record in journal.records):
-            return EarlierRun(agreed=True, treated=treated, journal=journal)
+                with contextlib.suppress(Overtaken):  # it is undone below, and planned anew
+                    advance(run, journal.treatment(place))
+        treated = tuple(record.target for record in journal.records if record.forward)
+        held = roll_back(run, journal, replans=True)
+        if held or any(record.postponed for record in journal.records):
+            return EarlierRun(agreed=True, treated=treated, journal=journal, held=held)
         journal.remove()
     return EarlierRun(agreed=True, treated=treated)
 

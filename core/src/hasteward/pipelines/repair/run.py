@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
+from hasteward.domain.errors import HastewardError, Held, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import (
@@ -37,12 +37,13 @@ from hasteward.pipelines.repair.executor import (
     close_journal,
     finish_earlier_run,
     leftover_plan,
+    mention,
     postponed_steps,
     report_unfinished,
     reread_journal,
+    roll_back,
     treat,
     treat_member,
-    undo_all,
 )
 from hasteward.pipelines.repair.feasible import feasible
 from hasteward.pipelines.repair.gates import all_recovering, decide
@@ -138,7 +139,9 @@ def _repair_rest(run: RepairRun, settled: EarlierRun) -> RepairResult:
         return RepairResult(None, after, treated=settled.treated, dry_run=after is None)
     if settled.journal is None:
         return _repair_stopped(run, settled=True)
-    return _plan_and_run(run, settled.journal, settled=True)
+    if settled.held is None:
+        return _plan_and_run(run, settled.journal, settled=True)
+    return _plan_and_run(run, settled.journal, held=settled.held)
 
 
 def _triage(run: RepairRun) -> TriageReport:
@@ -190,9 +193,13 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
             return RepairResult(before, None, dry_run=True)
         with members_stopped(run, plan) as held:
             result = _start_stopped(run, held, context.approve, harmless=plan.harmless)
-        if result is not None:
-            return result
     run.under(context)
+    if result is not None:
+        if held.stays:  # the start was not approved, but this was no dry run
+            raise held.stays
+        return result
+    if held.stays:
+        return _plan_and_run(run, held.journal, seen=held.report, held=held.stays)
     return _plan_and_run(run, None, seen=with_hanging(_triage_started(run), held.report, held.members))
 
 
@@ -234,17 +241,25 @@ def _with_stop(hint: str, *, harmless: bool) -> str:
 
 
 def _plan_and_run(
-    run: RepairRun, carried: StoredJournal | None, *, settled: bool = False, seen: TriageReport | None = None
+    run: RepairRun,
+    carried: StoredJournal | None,
+    *,
+    settled: bool = False,
+    seen: TriageReport | None = None,
+    held: Held | None = None,
 ) -> RepairResult:
-    """`carried` is the journal of an earlier run that has postponed acts. `seen` is a current report, if
-    there is one.
+    """`carried` is the journal of an earlier run that has postponed acts, or a fence that has stayed for the
+    reason `held`. `seen` is a current report, if there is one.
     """
     with contextlib.ExitStack() as stack:
         run.under(leased_on_approval(run.context, run.cluster, stack))
         before = seen or (_triage_started(run) if settled else _triage(run))
         decision = decide(before, run.request)
         if isinstance(decision, Refusal):
-            raise refused(feasible(run.engine, run.context, before, decision))
+            error = refused(feasible(run.engine, run.context, before, decision))
+            if held:
+                mention(held, error)
+            raise error
         result = RepairResult(before, None, skipped=decision.skipped, waiting=decision.waiting)
         left = left_helpers(run.context, run.cluster)
         if not decision.targets and carried is None:
@@ -279,7 +294,9 @@ def _execute(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) ->
 
 
 def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
-    """Triage again, and close the journal."""
+    """Lift the fences that have stayed from before, triage again, and close the journal."""
+    if held := roll_back(run, journal):
+        raise held
     try:
         after = _triage(run)
         if any(record.target.remediation is Remediation.RELIEF for record in journal.records):
@@ -417,10 +434,13 @@ class UndoResult:
     untriaged: bool = False
 
 
-def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "") -> UndoResult:
+def undo(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "", *, force: bool = False
+) -> UndoResult:
     """Undo the acts of an unfinished repair of `cluster`. If `run` is given, it must be that repair's id.
 
-    Raises Refused if a forward-only act has begun, with the command that finishes the repair.
+    Raises Refused if a forward-only act has begun, with the command that finishes the repair, and Held if a
+    fence protects data, unless `force` is set.
     """
     engine.require(Capability.HEAL)
     journal = unfinished(context, cluster)
@@ -445,6 +465,8 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
     plan = leftover_plan(cluster, journal, only_back=True)
     left = left_helpers(context, cluster)
     plan = replace(plan, steps=(*_cleanup_steps(left), *plan.steps))
+    if force:
+        plan = replace(plan, notes=("--force: its fences are lifted even if that loses data",))
     undoing = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
     with contextlib.ExitStack() as stack:
         undoing.under(leased_on_approval(context, cluster, stack))
@@ -452,6 +474,7 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
             return UndoResult(journal.run, (), dry_run=True)
         journal = reread_journal(undoing, journal)
         _delete_helpers(undoing.context, cluster, left)
-        undo_all(undoing, journal)
+        if held := roll_back(undoing, journal, whole=True, force=force):
+            raise held
         journal.remove()
     return UndoResult(journal.run, tuple(step.text for step in plan.steps))

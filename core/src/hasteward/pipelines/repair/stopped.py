@@ -9,18 +9,18 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, Refused, RunFailed
+from hasteward.domain.errors import HastewardError, Held, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.kit.journal import StoredJournal, start
 from hasteward.pipelines.leased import leased_on_approval
-from hasteward.pipelines.repair.executor import RepairRun, heal, new_record, undo_all
+from hasteward.pipelines.repair.executor import RepairRun, advance, mention, new_record, roll_back
 from hasteward.pipelines.repair.needs import try_needs
 from hasteward.pipelines.triage import triage_once, triage_started
 from hasteward.plugins import Engine
-from hasteward.ports.context import Depth, Direction, EngineContext
+from hasteward.ports.context import Depth, EngineContext
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +58,8 @@ def triage_stopped(
             return OfflineTriage(before, agreed=False)
         with members_stopped(run, plan) as held:
             pass
+    if held.stays:
+        return OfflineTriage(held.report)
     return OfflineTriage(with_hanging(triage_started(engine, context, cluster), held.report, held.members))
 
 
@@ -143,12 +145,14 @@ def describe_stop(cluster: ClusterRef, plan: RepairPlan, last: str = "undo all o
 class Stopped:
     """The members are stopped, and `report` is what their data shows.
 
-    If the caller sets `continued`, nothing is undone, and the caller has to close the journal.
+    If the caller sets `continued`, nothing is undone, and the caller has to close the journal. `stays`
+    is set afterwards if the members cannot be started again without a repair.
     """
 
     journal: StoredJournal
     report: TriageReport
     continued: bool = False
+    stays: Held | None = None
 
     @property
     def members(self) -> set[str]:
@@ -164,7 +168,7 @@ def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[Stopped]:
     held = None
     try:
         for place in range(len(journal.records)):
-            heal(run, journal.treatment(place), Direction.FORWARD)
+            advance(run, journal.treatment(place))
         # the report also mentions our own fence; only the authority matters here
         report = triage_once(run.engine, run.context, run.cluster)
         were = "were" if plan.harmless else "was"
@@ -172,10 +176,19 @@ def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[Stopped]:
         run.context.reporter.emit(StepDone("triage", text))
         held = Stopped(journal, report)
         yield held
-    finally:
-        if held is None or not held.continued:
-            undo_all(run, journal)
-            _remove_journal(run, journal)
+    except BaseException as error:
+        if (held is None or not held.continued) and (stays := _let_go(run, journal)):
+            mention(stays, error)
+        raise
+    if not held.continued:
+        held.stays = _let_go(run, journal)
+
+
+def _let_go(run: RepairRun, journal: StoredJournal) -> Held | None:
+    stays = roll_back(run, journal, whole=True)
+    if stays is None:
+        _remove_journal(run, journal)
+    return stays
 
 
 def releases(stopped: Record) -> tuple[Act, ...]:

@@ -50,13 +50,17 @@ def _repair_unfinished(context: EngineContext, cluster: ClusterRef) -> bool:
         return True
 
 
-def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "") -> UndoResult:
-    """Undo `run`; without it, an unfinished repair, or if there is none, the last restore."""
+def undo(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "", *, force: bool = False
+) -> UndoResult:
+    """Undo `run`; without it, an unfinished repair, or if there is none, the last restore. With `force`, the
+    fences of a repair are lifted whatever they protect.
+    """
     wanted = capabilities(engine) or (Capability.HEAL,)
     for capability in wanted:
         engine.require(capability)
     if Capability.HEAL in wanted and (context.via is None or not engine.supports("put_back")):
-        result = _repair(engine, context, cluster, run)
+        result = _repair(engine, context, cluster, run, force=force)
         if result.run:
             return result
     if not engine.supports("put_back"):
@@ -84,13 +88,15 @@ def undo(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str =
     return UndoResult(back.run, back.undone, back.kept, dry_run=back.planned_only, untriaged=back.untriaged)
 
 
-def _repair(engine: Engine, context: EngineContext, cluster: ClusterRef, run: str) -> UndoResult:
+def _repair(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, run: str, *, force: bool
+) -> UndoResult:
     """Undo an unfinished repair. If we may not look for one, but the engine can undo restores, assume there
     is none.
     """
     may_miss = engine.supports("put_back") and not _repair_unfinished(context, cluster)
     try:
-        return undo_repair(engine, context, cluster, run)
+        return undo_repair(engine, context, cluster, run, force=force)
     except ApiForbidden as error:
         if not may_miss:
             raise

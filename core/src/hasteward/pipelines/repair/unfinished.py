@@ -24,7 +24,8 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
         return report
     if journal is None:
         return report
-    verbs = ("repair",) if journal.point_of_no_return else ("undo", "repair")
+    # an undo brings back no cluster that was down before
+    verbs = ("repair",) if journal.point_of_no_return or not report.primaries else ("undo", "repair")
     found = Diagnosis(
         "repair-unfinished",
         Severity.WARNING if report.healthy else Severity.CRITICAL,
