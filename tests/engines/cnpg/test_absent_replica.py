@@ -130,14 +130,6 @@ def test_a_volume_that_may_grow_is_the_first_choice() -> None:
     ]
 
 
-def test_a_volume_is_measured_before_anybody_is_told_to_enlarge_it() -> None:
-    evidence = make(grows=True)[1].triage(ENGINE).evidence_as(Evidence)
-
-    first = report(CLUSTER, changed(evidence, "pg-1", troubles=frozenset({Trouble.DISK_FULL}))).diagnoses[0]
-
-    assert (first.id, first.remedy) == ("cnpg-disk-full", "hasteward triage -e cnpg -c pg -n db --deep")
-
-
 def test_no_replica_is_given_up_if_the_slot_of_a_user_retains_the_same_wal() -> None:
     truth, world = make(slots={"_cnpg_pg_2": 1, "_cnpg_pg_3": 1, "mine": 1})
 

@@ -90,18 +90,18 @@ def test_the_volume_of_a_stopped_server_is_enlarged_by_its_claim_because_the_ope
     assert declared_size.startswith("kubectl patch clusters.postgresql.cnpg.io pg -n db")
 
 
-@pytest.mark.parametrize(("sizes", "patches"), [(SIZES, 0), (SIZES[:1], 2)], ids=["several", "one"])
+@pytest.mark.parametrize("sizes", [SIZES, SIZES[:1]], ids=["several", "one"])
 def test_no_volume_is_enlarged_by_a_guess_if_only_the_log_says_that_one_is_full(
-    sizes: tuple[tuple[str, str], ...], patches: int
+    sizes: tuple[tuple[str, str], ...],
 ) -> None:
-    """The full volume may be the WAL volume, so enlarging the data volume could be wrong."""
+    """The full volume may be the WAL volume, or have space again."""
     full = replace(
         first(), server=Unread("down"), files=Unread(BY_HELPER), troubles=frozenset({Trouble.DISK_FULL})
     )
 
-    deep, *larger = said_first(triage(full, replace(FACTS, sizes=sizes))).remedy.splitlines()
+    remedy = said_first(triage(full, replace(FACTS, sizes=sizes))).remedy
 
-    assert (deep, len(larger)) == ("hasteward triage -e cnpg -c pg -n db --deep", patches)
+    assert remedy == "hasteward triage -e cnpg -c pg -n db --deep"
 
 
 def test_a_slot_that_fills_the_volume_is_reported_with_its_owner_and_never_dropped_automatically() -> None:

@@ -135,9 +135,9 @@ def test_a_replica_that_was_told_not_to_replay_is_named_and_left_alone() -> None
 def test_no_remediation_is_proposed_for_a_full_volume() -> None:
     assert remedy(BEHIND, Trouble.DISK_FULL) == (
         Remediation.NONE,
-        "its volume is full: enlarge spec.storage.size of the Cluster",
+        "its log says that a volume is full, which was not measured",
     )
-    assert findings(BEHIND, Trouble.DISK_FULL)["cnpg-disk-full"].remedy == ("kubectl describe pvc pg-2 -n db")
+    assert findings(BEHIND, Trouble.DISK_FULL)["cnpg-disk-full"].remedy.endswith(" --deep")
 
 
 @pytest.mark.parametrize(
@@ -151,7 +151,7 @@ def test_no_remediation_is_proposed_for_a_full_volume() -> None:
                 " of the Cluster"
             ),
         ),
-        ((), "one of its volumes is full, and its log does not say which"),
+        ((), "its log says that a volume is full, which was not measured"),
     ],
 )
 def test_the_reason_names_the_volume_that_is_full(full: tuple[str, ...], told: str) -> None:
