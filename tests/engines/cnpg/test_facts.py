@@ -171,3 +171,17 @@ def test_positions_sort_and_subtract_like_their_numbers(a: int, b: int) -> None:
 def test_what_is_no_position_is_an_error(text: str) -> None:
     with pytest.raises(ValueError, match="not a WAL position"):
         Lsn.parse(text)
+
+
+@pytest.mark.parametrize("catalog", [True, False])
+def test_without_any_pod_a_helper_gets_the_extensions_that_the_cluster_names(catalog: bool) -> None:
+    whole = {"name": "postgis", "image": {"reference": "postgis:3"}, "ld_library_path": ["/system"]}
+    cluster = {
+        "spec": {"postgresql": {"extensions": [{"name": "postgis", "image": {}} if catalog else whole]}},
+        "status": {"image": "postgresql:18", "pgDataImageInfo": {"extensions": [whole] if catalog else None}},
+    }
+
+    found = helper_facts(cluster, None, {}).provisions
+
+    assert found.images == ((whole["image"], {"name": "postgis", "mountPath": "/extensions/postgis"}),)
+    assert found.library_path == "/extensions/postgis/system"

@@ -10,16 +10,14 @@ from typing import Any
 
 import pytest
 from heal_kit import DIVERGED, REPLICA, STUCK, WITHOUT_COMMITS, Data, Truth, make
+from repair_kit import annotate, repair, touched
 
 from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 from hasteward.domain.plan import Plan
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
 from hasteward.ports.kubernetes import (
-    CONFIG_MAPS,
-    LEASES,
     PERSISTENT_VOLUME_CLAIMS,
     PODS,
     ApiUnavailable,
@@ -30,26 +28,6 @@ from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, HIBERNATION, RE
 
 ENGINE = Engine(plugin.info(), plugin, frozenset({"triage", "plan", "heal"}))
 Change = Callable[[Truth, testing.World], None]
-
-
-def repair(world: testing.World, **request: Any) -> RepairResult:
-    return world.repair(ENGINE, RepairRequest(escrow=False, **request))
-
-
-def touched(world: testing.World) -> list[str]:
-    """The API writes, apart from the Lease, the journal and triage's helper pods."""
-    ours = (LEASES.plural, CONFIG_MAPS.plural)
-    return [
-        write
-        for write in world.kubernetes.writes
-        if write.split()[1] not in ours and " pods hasteward-0" not in write and "hasteward-pg" not in write
-    ]
-
-
-def annotate(world: testing.World, name: str, value: str) -> None:
-    body: Json = world.kubernetes.objects[CLUSTERS.title, "db", "pg"]
-    annotations = body["metadata"].get("annotations", {}) | {name: value}
-    world.kubernetes.add(CLUSTERS, body | {"metadata": body["metadata"] | {"annotations": annotations}})
 
 
 def status(world: testing.World, **fields: Any) -> None:
@@ -130,14 +108,6 @@ REFUSED: dict[str, tuple[str, Change, dict[str, Any], str, str, str]] = {
         {},
         "plan.fence_unreadable",
         "is not JSON",
-        "kubectl annotate clusters.postgresql.cnpg.io pg -n db cnpg.io/fencedInstances-",
-    ),
-    "somebody has fenced it": (
-        "stuck",
-        lambda _t, w: annotate(w, FENCED_INSTANCES, '["pg-3"]'),
-        {"instance": 3, "force": True},
-        "plan.fenced",
-        "remove the fence first",
         "kubectl annotate clusters.postgresql.cnpg.io pg -n db cnpg.io/fencedInstances-",
     ),
     "it has no pod and nothing keeps the operator": (
@@ -499,3 +469,11 @@ def test_a_stray_writable_member_is_not_the_primary() -> None:
 
     assert truth.volumes["pg-3"]["pgdata"] != WITHOUT_COMMITS
     assert truth.content() == sorted(truth.volumes["pg-3"]["pgdata"].commits)
+
+
+def test_a_member_that_has_diverged_is_not_also_called_unknown() -> None:
+    found = make("diverged")[1].triage(ENGINE)
+
+    assert found.assessments[2].evidence[-1].startswith("has diverged")
+    assert found.assessments[2].missing == ()
+    assert "cnpg-member-unread" not in {one.id for one in found.diagnoses}

@@ -21,8 +21,12 @@ UNKNOWABLE = {
     "replica-unschedulable": "no node has room for the helper pod either",
     "pgdata-group-access": "its container may be started while its files are read",
 }
-#: Scenarios that no server can decide, but the files can.
-TOLD_BY_FILES = {"corrupt-pg-control": "the WAL beside a broken control file is whole"}
+#: Scenarios that a member's server cannot decide, but its files or the primary can.
+TOLD_BY_FILES = {
+    "corrupt-pg-control": "the WAL beside a broken control file is whole",
+    "replica-refuses-logins": "the primary streams to it",
+    "fenced-replica-refuses-logins": "the primary streams to it",
+}
 #: Members with unreplayed WAL, or that were created after the scenario's expectation was recorded.
 FURTHER = {"replay-paused": {"pg-3"}, "numbers-count-up": {"pg-4"}, "corrupt-pg-control": {"pg-2"}}
 

@@ -22,8 +22,8 @@ from hasteward import (
     on_this_machine,
 )
 from hasteward_cnpg.collect import cluster_body
-from hasteward_cnpg.facts.objects import helper_facts, name_of
-from hasteward_cnpg.resources import CONTAINER, instance_selector
+from hasteward_cnpg.facts.objects import extensions_of, helper_facts, name_of
+from hasteward_cnpg.resources import instance_selector
 from hasteward_sql.postgresql.scratch import POSTGRESQL
 
 
@@ -41,8 +41,7 @@ def drill(
         raise Refused(
             f"no scratch server can run: {error}", hint="--scratch-image IMAGE", code="scratch.no_image"
         ) from error
-    provisions = Provisions.of((pods[0].get("spec") or {}) if pods else {}, CONTAINER)
-    options = replace(options, settings=(*extension_paths(body, provisions), *options.settings))
+    options = replace(options, settings=(*extension_paths(body, facts.provisions), *options.settings))
     helper = Helper(
         name="",
         image=facts.image,
@@ -52,24 +51,20 @@ def drill(
         fs_group=facts.fs_group,
         pull_secrets=facts.pull_secrets,
         tolerations=facts.tolerations,
-        provisions=provisions,
+        provisions=facts.provisions,
     )
     return in_a_pod(POSTGRESQL, context, cluster, manifest, options, helper=helper, pods=pods)
 
 
 def extension_paths(body: Json, provisions: Provisions) -> list[tuple[str, str]]:
     """The settings by which a server finds the extensions in image volumes, as the operator makes them."""
-    declared = [
-        *(((body.get("status") or {}).get("pgDataImageInfo") or {}).get("extensions") or ()),
-        *(((body.get("spec") or {}).get("postgresql") or {}).get("extensions") or ()),
-    ]
     mounts = [str(mount["mountPath"]) for _, mount in provisions.images]
     settings = []
     for name, own, usual in (
         ("extension_control_path", "$system", "share"),
         ("dynamic_library_path", "$libdir", "lib"),
     ):
-        folders = {one["name"]: one[name] for one in declared if one.get(name)}
+        folders = {one["name"]: one[name] for one in extensions_of(body) if one.get(name)}
         paths = [normpath(f"{at}/{one}") for at in mounts for one in folders.get(basename(at), [usual])]
         if paths:
             settings.append((name, ":".join([own, *paths])))

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, TriageReport
-from hasteward.pipelines.repair.choices import candidates, choice, offered
+from hasteward.pipelines.repair.choices import candidates, choice, decide_forced_relief, offered
 from hasteward.pipelines.repair.decision import (
     Decision,
     Refusal,
@@ -27,6 +27,13 @@ from hasteward.pipelines.repair.promotion import decide_blind_promotion, decide_
 
 def decide(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
     """Which members the request may touch, given the report."""
+    if report.unrepaired:
+        remedies = (f"{one.summary}\n{one.remedy}" for one in report.diagnoses if one.remedy)
+        return Refusal(Rule.UNSUPPORTED, report.unrepaired, next(remedies, "triage has found nothing to do"))
+    return decide_forced_relief(report, request) or _by_authority(report, request)
+
+
+def _by_authority(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
     if report.authority is Authority.UNDETERMINABLE and report.illegible:
         return _with_illegible(report, request)
     closed = _cluster_gate(report, request)

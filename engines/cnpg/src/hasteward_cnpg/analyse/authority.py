@@ -17,6 +17,7 @@ from hasteward_cnpg.evidence import (
     Comparison,
     Evidence,
     Illegible,
+    Lsn,
     MemberEvidence,
     Position,
     Tally,
@@ -24,7 +25,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.facts.capacity import counted, human
 from hasteward_cnpg.facts.lineage import Relation, compare
-from hasteward_cnpg.facts.server import not_following
+from hasteward_cnpg.facts.server import not_following, streams_damaged
 
 
 class Uncertainty(StrEnum):
@@ -146,17 +147,19 @@ class _Result:
     branch: Branch | None = None
     #: commits past the fork; among members that are ahead, the most commits win
     commits: int = 0
+    #: the commits of the reference that a diverged member lacks
+    lacks: Branch | None = None
 
 
 def judge(evidence: Evidence) -> Verdict:
     """Judge the cluster."""
     open_questions = [*_inventory_questions(evidence), *_role_questions(evidence)]
     reference = reference_of(evidence)
-    results: dict[str, _Result] = {}
     if reference is not None and isinstance(reference.position, Known):
         results = {m.name: _compare_member(m, reference, reference.position.value) for m in evidence.members}
     else:
-        open_questions.append(_no_reference(evidence, reference))
+        if cluster := cluster_of(evidence):
+            open_questions.append(_no_reference(cluster, reference))
         results = {m.name: _unproven(m, reference) for m in evidence.members}
     open_questions += [result.question for result in results.values() if result.question is not None]
     return _verdict(evidence, reference, results, open_questions)
@@ -181,13 +184,12 @@ def _is_illegible(member: MemberEvidence) -> bool:
     return isinstance(member.position, Illegible)
 
 
-def _no_reference(evidence: Evidence, reference: MemberEvidence | None) -> OpenQuestion:
-    cluster = cluster_of(evidence)
-    named = cluster.current_primary if cluster is not None else ""
-    if cluster is not None and cluster.creating:
+def _no_reference(cluster: ClusterFacts, reference: MemberEvidence | None) -> OpenQuestion:
+    named = cluster.current_primary
+    if cluster.creating:
         text = "the cluster is being created and has no primary yet"
     elif reference is None:
-        text = f"the Cluster names {named or 'nobody'} as its primary, which does not exist"
+        text = f"the Cluster names {named} as its primary, which does not exist"
     else:
         text = f"the data of {named}, which the Cluster names as its primary, could not be read"
     return OpenQuestion(
@@ -236,14 +238,16 @@ def _compare_member(member: MemberEvidence, reference: MemberEvidence, theirs: P
         )
         question = OpenQuestion(Uncertainty.OTHER_SYSTEM, text, member.name, illegible=True)
         return _Result(Standing.UNKNOWN, question)
-    return _result_by_wal(member, reference, compare(mine, theirs), mine)
+    return _result_by_wal(member, reference, mine, theirs)
 
 
 def _result_by_streaming(member: MemberEvidence, reference: MemberEvidence) -> _Result | None:
     """A standby that streams from the reference has its WAL, whatever its files say."""
-    if not follows(member, reference):
-        return None
+    if isinstance(reference.server, Known) and streams_damaged(member, reference.server.value):
+        return _Result(Standing.BEHIND)
     if not isinstance(member.server, Known) or not isinstance(reference.server, Known):
+        return None
+    if not follows(member, reference):
         return None
     mine, theirs = member.server.value.reached, reference.server.value.reached
     if member.system_id != reference.system_id or mine is None or theirs is None or mine > theirs:
@@ -252,10 +256,10 @@ def _result_by_streaming(member: MemberEvidence, reference: MemberEvidence) -> _
 
 
 def _result_by_wal(
-    member: MemberEvidence, reference: MemberEvidence, relation: Relation, mine: Position
+    member: MemberEvidence, reference: MemberEvidence, mine: Position, theirs: Position
 ) -> _Result:
     """The histories diverge, or may: the commits past the fork decide."""
-    comparison = member.against(reference.name)
+    relation, comparison = compare(mine, theirs), member.against(reference.name)
     if comparison is None or comparison.fork != relation.fork:
         return _unknown(member, f"its WAL was not compared with that of {reference.name}", None)
     match comparison.alike:
@@ -271,7 +275,7 @@ def _result_by_wal(
             pass
     if relation.mine == 0:
         return _Result(_complete_or_behind(relation, comparison))
-    return _own_wal(member, reference, relation, comparison, mine)
+    return _own_wal(member, reference, comparison, mine, theirs)
 
 
 def _complete_or_behind(relation: Relation, comparison: Comparison) -> Standing:
@@ -283,33 +287,28 @@ def _complete_or_behind(relation: Relation, comparison: Comparison) -> Standing:
 def _own_wal(
     member: MemberEvidence,
     reference: MemberEvidence,
-    relation: Relation,
     comparison: Comparison,
     mine: Position,
+    theirs: Position,
 ) -> _Result:
+    relation = compare(mine, theirs)
     where = f"past {relation.fork}, where its WAL diverges from that of {reference.name}"
     match comparison.mine:
         case Absent(why) | Unread(why):
             return _unknown(member, f"its commits {where}: {why}", comparison)
-        case Known(tally) if tally.commits == 0:
-            branch = Branch(_describe_branch(mine, relation, tally), 0)
-            return _Result(Standing.WITHOUT_COMMITS, branch=branch)
         case Known(tally):
-            pass
-    branch = Branch(_describe_branch(mine, relation, tally), tally.commits)
+            branch = _branch(mine, relation.fork, tally)
+    if tally.commits == 0:
+        return _Result(Standing.WITHOUT_COMMITS, branch=branch)
     own = f"{member.name} has {counted(tally.commits, 'commit')} that {reference.name} lacks ({branch.text})"
     match comparison.theirs:
         case Absent(why) | Unread(why) if relation.theirs > 0:
             lacking = _unknown(member, f"the commits of {reference.name} {where}: {why}", comparison)
             return _Result(Standing.UNKNOWN, lacking.question, branch)
-        case Known(theirs) if relation.theirs > 0 and theirs.commits > 0:
-            text = f"{own}, and lacks {counted(theirs.commits, 'commit')} that {reference.name} has"
-            return _Result(
-                Standing.DIVERGED,
-                OpenQuestion(Uncertainty.DIVERGED, text, member.name),
-                branch,
-                tally.commits,
-            )
+        case Known(lacked) if relation.theirs > 0 and lacked.commits > 0:
+            text = f"{own}, and lacks {counted(lacked.commits, 'commit')} that {reference.name} has"
+            question = OpenQuestion(Uncertainty.DIVERGED, text, member.name)
+            return _Result(Standing.DIVERGED, question, branch, lacks=_branch(theirs, relation.fork, lacked))
         case Known() | Absent() | Unread():
             return _Result(
                 Standing.AHEAD, OpenQuestion(Uncertainty.AHEAD, own, member.name), branch, tally.commits
@@ -336,12 +335,10 @@ def _unknown(member: MemberEvidence, text: str, comparison: Comparison | None) -
     return _Result(Standing.UNKNOWN, OpenQuestion(Uncertainty.NOT_COMPARED, text, member.name, illegible))
 
 
-def _describe_branch(mine: Position, relation: Relation, tally: Tally) -> str:
+def _branch(position: Position, fork: Lsn, tally: Tally) -> Branch:
+    size = f"{counted(tally.commits, 'commit')} in {human(position.end - fork)} of WAL"
     last = f", the last at {tally.last}" if tally.last else ""
-    return (
-        f"timeline {mine.timeline}: {counted(tally.commits, 'commit')} in {human(relation.mine)} of WAL"
-        f" after {relation.fork}{last}"
-    )
+    return Branch(f"timeline {position.timeline}: {size} after {fork}{last}", tally.commits)
 
 
 # --- the cluster ------------------------------------------------------------------------------------------
@@ -364,7 +361,8 @@ def _verdict(
         )
     standing = {name: result.standing for name, result in results.items()}
     branches = {name: result.branch for name, result in results.items() if result.branch is not None}
-    branches |= _branch_of_reference(evidence, reference, standing)
+    if reference is not None and (lacked := [result.lacks for result in results.values() if result.lacks]):
+        branches[reference.name] = max(lacked, key=lambda branch: branch.commits or 0)
     unknown = [q for q in questions if q.kind not in {*_PROOF_AGAINST, Uncertainty.TWO_PRIMARIES}]
     against = [question for question in questions if question.kind in _PROOF_AGAINST]
     leader, others = _leaders(evidence, results)
@@ -396,25 +394,6 @@ def _among_the_known(
     return Authority.PROVABLE, tuple(name for name, found in standing.items() if found in complete)
 
 
-def _branch_of_reference(
-    evidence: Evidence, reference: MemberEvidence | None, standing: Mapping[str, Standing]
-) -> dict[str, Branch]:
-    """The commits of the reference that a diverged member lacks; of several, the most."""
-    if reference is None or not isinstance(reference.position, Known):
-        return {}
-    position = reference.position.value
-    found = []
-    for member in evidence.members:
-        against = member.against(reference.name)
-        if standing[member.name] is Standing.DIVERGED and against is not None:
-            relation = needs_comparison(member, reference)
-            if relation is not None and isinstance(against.theirs, Known):
-                back = Relation(relation.order, relation.fork, relation.theirs, relation.mine)
-                tally = against.theirs.value
-                found.append(Branch(_describe_branch(position, back, tally), tally.commits))
-    return {reference.name: max(found, key=lambda branch: branch.commits or 0)} if found else {}
-
-
 def leader_of(evidence: Evidence) -> MemberEvidence | None:
     """Of the members ahead of the reference, the one with the most commits; None if there is none."""
     reference = reference_of(evidence)
@@ -428,14 +407,15 @@ def _leaders(
     evidence: Evidence, results: Mapping[str, _Result]
 ) -> tuple[MemberEvidence | None, dict[str, _Result]]:
     """The member that is furthest ahead of the reference, and how other members that are ahead compare."""
-    ahead = [m for m in evidence.members if results[m.name].standing is Standing.AHEAD]
+    ahead = [
+        (member, member.position.value)
+        for member in evidence.members
+        if results[member.name].standing is Standing.AHEAD and isinstance(member.position, Known)
+    ]
     if not ahead:
         return None, {}
-    leader = max(ahead, key=lambda member: results[member.name].commits)
-    if not isinstance(leader.position, Known):
-        return leader, {}
-    theirs = leader.position.value
-    return leader, {m.name: _compare_member(m, leader, theirs) for m in ahead if m.name != leader.name}
+    leader, theirs = max(ahead, key=lambda one: results[one[0].name].commits)
+    return leader, {m.name: _compare_member(m, leader, theirs) for m, _ in ahead if m.name != leader.name}
 
 
 def _open_question(result: _Result) -> OpenQuestion | None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from hasteward import Absent, Known
 from hasteward_cnpg.analyse.authority import cluster_of, follows, reference_of
-from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, PodFacts, ServerFacts
+from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, PodFacts, ServerFacts, Trouble
 
 #: time for a member to restart and stream before it counts as failed
 SETTLE_SECONDS = 30.0
@@ -66,7 +66,8 @@ def _member_start(member: MemberEvidence) -> str:
         if server.in_recovery and server.uptime is not None and server.uptime < SETTLE_SECONDS:
             return f"its server started {server.uptime:.0f} s ago"
         return ""
-    return _new_pod(member.pod.value) if isinstance(member.pod, Known) else ""
+    started = Trouble.NO_LOGIN in member.troubles
+    return _new_pod(member.pod.value) if isinstance(member.pod, Known) and not started else ""
 
 
 def _new_pod(pod: PodFacts) -> str:
@@ -87,13 +88,26 @@ def in_transition(evidence: Evidence) -> tuple[MemberEvidence, ...]:
     cluster, reference = cluster_of(evidence), reference_of(evidence)
     if cluster is None or reference is None or cluster.hibernated or cluster.reconciliation_off:
         return ()
-    others = (member for member in evidence.members if member is not reference)
-    return tuple(member for member in others if _is_in_transition(member, cluster, reference))
+    return tuple(member for member in evidence.members if _is_in_transition(member, cluster, reference))
+
+
+def source_disconnected(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
+    """Whether it is the designated primary of a replica cluster, and should stream but does not.
+
+    The receiver of an idle source stays connected, so the age of the last transaction does not count.
+    """
+    if cluster is None or member.name != cluster.current_primary or not isinstance(member.server, Known):
+        return False
+    server = member.server.value
+    streams = server.receiver is not None and server.receiver.status == "streaming"
+    return cluster.source_streams and server.in_recovery and not streams
 
 
 def _is_in_transition(member: MemberEvidence, cluster: ClusterFacts, reference: MemberEvidence) -> bool:
     if member.seeding or cluster.is_fenced(member.name) or member.troubles:
         return False
+    if member is reference:
+        return source_disconnected(member, cluster) and not member.advancing
     if not isinstance(member.server, Known):
         return isinstance(member.pod, Absent) and not isinstance(member.claim, Absent)
     server = member.server.value

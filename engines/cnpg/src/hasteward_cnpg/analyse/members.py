@@ -12,23 +12,29 @@ from hasteward import (
     Known,
     Reading,
     Unread,
+    why_not,
 )
 from hasteward_cnpg.analyse.authority import Standing, Verdict, cluster_of, needs_comparison, reference_of
-from hasteward_cnpg.analyse.grace import recovery_reason
+from hasteward_cnpg.analyse.grace import recovery_reason, source_disconnected
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS
 from hasteward_cnpg.analyse.remedy import remediation as remedy
 from hasteward_cnpg.evidence import (
+    IN_USE,
     ClaimState,
     ContainerState,
     Evidence,
     MemberEvidence,
     PodFacts,
     ServerFacts,
+    Trouble,
     failed,
 )
 from hasteward_cnpg.facts.capacity import counted, human
 from hasteward_cnpg.facts.names import ordinal_of
-from hasteward_cnpg.facts.server import not_following
+from hasteward_cnpg.facts.server import not_following, streams_damaged
+
+#: these have WAL that the reference lacks
+_APART = frozenset({Standing.WITHOUT_COMMITS, Standing.AHEAD, Standing.DIVERGED})
 
 
 def assess(
@@ -54,9 +60,11 @@ def assess(
         notes.append("the Cluster's status does not list it")
     health, more, missing = _health(member, primary, reference, lag_bytes)
     standing = verdict.standing[member.name]
-    if standing is Standing.WITHOUT_COMMITS and health is not Health.DOWN:
+    if standing in _APART and health is not Health.DOWN:
         # a second writable server, or a standby on another timeline: neither streams from the primary
         health, missing = Health.NOT_STREAMING, ()
+    if cluster is not None and not cluster.source_archives and source_disconnected(member, cluster):
+        health = Health.NOT_STREAMING if health is Health.HEALTHY else health
     if health is not Health.HEALTHY and member.last_error:
         more = (*more, f"its log: {member.last_error}")
     found = remedy(member, health, standing, cluster, reference, patience=patience)
@@ -86,8 +94,8 @@ def readable_when_stopped(
     """Members whose container runs but whose server does not answer; their files can be read only once it
     is stopped.
 
-    Never the current or the target primary, and no fenced member, which is stopped already. A server may take
-    `patience` seconds to start.
+    Never the current or the target primary, and a fenced member only if its server was seen running. A server
+    may take `patience` seconds to start.
     """
     cluster = cluster_of(evidence)
     if cluster is None:
@@ -98,20 +106,21 @@ def readable_when_stopped(
         member
         for member in evidence.members
         if member.name not in named
-        and not cluster.is_fenced(member.name)
+        and (not cluster.is_fenced(member.name) or IN_USE in why_not(member.files))
+        and not (reference is not None and streams_damaged(member, reference))
         and _runs_unread(member, patience)
         and not recovery_reason(member, cluster, reference)
     )
 
 
 def _runs_unread(member: MemberEvidence, patience: float) -> bool:
-    """Whether its container runs and had time to start, but it is not ready and its position is unknown."""
+    """Whether its container runs and had time to start, but it does not serve and its position is unknown."""
     if not failed(member.position) or not isinstance(member.pod, Known):
         return False
     pod = member.pod.value
     starting = pod.fresh and not member.troubles and (pod.unready is None or pod.unready <= patience)
     bound = isinstance(member.claim, Known) and member.claim.value is ClaimState.BOUND
-    runs = pod.container is ContainerState.RUNNING and not pod.serving and not pod.terminating
+    runs = pod.container is ContainerState.RUNNING and not _up(member, pod) and not pod.terminating
     return runs and not starting and bound
 
 
@@ -185,9 +194,13 @@ def _server_health(
 
 
 def _up(member: MemberEvidence, pod: PodFacts) -> bool:
-    """A server that answers is up: its pod becomes ready only ten seconds later or more."""
+    """A server that answers is up: its pod becomes ready only ten seconds later or more. The readiness probe
+    does not log in, so a ready pod can be down.
+    """
     runs = pod.container is ContainerState.RUNNING and not pod.terminating
-    return runs and (pod.ready or isinstance(member.server, Known))
+    return (
+        runs and Trouble.NO_LOGIN not in member.troubles and (pod.ready or isinstance(member.server, Known))
+    )
 
 
 def _down_evidence(member: MemberEvidence, facts: PodFacts) -> tuple[str, ...]:
@@ -225,7 +238,7 @@ def _designated_evidence(server: ServerFacts) -> tuple[str, ...]:
     """Evidence for the designated primary, which streams from another cluster."""
     last = f"; last replayed transaction {server.last_replay}" if server.last_replay else ""
     if server.receiver is None:
-        return (f"designated primary of a replica cluster; it receives no WAL{last}",)
+        return (f"designated primary of a replica cluster; it has no WAL receiver{last}",)
     return (f"designated primary of a replica cluster{last}", *_standby_evidence(server))
 
 
@@ -317,8 +330,7 @@ def _history(member: MemberEvidence, reference: MemberEvidence | None, standing:
     """JSON: `follows` is the member whose history it is on, `fork` the position at which it has left that."""
     if reference is not None and standing in {Standing.REFERENCE, Standing.COMPLETE, Standing.BEHIND}:
         return {"follows": reference.name}
-    apart = standing in {Standing.WITHOUT_COMMITS, Standing.AHEAD, Standing.DIVERGED}
-    relation = needs_comparison(member, reference) if apart and reference is not None else None
+    relation = needs_comparison(member, reference) if standing in _APART and reference is not None else None
     return {"fork": str(relation.fork)} if relation is not None else {}
 
 

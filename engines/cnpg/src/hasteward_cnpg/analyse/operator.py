@@ -36,6 +36,13 @@ def _not_healthy(member: MemberEvidence) -> str:
             return ""
 
 
+def fences_in_the_way(evidence: Evidence, name: str) -> tuple[str, ...]:
+    """The other fenced members that have a pod: the operator creates none for `name` until they are ready."""
+    cluster = cluster_of(evidence)
+    others = (one.name for one in evidence.members if one.name != name and isinstance(one.pod, Known))
+    return () if cluster is None else tuple(filter(cluster.is_fenced, others))
+
+
 def rewound_at_start(evidence: Evidence, standing: Mapping[str, Standing], fenced: str) -> tuple[str, ...]:
     """Members that may lose commits of their own when the fence of `fenced` is lifted: the operator rewinds
     a former primary as it starts. A fence of ``*`` can only be lifted for all.

@@ -1,16 +1,16 @@
 """Chooses the least remediation that restores a member: none < restart < wait < rewind < reseed. Pure.
 
-A member that streams is never repaired, whatever its files say. Log lines that every crash recovery writes
-are no damage. A restart is enough only if the WAL that the member needs still exists.
+A member that answers and streams is never repaired, whatever its files say. Log lines that every crash
+recovery writes are no damage. A restart is enough only if the WAL that the member needs still exists.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Absent, Health, Known, Reading, Remediation, Unread
+from hasteward import Absent, Assessment, Health, Known, Reading, Remediation, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Standing
-from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, recovery_reason
+from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, recovery_reason, source_disconnected
 from hasteward_cnpg.evidence import (
     ClaimState,
     ClusterFacts,
@@ -21,7 +21,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
 )
 from hasteward_cnpg.facts.names import ordinal_of
-from hasteward_cnpg.facts.server import not_following
+from hasteward_cnpg.facts.server import commits_need, not_following
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +39,13 @@ _USELESS_RESTARTS = 3
 
 _NOTHING = Remedy(Remediation.NONE)
 _SHADOWED = "primary_conninfo in its postgresql.auto.conf overrides the operator's and is removed"
+_IF_NAMED = "so it is only reseeded if you name it with -i"
+_ONLY_A_CLONE_HELPS = {
+    Trouble.NO_CONTROL: f"{Trouble.NO_CONTROL}, so its server cannot start",
+    Trouble.NO_CHECKPOINT: "its server finds no valid checkpoint and cannot start",
+    Trouble.NOT_A_CHILD: "its timeline is not part of the primary's history",
+    Trouble.NO_LOGIN: Trouble.NO_LOGIN.value,
+}
 
 
 def is_lost(claim: Reading[ClaimState]) -> bool:
@@ -52,11 +59,13 @@ def is_lost(claim: Reading[ClaimState]) -> bool:
             return False
 
 
-def full_volume(member: MemberEvidence, cluster: ClusterFacts | None) -> str:
+def full_volume(member: MemberEvidence) -> str:
     """Says that a volume of the member is full, and which size to enlarge if that is known."""
-    if not member.full and cluster is not None and len(cluster.sizes) > 1:
-        return "one of its volumes is full, and its log does not say which"
-    fields = (field.partition(" ") for field in member.full or ("storage",))
+    if not member.full:
+        return "its log says that a volume is full, which was not measured"
+    if member.fixed.intersection(member.full):
+        return "its volume is full, and its storage class cannot enlarge it"
+    fields = (field.partition(" ") for field in member.full)
     sizes = (
         f"storage.size of tablespace {name}" if name else f"spec.{kind}.size" for kind, _, name in fields
     )
@@ -94,14 +103,14 @@ def remediation(
     if standing is Standing.SEEDING:
         return Remedy(Remediation.WAIT, member.seeding)
     if health is Health.HEALTHY or standing in {Standing.REFERENCE, Standing.UNKNOWN, Standing.AHEAD}:
-        back = recovery_reason(member, cluster, primary) if _unseen(health, standing) else ""
-        return Remedy(Remediation.WAIT, back) if back else _NOTHING
+        return _no_repair(member, health, standing, cluster, primary)
     if health is Health.LAGGING:
         return Remedy(Remediation.WAIT, "it streams and is replaying WAL")
-    stopped = _stopped_on_purpose(member, cluster)
-    if stopped or _streams(member, primary):
-        return Remedy(Remediation.NONE, stopped)
-    found = _needed(member, health, standing, cluster, primary, patience=patience)
+    found = _NOTHING
+    if not _streams(member, primary):
+        found = _needed(member, health, standing, cluster, primary, patience=patience)
+    if held := _left_to_a_person(member, found, cluster, primary):
+        return Remedy(Remediation.NONE, held)
     useless = restart_useless(member, patience) if found.remediation is Remediation.RESTART else ""
     if not useless:
         return found
@@ -109,9 +118,24 @@ def remediation(
     return Remedy(Remediation.NONE, told)
 
 
-def _unseen(health: Health, standing: Standing) -> bool:
-    """Down, and its data could not be read."""
-    return health is Health.DOWN and standing is Standing.UNKNOWN
+def only_if_named(assessed: Assessment) -> bool:
+    """Whether the member needs new data, but a repair without ``-i`` leaves it alone."""
+    return assessed.reason.endswith(_IF_NAMED)
+
+
+def _no_repair(
+    member: MemberEvidence,
+    health: Health,
+    standing: Standing,
+    cluster: ClusterFacts | None,
+    primary: ServerFacts | None,
+) -> Remedy:
+    """It is healthy, or has or may have the latest data."""
+    if health is Health.NOT_STREAMING and source_disconnected(member, cluster):
+        return Remedy(Remediation.NONE, "it receives nothing from its source, which no repair can change")
+    unseen = health is Health.DOWN and standing is Standing.UNKNOWN
+    back = recovery_reason(member, cluster, primary) if unseen else ""
+    return Remedy(Remediation.WAIT, back) if back else _NOTHING
 
 
 def _streams(member: MemberEvidence, primary: ServerFacts | None) -> bool:
@@ -130,7 +154,7 @@ def _needed(
     *,
     patience: float,
 ) -> Remedy:
-    """The remediation for an unhealthy member that nobody stopped on purpose."""
+    """The remediation for an unhealthy member, whether it was stopped on purpose or not."""
     blocked = blocked_by(member)
     if blocked:
         return Remedy(Remediation.WAIT, blocked)
@@ -145,14 +169,18 @@ def _needed(
     return _same_timeline(member, health, cluster, primary, patience)
 
 
-def _stopped_on_purpose(member: MemberEvidence, cluster: ClusterFacts | None) -> str:
-    """Why the member is meant to be down; "" if it is not. We never override that."""
-    if cluster is None:
-        return ""
-    if cluster.hibernated:
+def _left_to_a_person(
+    member: MemberEvidence, needed: Remedy, cluster: ClusterFacts | None, primary: ServerFacts | None
+) -> str:
+    """Why no repair does what is `needed` by itself; "" if it may."""
+    if cluster is not None and cluster.hibernated:
         return "the cluster is hibernated"
-    if cluster.is_fenced(member.name):
+    if cluster is not None and cluster.is_fenced(member.name):
+        if needed.remediation.overwrites:
+            return f"{needed.reason}; it is fenced, {_IF_NAMED}"
         return "it is fenced; remove the fence when it is no longer needed"
+    if needed.remediation.overwrites and primary is not None and commits_need(primary, member.name):
+        return f"{needed.reason}; commits would wait while it is stopped, {_IF_NAMED}"
     return ""
 
 
@@ -191,26 +219,21 @@ def _same_timeline(
     patience: float,
 ) -> Remedy:
     """Its data is a part of the primary's: can it continue from there?"""
-    if Trouble.NO_CONTROL in member.troubles:
-        return Remedy(Remediation.RESEED, f"{Trouble.NO_CONTROL}, so its server cannot start")
-    if Trouble.NO_CHECKPOINT in member.troubles:
-        return Remedy(Remediation.RESEED, "its server finds no valid checkpoint and cannot start")
-    if Trouble.NOT_A_CHILD in member.troubles:
-        return Remedy(Remediation.RESEED, "its timeline is not part of the primary's history")
-    if _starting(member, patience):
+    for trouble, reason in _ONLY_A_CLONE_HELPS.items():
+        if trouble in member.troubles:
+            return Remedy(Remediation.RESEED, reason)
+    if _starting(member, patience) and not (cluster is not None and cluster.is_fenced(member.name)):
         return Remedy(Remediation.WAIT, "its server is starting")
     lost = _wal_missing(member)
     if lost:
         return Remedy(Remediation.RESEED, lost)
-    return _fixable(member, health, cluster, primary)
+    return _fixable(member, health, primary)
 
 
-def _fixable(
-    member: MemberEvidence, health: Health, cluster: ClusterFacts | None, primary: ServerFacts | None
-) -> Remedy:
+def _fixable(member: MemberEvidence, health: Health, primary: ServerFacts | None) -> Remedy:
     """The WAL that it needs is not known to be lost: what prevents the member from streaming it?"""
     if Trouble.DISK_FULL in member.troubles:
-        return Remedy(Remediation.NONE, full_volume(member, cluster))
+        return Remedy(Remediation.NONE, full_volume(member))
     if Trouble.MODE in member.troubles:
         return Remedy(Remediation.REWIND, f"{Trouble.MODE}, which a rewind corrects")
     if isinstance(member.server, Known) and member.server.value.shadowed:

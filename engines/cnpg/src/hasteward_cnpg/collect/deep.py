@@ -24,6 +24,7 @@ from hasteward import (
     Unread,
     attempt,
     helper_pod,
+    why_not,
 )
 from hasteward_cnpg.analyse.authority import leader_of, needs_comparison, reference_of
 from hasteward_cnpg.collect.capacity import capacity_of_each
@@ -48,7 +49,7 @@ from hasteward_cnpg.evidence import (
 )
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.lineage import Relation
-from hasteward_cnpg.facts.logs import failed_write, last_error, troubles
+from hasteward_cnpg.facts.logs import failed_write, last_error, login_troubles, troubles
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
 from hasteward_cnpg.resources import CONTAINER, DATA_DIRECTORY, pod_of, volume_selector
 
@@ -276,7 +277,7 @@ def _with_files(reader: Reader, member: MemberEvidence) -> MemberEvidence:
     member = _with_log(reader, replace(member, files=reader.files(member)))
     if _without_control(member.files):
         return replace(member, troubles=member.troubles | {Trouble.NO_CONTROL})
-    return member
+    return replace(member, troubles=member.troubles | login_troubles(why_not(member.server)))
 
 
 def _with_log(reader: Reader, member: MemberEvidence) -> MemberEvidence:

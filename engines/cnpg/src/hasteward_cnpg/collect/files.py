@@ -21,7 +21,7 @@ from hasteward import (
     Unread,
     capture,
 )
-from hasteward_cnpg.evidence import FileFacts, Illegible, Lsn, Position, Tally
+from hasteward_cnpg.evidence import IN_USE, FileFacts, Illegible, Lsn, Position, Tally
 from hasteward_cnpg.facts.files import (
     Look,
     NoPosition,
@@ -71,6 +71,7 @@ if [ $p = there ]; then
       break
     done
   fi
+  [ ! -e "$d/standby.signal" ] || echo "@@standby"
   echo "@@segments"; ls "$d/pg_wal/"
   for h in "$d"/pg_wal/*.history; do
     [ -f "$h" ] || continue
@@ -190,7 +191,7 @@ def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
 def _files(context: EngineContext, place: Place, source: str) -> Reading[FileFacts]:
     look = parse_look(_run(context, place, LOOK, place.directory))
     if look.running:
-        return Unread(f"{source}: a server uses them but does not answer")
+        return Unread(f"{source}: {IN_USE}")
     if look.worker:
         return Unread(f"{source}: {look.worker} is running on them")
     match look.presence:
@@ -209,7 +210,7 @@ def _walk(context: EngineContext, place: Place, look: Look) -> FileFacts:
     start = start_of(control, look)
     first = segment_name(start.timeline, start.at, control.segment_bytes)
     output = _run(context, place, WALK, place.directory, str(start.timeline), str(start.at), first)
-    return FileFacts(control, parse_end(start, output, control.segment_bytes), look.free)
+    return FileFacts(control, parse_end(start, output, control.segment_bytes), look.free, look.standby)
 
 
 def _count(

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hasteward import Assessment, ClusterRef, Diagnosis, Known, Severity
 from hasteward_cnpg.analyse.remedy import never_streamed, restart_useless
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import MemberEvidence, ServerFacts, Trouble
+from hasteward_cnpg.evidence import ClusterFacts, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.names import slot_name
 
 #: readiness probes run every ten seconds, and a pod becomes unready after three failures
@@ -82,6 +82,20 @@ def never_received(
         (why,),
         heal or commands.logs(cluster, member.name),
         member.name,
+    )
+
+
+def source_lost(cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment) -> Diagnosis:
+    """The designated primary does not stream. An archive without new WAL looks like an idle source."""
+    name = assessed.member
+    effect = "only the WAL archive can feed it" if facts.source_archives else "its data grows stale"
+    return Diagnosis(
+        "cnpg-source-disconnected",
+        Severity.WARNING if facts.source_archives else Severity.CRITICAL,
+        f"{name} does not stream from {facts.source}, the source of this replica cluster: {effect}",
+        assessed.evidence,
+        commands.logs(cluster, name),
+        name,
     )
 
 

@@ -312,6 +312,8 @@ class ClusterFacts:
     #: whether `source` is declared with a connection to stream from, and with a WAL archive
     source_streams: bool = False
     source_archives: bool = False
+    #: whether a rollback of ours has kept reconciliation paused
+    held: bool = False
 
     @property
     def creating(self) -> bool:

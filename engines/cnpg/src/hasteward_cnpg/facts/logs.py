@@ -54,6 +54,14 @@ _WRITE_ERROR = re.compile(
     r"could not (?:write|extend|create|fsync|fdatasync|flush|truncate|rename|open)\b.*: "
     rf"({_NO_SPACE}|Disk quota exceeded|Read-only file system|Input/output error)"
 )
+#: a login fails on the server's own files; limits, pg_hba.conf, memory and a start or stop are no damage
+_LOGIN_DAMAGE = re.compile(
+    r"connection to server .* failed: (?:FATAL|PANIC): +(?:"
+    r'could not (?:open|read) [^"]*file "(?:global|base)/[^"]*": (?:No such file|Input/output error|read )'
+    r"|relation mapping file .* contains |invalid page in block |could not open critical system index "
+    r'|index "pg_\w+" (?:contains|is not a btree)|"base/\d+" is not a valid data directory'
+    r"|.* The database subdirectory .* is missing)"
+)
 
 
 class _Weight(IntEnum):
@@ -137,6 +145,13 @@ def troubles(lines: Iterable[str]) -> frozenset[Trouble]:
             if entry.get("logger") == _REWIND:
                 found |= _of_rewind(text)
     return frozenset(found)
+
+
+def login_troubles(error: str) -> frozenset[Trouble]:
+    """Problems that the error of our own login shows. The log is no source for them: a client's session may
+    fail on a database that is just being dropped.
+    """
+    return frozenset({Trouble.NO_LOGIN} if _LOGIN_DAMAGE.search(error) else ())
 
 
 def _entries(lines: Iterable[str]) -> Iterator[Mapping[str, Any]]:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
+from posixpath import normpath
 from typing import Any
 
 from hasteward import ClusterRef, Helper, Mount, Provisions
@@ -16,6 +17,7 @@ from hasteward_cnpg.resources import (
     CONTAINER,
     EXTENSION_MOUNT,
     FENCED_INSTANCES,
+    HELD_BY,
     HIBERNATION,
     LABEL_INSTANCE,
     LABEL_JOB_ROLE,
@@ -45,6 +47,10 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
     annotations = mapping(mapping(body.get("metadata")).get("annotations"))
     fenced, note = parse_fences(str(annotations.get(FENCED_INSTANCES, "")))
     slots = mapping(mapping(spec.get("replicationSlots")).get("highAvailability"))
+    source = replica_source(body) or ""
+    externals = map(mapping, spec.get("externalClusters") or ())
+    external = mapping(next((row for row in externals if row.get("name") == source), None))
+    plugin = mapping(external.get("plugin"))
     return ClusterFacts(
         instances=int(spec.get("instances") or 0),
         instance_names=tuple(str(name) for name in status.get("instanceNames") or ()),
@@ -57,9 +63,12 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         reconciliation_off=str(annotations.get(RECONCILIATION, "")).lower() == "disabled",
         primary_age=age_of(status.get("currentPrimaryTimestamp"), now),
         target_age=age_of(status.get("targetPrimaryTimestamp"), now),
-        source=replica_source(body) or "",
+        source=source,
+        source_streams=bool(external.get("connectionParameters")),
+        source_archives=bool(external.get("barmanObjectStore") or (plugin and plugin.get("enabled", True))),
         sizes=_sizes(spec),
         legacy_synchronous=bool(spec.get("minSyncReplicas")),
+        held=HELD_BY in annotations,
         reported_ready=frozenset(mapping(status.get("instancesStatus")).get("healthy") or ()),
         archives=_archives(spec),
         archive_error=_archive_error(_condition(status, "ContinuousArchiving")),
@@ -300,9 +309,29 @@ class HelperFacts:
         )
 
 
-def _declared_pod(spec: Mapping[str, Any]) -> Mapping[str, Any]:
+def extensions_of(cluster: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """The extensions in image volumes. What an ImageCatalog says of them is only in the status."""
+    found: dict[str, Mapping[str, Any]] = {}
+    for side, part in (("status", "pgDataImageInfo"), ("spec", "postgresql")):
+        for row in mapping(mapping(cluster.get(side)).get(part)).get("extensions") or ():
+            found[row["name"]] = {**row, **found.get(row["name"], {})}
+    return list(found.values())
+
+
+def _provisions(cluster: Mapping[str, Any], pod: Mapping[str, Any]) -> Provisions:
+    """The instance manager adds the libraries of extensions as it starts the server, so no pod shows them."""
+    rows = extensions_of(cluster)
+    found = Provisions.of(pod or _declared_pod(mapping(cluster.get("spec")), rows), CONTAINER)
+    paths = [
+        normpath(f"{EXTENSION_MOUNT}/{row['name']}/{path}")
+        for row in rows
+        for path in row.get("ld_library_path") or ()
+    ]
+    return replace(found, library_path=":".join(filter(None, (found.library_path, *paths))))
+
+
+def _declared_pod(spec: Mapping[str, Any], rows: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
     """The resources and extension images of a member's pod as the Cluster declares them, if none exists."""
-    rows = [mapping(row) for row in mapping(spec.get("postgresql")).get("extensions") or ()]
     mounts = [{"name": row["name"], "mountPath": f"{EXTENSION_MOUNT}/{row['name']}"} for row in rows]
     return {
         "containers": [{"name": CONTAINER, "resources": spec.get("resources"), "volumeMounts": mounts}],
@@ -352,5 +381,5 @@ def helper_facts(
         wal_mount=WAL_MOUNT,
         pull_secrets=tuple(str(mapping(one).get("name")) for one in model.get("imagePullSecrets") or ()),
         tolerations=tuple(mapping(one) for one in model.get("tolerations") or ()),
-        provisions=Provisions.of(model or _declared_pod(spec), CONTAINER),
+        provisions=_provisions(cluster, model),
     )

@@ -3,13 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
-from hasteward_cnpg.evidence import DatabaseSize, Fork, Lsn, Receiver, ServerFacts, Slot, Standby
+from hasteward_cnpg.evidence import (
+    DatabaseSize,
+    Fork,
+    Lsn,
+    MemberEvidence,
+    Receiver,
+    ServerFacts,
+    Slot,
+    Standby,
+    Trouble,
+)
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.evidence.wal import Archiver
 from hasteward_cnpg.facts.files import segment_start
 from hasteward_cnpg.facts.lineage import parse_history
+from hasteward_cnpg.facts.names import slot_name
 from hasteward_sql.postgresql.facts.marks import marked_loading, read_kept
 
 #: values of sync_state for standbys that commits wait for
@@ -211,6 +223,25 @@ def _slot(row: Mapping[str, Any]) -> Slot:
         wal_status=_text(row["wal_status"]),
         allowance=None if row.get("allowance") is None else _integer(row["allowance"], "safe_wal_size"),
     )
+
+
+def streams_damaged(member: MemberEvidence, primary: ServerFacts) -> bool:
+    """Whether the member refuses logins for good, and the primary says that it streams to it.
+
+    A member of a replica cluster may connect under the same name, but does not use the member's slot.
+    """
+    unused = any(slot.name.endswith(slot_name(member.name, "")) and not slot.active for slot in primary.slots)
+    states = [row.state for row in primary.standbys if row.name == member.name]
+    return Trouble.NO_LOGIN in member.troubles and states == ["streaming"] and not unused
+
+
+def commits_need(primary: ServerFacts, member: str) -> bool:
+    """Whether commits that are confirmed now would wait if the member stopped."""
+    able = [row.name for row in primary.standbys if row.state == "streaming" and row.sync_state != "async"]
+    now = primary.synchronous
+    if now is None or now.lacking or member not in able:
+        return False
+    return replace(now, confirming=len(able) - 1).lacking > 0
 
 
 def not_following(server: ServerFacts, primary: ServerFacts) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 from dataclasses import dataclass
@@ -24,6 +25,7 @@ from hasteward import (
     Warned,
     capture,
     download,
+    short,
 )
 from hasteward_cnpg.analyse import Standing
 from hasteward_cnpg.analyse.authority import CONTAINED, judge
@@ -31,12 +33,13 @@ from hasteward_cnpg.analyse.remedy import may_be_overwritten
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import reread
 from hasteward_cnpg.collect.files import Place, read_checksum
+from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient, Donor
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.resources import pod_of
-from hasteward_sql.postgresql.collect.client import one_line
+from hasteward_sql.postgresql.collect.client import ask, one_line
 
 _PROGRESS = re.compile(r"(\d+)/(\d+) kB")
 _EXIT = re.compile(r"@@exit (\d+)\s*$")
@@ -255,8 +258,12 @@ class Clone(_VolumeStep):
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Remove the clone. If no helper pod can run it stays, so that the cluster does not remain paused."""
         del memo
+        client = self.volumes.client
         try:
-            pod = self.volumes.isolate(context, record)
+            if client.claim(context, act.member) != record.preconditions["claim"]:
+                return
+            serves = client.in_service(context, act.member)
+            pod = pod_of(client.cluster, act.member) if serves else self.volumes.isolate(context, record)
             run_script(context, pod, shell.script(shell.UNCLONE, *arguments(act)), what="removing the clone")
         except HastewardError as error:
             copy = f"{act.args['data']}.hasteward-new-{act.args['run']}"
@@ -278,6 +285,15 @@ class Empty(_VolumeStep):
         run_script(context, pod, shell.script(shell.EMPTY, *arguments(act)), what="deleting the data")
 
 
+def write_wal_record(context: EngineContext, primary: PodRef) -> None:
+    """A rewound member is consistent only past the primary's insert position. At the start of a WAL page that
+    takes one more record, which an idle primary does not write. A restore point commits nothing, and waits
+    for no standby.
+    """
+    with contextlib.suppress(HastewardError):  # the member then waits for the primary's next write
+        ask(short(context), login_of(primary), "SELECT pg_create_restore_point('hasteward-rewind')")
+
+
 class Rewind(_VolumeStep):
     """Rewinds the member to where its WAL diverged from the primary's; clones it if that fails, or if the
     step says `clone`.
@@ -291,6 +307,9 @@ class Rewind(_VolumeStep):
         if "clone" not in act.args:
             why = self._rewind(context, act, pod, *source) or self._wal_gone(context, act, record)
             if not why:
+                write_wal_record(
+                    context, pod_of(self.volumes.client.cluster, record.preconditions["primary"])
+                )
                 return
             text = f"{act.member} cannot be rewound ({why}); cloning it"
             context.reporter.emit(Warned("heal.rewind_failed", text))

@@ -44,6 +44,7 @@ class Kind(StrEnum):
     RESTART = "restart"
     MARK_UNRECOVERABLE = "give-up"
     FENCE = "fence"
+    UNFENCE = "unfence"
     PAUSE = "pause"
     REMOVE = "remove"
     HELPER = "helper"
@@ -62,6 +63,12 @@ class Kind(StrEnum):
     START = "start"
 
 
+def unfence(member: str) -> Act:
+    """Lift a fence that somebody else has set."""
+    text = f"lift the fence that {member} had before this repair"
+    return Act("unfence", Kind.UNFENCE, member, text, Reversal.FORWARD_ONLY, {"of": Kind.FENCE.value})
+
+
 @dataclass(frozen=True, slots=True)
 class Place:
     """A member's volumes, on which it is rewound to or cloned from `primary`."""
@@ -73,6 +80,10 @@ class Place:
     facts: HelperFacts
     #: writable directories of the helper pod
     scratch: tuple[Scratch, ...] = ()
+    #: whether somebody has fenced it already
+    fenced: bool = False
+    #: whether its server refuses logins: the instance manager may then wait for one, and never see a fence
+    ignores_fence: bool = False
 
     @property
     def _args(self) -> Mapping[str, str]:
@@ -89,11 +100,16 @@ class Place:
 
     def stop(self) -> list[Act]:
         """Stop its server and prevent a restart."""
-        fence = f"fence {self.member} (its own entry in {FENCED_INSTANCES}): its server stops"
+        fence = f"fence {self.member} (its own entry in {FENCED_INSTANCES})"
+        if self.fenced:
+            fence = f"keep the fence that {self.member} has already; an undo leaves it"
+        elif not self.ignores_fence:
+            fence += ": its server stops"
+        flags = {name: "yes" for name, on in (("theirs", self.fenced), ("ignored", self.ignores_fence)) if on}
         pause = f"pause reconciliation ({RECONCILIATION}: disabled)"
         remove = f"delete pod {self.member}; it is not recreated while reconciliation is paused"
         return [
-            self._act(Kind.FENCE, fence, Reversal.REVERSIBLE, {}),
+            self._act(Kind.FENCE, fence, Reversal.REVERSIBLE, flags),
             self._act(Kind.PAUSE, pause, Reversal.REVERSIBLE, {}),
             self._act(Kind.REMOVE, remove, Reversal.REVERSIBLE, {}),
         ]
@@ -185,10 +201,11 @@ class Place:
             Kind.PAUSE: "resume reconciliation; the operator recreates the pod",
             Kind.FENCE: f"remove our fence of {self.member}",
         }
-        return [
+        *first, ours = (
             Act(f"release-{kind}", RELEASE, self.member, text, Reversal.READ_ONLY, {"of": kind.value})
             for kind, text in texts.items()
-        ]
+        )
+        return [*first, unfence(self.member) if self.fenced else ours]
 
     def discard(self) -> Act:
         """Delete the replaced data."""

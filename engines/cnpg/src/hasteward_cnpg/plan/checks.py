@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from hasteward import ClusterRef, Known, Refused
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.operator import operator_inactive, rewound_at_start
@@ -64,8 +66,15 @@ class Checked:
             )
         return facts
 
+    def lifted_fences(self, members: Iterable[str]) -> tuple[str, ...]:
+        """What a person must confirm before a plan overwrites and starts these members."""
+        return tuple(
+            f"the data and the fence of {name} (this repair did not set the fence, and lifts it at the end)"
+            for name in filter(self._facts.is_fenced, members)
+        )
+
     def _check_fence(self, member: str) -> None:
-        """Refused if somebody has fenced the member: it would not start after the repair."""
+        """Refused if somebody has fenced the member. For repairs that run although nobody named it."""
         if self._facts.is_fenced(member):
             endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)
             saved = "".join(f"{commands.save(self._cluster, ordinal_of(name))}\n" for name in endangered)

@@ -10,7 +10,7 @@ data.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from hasteward import (
@@ -27,15 +27,17 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import Analysis, Standing, analyse
 from hasteward_cnpg.analyse.members import readable_when_stopped
+from hasteward_cnpg.analyse.operator import fences_in_the_way
 from hasteward_cnpg.analyse.remedy import is_lost
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts
+from hasteward_cnpg.diagnose.space import more_space
+from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.facts.names import next_member, ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
-from hasteward_cnpg.facts.server import not_following
-from hasteward_cnpg.plan.acts import Kind, Place
+from hasteward_cnpg.facts.server import commits_need, not_following, streams_damaged
+from hasteward_cnpg.plan.acts import Kind, Place, unfence
 from hasteward_cnpg.plan.checks import Checked
 from hasteward_cnpg.plan.space import relief_plan, with_checkpoint
 from hasteward_cnpg.resources import UNRECOVERABLE
@@ -56,7 +58,12 @@ def repair_plan(
         return relief_plan(cluster, evidence, inputs, targets)
     planner = _Planner(cluster, evidence, inputs, analyse(evidence))
     treatments = with_checkpoint(evidence, tuple(planner.treat(target) for target in targets))
-    return RepairPlan(treatments, notes=_notes(treatments))
+    names = [target.member for target in targets]
+    return RepairPlan(
+        treatments,
+        notes=(*_notes(treatments), *planner.held_up(names)),
+        gives_up=(*planner.lifted_fences(names), *planner.lost_quorum(names)),
+    )
 
 
 def stop_plan(
@@ -105,10 +112,9 @@ class _Planner(Checked):
         name = self._facts.current_primary
         named, assessed = self._evidence.member(name), self._analysis.assessment(name)
         why = f" ({assessed.reason})" if assessed is not None and assessed.reason else ""
-        full = () if named is None else named.full
-        enlarge = "\n".join(
-            commands.enlarge_stopped(self._cluster, self._facts, field, name) for field in full
-        )
+        enlarge = ""
+        if named is not None:
+            enlarge = "\n".join(more_space(self._cluster, self._facts, named, field) for field in named.full)
         has_pod = named is not None and isinstance(named.pod, Known)
         show = commands.describe_pod(self._cluster, name) if has_pod else commands.describe(self._cluster)
         return self._refuse(
@@ -118,6 +124,22 @@ class _Planner(Checked):
             enlarge or show,
         )
 
+    def lost_quorum(self, names: list[str]) -> Iterator[str]:
+        """A person must confirm that commits wait for a standby that still confirms them."""
+        for member in self._evidence.members:
+            if (
+                member.name in names
+                and streams_damaged(member, self._primary)
+                and commits_need(self._primary, member.name)
+            ):
+                yield f"the synchronous standby {member.name} (commits wait until it streams again)"
+
+    def held_up(self, names: list[str]) -> Iterator[str]:
+        """Says which of these members cannot return because another one is fenced."""
+        for name in names:
+            for other in fences_in_the_way(self._evidence, name):
+                yield f"the operator creates no pod for {name} while {other} is fenced; that fence stays"
+
     # -- one member --------------------------------------------------------------------------------------
 
     def treat(self, target: Target) -> Treatment:
@@ -126,7 +148,6 @@ class _Planner(Checked):
         inputs = self._grounds.members.get(target.member)
         if member is None or inputs is None:
             raise self._refuse("unknown_member", f"{target.member} is no longer a member")
-        self._check_fence(target.member)
         known = self._preconditions(member, inputs)
         if not target.remediation.overwrites:
             return Treatment(target, self._restart(target, inputs), known)
@@ -134,7 +155,7 @@ class _Planner(Checked):
         why = self._why_by_operator(target, member, inputs)
         if why:
             return Treatment(target, self._mark_unrecoverable(target, why), known)
-        return Treatment(target, self._in_place(target, inputs), known)
+        return Treatment(target, self._in_place(target, member, inputs), known)
 
     def _check_comparable(self, name: str) -> None:
         """Refuse now what the comparison would refuse once the member is stopped."""
@@ -152,13 +173,7 @@ class _Planner(Checked):
         ordinal = ordinal_of(member.name)
         if inputs is None or ordinal is None:
             raise self._refuse("unknown_member", f"{member.name} is no longer a member")
-        place = Place(
-            self._cluster,
-            self._grounds,
-            member.name,
-            self._analysis.primary,
-            self._helper(member.name, inputs),
-        )
+        place = self._place(member, inputs)
         reason = "its server runs but does not answer, so its data can only be read while it is stopped"
         target = Target(member.name, ordinal, Remediation.NONE, reason)
         return Treatment(target, tuple(place.stop_to_read()), self._preconditions(member, inputs))
@@ -233,7 +248,8 @@ class _Planner(Checked):
             " it again (method operator)"
         )
         act = Act("give-up", Kind.MARK_UNRECOVERABLE, name, text, Reversal.FORWARD_ONLY)
-        return (act, self._rejoin(name, renamed=self._renamed(name)))
+        lifted = (unfence(name),) if self._facts.is_fenced(name) else ()
+        return (act, *lifted, self._rejoin(name, renamed=self._renamed(name)))
 
     def _renamed(self, name: str) -> str:
         """Why the replacement for `name` gets another name; "" if it does not."""
@@ -258,10 +274,20 @@ class _Planner(Checked):
             )
         return inputs.helper
 
-    def _in_place(self, target: Target, inputs: MemberInputs) -> tuple[Act, ...]:
+    def _place(self, member: MemberEvidence, inputs: MemberInputs) -> Place:
+        return Place(
+            self._cluster,
+            self._grounds,
+            member.name,
+            self._analysis.primary,
+            self._helper(member.name, inputs),
+            fenced=self._facts.is_fenced(member.name),
+            ignores_fence=Trouble.NO_LOGIN in member.troubles,
+        )
+
+    def _in_place(self, target: Target, member: MemberEvidence, inputs: MemberInputs) -> tuple[Act, ...]:
         empty = self._analysis.standing.get(target.member) is Standing.NOTHING
-        helper = self._helper(target.member, inputs)
-        place = Place(self._cluster, self._grounds, target.member, self._analysis.primary, helper)
+        place = self._place(member, inputs)
         acts = place.quiesce(empty=empty)
         if target.capture:
             acts.append(place.capture())

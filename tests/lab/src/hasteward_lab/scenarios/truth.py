@@ -41,7 +41,7 @@ def member(lab: Lab, name: str) -> Truth:
         return Truth("missing", None, False, False, control, control, marks)  # noqa: FBT003 - a record
     ready = conditions.is_ready(lab, name)
     control = _control_timeline(lab, name)
-    if seen["frozen"] or not seen["answers"]:
+    if seen["frozen"] or not seen["answers"] or not _admits(lab, name):
         server = "frozen" if seen["frozen"] else "down"
         return Truth(
             server,
@@ -80,6 +80,14 @@ def _postgres(lab: Lab, expect: Expect) -> list[str]:
     rows = [row for name, wanted in expect.members.items() for row in _compare(name, wanted, found[name])]
     rows += _newest(expect, found)
     return rows + _authority(expect, found, lab.primary)
+
+
+def _admits(lab: Lab, name: str) -> bool:
+    """pg_isready is content with a server that refuses every login."""
+    try:
+        return lab.psql(name, "SELECT 1") == "1"
+    except LabError:
+        return False
 
 
 def _control_timeline(lab: Lab, name: str) -> int | None:

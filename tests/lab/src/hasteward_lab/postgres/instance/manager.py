@@ -21,6 +21,7 @@ _TICK, _BURIAL = 0.25, 2.0
 _UNFENCE_PAUSE, _PROMOTION = 20.0, 60.0
 _LONG_POLL = 20.0
 _DRAIN = 0.15
+_UNDEFINED_FILE = "58P01"
 _IN_PLACE = "Primary instance is being restarted in-place"
 
 
@@ -299,6 +300,7 @@ class Manager:
         wanted = is_fenced(self.cluster, self.settings.pod)
         delay = float(self.cluster.get("spec", {}).get("switchoverDelay", 3600)) * self.scale
         if wanted and not self.fenced:
+            self._check_login()
             logs.info("Fence request is active, proceeding shutting down the instance")
             self.fenced = True
             self.server.stop(fast(delay))
@@ -309,6 +311,14 @@ class Manager:
             self._start()
             self.fenced = False
             self._pause_scaled(_UNFENCE_PAUSE)
+
+    def _check_login(self) -> None:
+        """Raise if logins fail on a missing file: the real manager can wait for one, and miss the fence."""
+        try:
+            self.server.sql("SELECT 1", timeout=1.0)
+        except (OSError, wire.ServerError) as error:
+            if isinstance(error, wire.ServerError) and error.code == _UNDEFINED_FILE:
+                raise
 
     def _stay_stuck(self) -> None:
         """Hang until stopped, even if space is freed: the manager waits for a server it never started."""

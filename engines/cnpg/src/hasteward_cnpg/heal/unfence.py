@@ -1,0 +1,45 @@
+"""Lifts a fence that is not the repair's own. Only a confirmed plan has this step, and no undo takes it."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+
+from hasteward import Act, EngineContext, Json, Memo, Record
+from hasteward_cnpg.facts.objects import parse_cluster
+from hasteward_cnpg.heal.client import ClusterClient
+from hasteward_cnpg.heal.switches import update_cluster
+from hasteward_cnpg.resources import FENCED_INSTANCES
+
+
+def lift_fence(context: EngineContext, client: ClusterClient, member: str) -> None:
+    """Lift the fence of one member, whoever set it. ``*`` is replaced by the names of the others."""
+
+    def change(body: Json) -> Json | None:
+        facts = parse_cluster(body)
+        if not facts.is_fenced(member):
+            return None
+        left = {*facts.fenced, *filter(facts.is_fenced, facts.instance_names)} - {"*", member}
+        return {"metadata": {"annotations": {FENCED_INSTANCES: json.dumps(sorted(left)) if left else None}}}
+
+    update_cluster(context, client, change)
+
+
+@dataclass(frozen=True, slots=True)
+class Unfence:
+    """Lets a member start once the data that was fenced has been replaced."""
+
+    client: ClusterClient
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Needs no preparation."""
+        del context, act, record
+        return {}
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """The fences of other members stay."""
+        del record, memo
+        lift_fence(context, self.client, act.member)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Cannot be undone."""
