@@ -241,9 +241,13 @@ def test_a_transfer_that_ran_out_of_space_is_not_repeated_until_the_volume_is_la
     fill(stage, others_free=others_free, free=GIB // 2, log=log, **state)
     stage.world.grows = True
 
-    for report in (stage.triage(), stage.triage(deep=True)):
+    enlarge = patch("mariadb db", '{"storage":{"size":"2Gi"}}')
+    for report, remedy in (
+        (stage.triage(), enlarge if runs else "--deep"),
+        (stage.triage(deep=True), enlarge),
+    ):
         first = next(one for one in report.diagnoses if one.member == "db-2")
-        assert first.remedy == patch("mariadb db", '{"storage":{"size":"2Gi"}}')
+        assert first.remedy.endswith(remedy)
         assert remedies(report) == ["none", "none", "wait"]
 
     stage.world.stop("db-2", capacity=2 * GIB, free=3 * GIB // 2)

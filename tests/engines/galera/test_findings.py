@@ -189,7 +189,7 @@ def test_a_policy_that_would_delete_the_data_is_named(stage: Stage) -> None:
     ("changes", "name"),
     [
         ({"desync": 1, "state": "Donor/Desynced"}, "galera-desynced"),
-        ({"state": "Donor/Desynced"}, "galera-transfer"),
+        ({"state": "Joined"}, "galera-transfer"),
         ({"paused": 0.9}, "galera-flow-control"),
         ({"queue": 5000}, "galera-flow-control"),
         ({"version": "12.0.1-MariaDB"}, "galera-mixed-versions"),

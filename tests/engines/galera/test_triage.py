@@ -386,7 +386,7 @@ def test_a_pod_of_an_application_with_the_same_label_is_no_member(stage: Stage) 
 def test_a_mariadb_without_galera_is_bad_input(stage: Stage) -> None:
     stage.world.galera = {"enabled": False}
 
-    with pytest.raises(InvalidInput, match=r"spec\.galera\.enabled is not set"):
+    with pytest.raises(InvalidInput, match="neither Galera nor replication"):
         stage.triage()
 
 
@@ -417,14 +417,14 @@ def test_a_list_that_fails_is_never_a_fact(stage: Stage, what: str) -> None:
 
 def test_servers_that_could_not_be_asked_are_not_down(stage: Stage) -> None:
     for server in stage.world.servers.values():
-        server.answers, server.said = False, "ERROR 1045 (28000): Access denied"
+        server.answers, server.said = False, "ERROR 1040 (08004): Too many connections"
 
     report = stage.triage()
 
     assert not report.healthy
     finding = found(report, "galera-unasked")
     assert finding.summary == "servers run but none answered: it is unknown whether the cluster works"
-    assert "Access denied" in finding.evidence[0]
+    assert "Too many connections" in finding.evidence[0]
 
 
 def test_servers_that_wait_for_a_primary_component_have_no_socket(stage: Stage) -> None:

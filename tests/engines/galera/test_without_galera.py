@@ -12,10 +12,9 @@ from typing import Any
 import pytest
 from galera_kit import CLUSTER, Stage, World
 
-from hasteward import Known, Refused, Unread
-from hasteward_galera.analyse.replication import confirm_primary, named_primary
+from hasteward import Known, Refused
+from hasteward_galera.analyse.replication import named_primary
 from hasteward_galera.facts.objects import parse_cluster
-from hasteward_galera.facts.replication import parse_replication
 from hasteward_galera.plugin import plugin
 from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_lab.kubelet.servers import COMMANDS
@@ -23,23 +22,13 @@ from hasteward_lab.lab import Lab, LabError
 
 REPLICATION = {"replicas": 2, "replication": {"enabled": True}}
 SWITCHING = {"type": "PrimarySwitched", "status": "False"}
-FOLLOWS = "\nWaiting for master to send event\tdb-1.db-internal\trepl\t3306"
 
 
 def named(spec: dict[str, Any], **status: Any) -> str:
     return named_primary(CLUSTER, parse_cluster({"metadata": {"name": "db"}, "spec": spec, "status": status}))
 
 
-def confirmed(other: str | None, primary: str | None) -> tuple[str, ...]:
-    answers = {"db-0": other, "db-1": primary}
-    servers = {
-        name: Unread("it is down") if text is None else Known(parse_replication(f"at {text}"), name)
-        for name, text in answers.items()
-    }
-    return confirm_primary(CLUSTER, "db-1", servers)[1:]
-
-
-def test_it_is_found_but_not_triaged() -> None:
+def test_a_single_server_is_found_but_not_triaged() -> None:
     found = plugin.discover(Stage(World(galera={"enabled": False})).context(), "")
 
     assert isinstance(found, Known)
@@ -57,39 +46,6 @@ def test_the_operator_names_the_primary_unless_there_is_one_server() -> None:
 def test_no_primary_is_guessed(status: dict[str, Any], said: str) -> None:
     with pytest.raises(Refused, match=said):
         named(REPLICATION, **status)
-
-
-@pytest.mark.parametrize(
-    ("other", "notes"),
-    [
-        ("0-11-7" + FOLLOWS, ()),
-        # a write of its own does not make a replica the primary
-        ("0-10-99" + FOLLOWS, ()),
-        (None, ("db-0 does not answer",)),
-        ("", ("db-0 does not replicate from it",)),
-        ("0-10-8", ("db-0 does not replicate from it",)),
-        ("0-11-9", ("db-0 does not replicate from it",)),
-    ],
-)
-def test_other_servers_are_no_obstacle_unless_they_have_taken_over(
-    other: str | None, notes: tuple[str, ...]
-) -> None:
-    assert confirmed(other, "0-11-9") == notes
-
-
-@pytest.mark.parametrize(
-    ("other", "primary", "said"),
-    [
-        ("0-10-10", "0-11-9", "db-0 is no replica either"),
-        ("0-10-9", "0-11-9", "db-0 is no replica either"),
-        ("0-11-9,1-10-1", "0-11-9", "db-0 is no replica either"),
-        ("0-10-9", "0-10-9" + FOLLOWS, "it replicates from db-1.db-internal"),
-        ("0-10-9", None, "does not answer: it is down"),
-    ],
-)
-def test_a_status_that_the_servers_contradict_is_refused(other: str, primary: str | None, said: str) -> None:
-    with pytest.raises(Refused, match=said):
-        confirmed(other, primary)
 
 
 MARIADBS = "/apis/k8s.mariadb.com/v1alpha1/namespaces/db/mariadbs"
@@ -134,7 +90,8 @@ def says(lab: Lab, member: str, sql: str, wanted: str) -> None:
 
 def name_primary(lab: Lab, member: str) -> None:
     body = lab.client.call("GET", f"{MARIADBS}/db")
-    lab.client.call("PUT", f"{MARIADBS}/db", body | {"status": {"currentPrimary": member}})
+    status = {"currentPrimary": member, "conditions": [{"type": "ReplicationConfigured", "status": "True"}]}
+    lab.client.call("PUT", f"{MARIADBS}/db", body | {"status": status})
 
 
 @pytest.fixture
@@ -177,8 +134,10 @@ def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab
     assert [one["code"] for one in refused["errors"]] == ["cluster.no_primary"]
 
     name_primary(pair, "db-1")
-    assert [one["state"] for one in hasteward.json("get", "status", "-n", "db")["clusters"]] == ["untriaged"]
+    status = hasteward("get", "status", "-n", "db")
+    assert (status.returncode, "db-0 has stopped its I/O and SQL threads" in status.stdout) == (20, True)
     assert hasteward.json("backup", *where)["member"] == "db-1"
+    assert "db-0 will miss this change" in hasteward("restore", *where, "--dry-run").stdout
     pair.mariadb("db-0", "START SLAVE")
     pair.mariadb("db-1", "DELETE FROM shop.t WHERE n > 1")
     says(pair, "db-0", STATE, "1")
@@ -193,7 +152,65 @@ def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab
     undone = hasteward("undo", *where, "--yes")
     says(pair, "db-0", "SELECT @@gtid_slave_pos", pair.mariadb("db-1", "SELECT @@gtid_binlog_pos"))
     assert [pair.mariadb(member, STATE) for member in ("db-0", "db-1")] == ["1", "1"]
-    assert [(one.returncode, "triage" in one.stdout) for one in (restored, undone)] == [(0, False)] * 2
+    assert [(one.returncode, "triage" in one.stdout) for one in (restored, undone)] == [(0, True)] * 2
+    assert findings(hasteward) == {}
+
+    pair.mariadb("db-0", "SET GLOBAL read_only = 0; INSERT INTO shop.t VALUES (4711471)")
+    pair.mariadb("db-1", "INSERT INTO shop.t VALUES (4711471)")
+    says(pair, "db-0", "SHOW STATUS LIKE 'Slave_running'", "Slave_running\tOFF")
+    assert findings(hasteward) == {
+        "replication-errant": "db-0 has transactions that the primary db-1 lacks",
+        "replication-stopped": "db-0 has stopped its SQL thread: error 1062 (duplicate key)",
+        "replication-writable": "db-0 is not the primary, but accepts writes",
+    }
+
+
+def findings(hasteward: Hasteward) -> dict[str, str]:
+    done = hasteward("triage", "-c", "db", "-n", "db", "--output", "json")
+    assert "4711471" not in done.stdout + done.stderr
+    rows = json.loads(done.stdout)["data"]["diagnoses"]
+    # the pods share the file system of the machine
+    return {
+        one["id"]: one["summary"]
+        for one in rows
+        if one["id"] not in {"replication-gtid-limits", "replication-disk"}
+    }
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_a_delay_a_lag_a_purged_binary_log_and_a_changed_password_are_told_apart(
+    pair: Lab, tmp_path: Path
+) -> None:
+    hasteward = Hasteward.on(pair, tmp_path)
+    name_primary(pair, "db-1")
+    waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%MASTER_DELAY%'"
+    pair.mariadb("db-0", "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 7200; START SLAVE")
+    pair.mariadb(
+        "db-1", "SET binlog_format = ROW, timestamp = UNIX_TIMESTAMP() - 600; INSERT INTO shop.t VALUES (3)"
+    )
+    says(pair, "db-0", waiting, "1")
+    delayed = hasteward.json("triage", "-c", "db", "-n", "db")
+    assert (delayed["healthy"], delayed["members"][0]["details"]["lagSeconds"] > 500) == (True, True)
+
+    # a prepared transaction keeps its locks without a session
+    lock = "SET sql_log_bin = 0; XA START 'x'; INSERT INTO shop.t VALUES (3); XA END 'x'; XA PREPARE 'x'"
+    pair.mariadb("db-0", lock)
+    pair.mariadb("db-0", "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE")
+    says(pair, "db-0", "SHOW STATUS LIKE 'Innodb_row_lock_current_waits'", "Innodb_row_lock_current_waits\t1")
+    assert list(findings(hasteward)) == ["replication-lag"]
+
+    pair.mariadb("db-0", "SET sql_log_bin = 0; XA ROLLBACK 'x'; STOP SLAVE")
+    state = pair.mariadb("db-1", "INSERT INTO shop.t VALUES (4); SELECT @@gtid_binlog_state")
+    pair.mariadb("db-1", "KILL USER repl")
+    says(pair, "db-1", f"RESET MASTER; SET GLOBAL gtid_binlog_state = '{state}'; SELECT 1", "1")
+    pair.mariadb("db-0", "START SLAVE")
+    pair.wait(lambda: "error 1236" in pair.mariadb("db-0", "SHOW SLAVE STATUS"), 300)
+    assert "I/O thread: error 1236" in findings(hasteward)["replication-stopped"]
+
+    pair.mariadb("db-1", "ALTER USER root@localhost IDENTIFIED BY 'another'")
+    assert "Secret db-root" in findings(hasteward)["galera-login-refused"]
 
 
 @pytest.mark.servers

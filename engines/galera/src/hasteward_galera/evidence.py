@@ -88,14 +88,61 @@ class OperatorState:
     safe: bool = False
 
 
+@dataclass(frozen=True, slots=True, order=True)
+class Gtid:
+    """A transaction. `number` counts in its `domain`, whichever `server` has written it."""
+
+    domain: int
+    server: int
+    number: int
+
+    def __str__(self) -> str:
+        return f"{self.domain}-{self.server}-{self.number}"
+
+
 @dataclass(frozen=True, slots=True)
-class ReplicationFacts:
-    """A server without Galera. `position` has the number and the server id of its last transaction in each
-    GTID domain. `source` is the host that it replicates from, "" if it is no replica.
+class Channel:
+    """``SHOW SLAVE STATUS``. `io` and `sql` say whether its threads run, in the server's words.
+
+    `behind` is the lag in seconds, None if the server does not know it; it includes the configured `delay`.
     """
 
-    position: Mapping[int, tuple[int, int]]
-    source: str = ""
+    host: str
+    source_id: int
+    io: str
+    sql: str
+    errors: tuple[int, ...]
+    behind: int | None
+    delay: int
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationFacts:
+    """A server without Galera, with its ``gtid_current_pos``, ``gtid_binlog_state`` (`logged`) and
+    ``gtid_slave_pos`` (`applied`). `channel` is None if it is no replica.
+    """
+
+    server_id: int
+    read_only: bool
+    position: tuple[Gtid, ...]
+    logged: tuple[Gtid, ...]
+    applied: tuple[Gtid, ...]
+    channel: Channel | None
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicaSettings:
+    """What the MariaDB object says of its asynchronous replicas.
+
+    With `recovery`, the operator rebuilds them by the PhysicalBackup `template`. `errors` are the last that
+    it has seen on each. `keeps_binlogs` is set if a change of the primary leaves their binary logs alone.
+    """
+
+    recovery: bool = False
+    template: str = ""
+    max_lag: int = 0
+    keeps_binlogs: bool = False
+    errors: Mapping[str, tuple[int, ...]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +157,7 @@ class ClusterFacts:
     `creating` is set until the cluster was complete once, `updating` while the operator replaces its pods.
     `switches` is not set if the operator ignores the choice of a primary.
     Without `galera` it is a single server, or has asynchronous `replication`.
+    `read_only` is set if its maintenance mode forbids writes.
     """
 
     replicas: int
@@ -135,6 +183,8 @@ class ClusterFacts:
     switches: bool = True
     galera: bool = True
     replication: bool = False
+    replica: ReplicaSettings = field(default_factory=ReplicaSettings)
+    read_only: bool = False
 
     @property
     def latched(self) -> bool:
@@ -149,13 +199,17 @@ class ClusterFacts:
 
 @dataclass(frozen=True, slots=True)
 class SetFacts:
-    """The StatefulSet. `deletes_claims` is set if scaling down deletes volumes; new ones get `storage`."""
+    """The StatefulSet. `deletes_claims` is set if scaling down deletes volumes; new ones get `storage`.
+
+    `gated` is set if its new pods get our scheduling gate.
+    """
 
     replicas: int
     ready: int
     deletes_claims: bool
     template: PodFacts | None = None
     storage: str = ""
+    gated: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -344,6 +398,8 @@ class MemberEvidence:
     found_nobody: bool = False
     refused_bytes: int = 0
     too_small: bool = False
+    #: its pod waits at our scheduling gate, and counts as Absent
+    gated: bool = False
 
     @property
     def job(self) -> RecoveryJob | None:
@@ -365,6 +421,42 @@ class Evidence:
     inventory: Reading[int]
     members: tuple[MemberEvidence, ...]
 
+    @property
+    def gated(self) -> bool:
+        """Whether our scheduling gate keeps pods from starting."""
+        in_template = isinstance(self.stateful_set, Known) and self.stateful_set.value.gated
+        return in_template or any(member.gated for member in self.members)
+
     def member(self, name: str) -> MemberEvidence | None:
         """The member called `name`."""
         return next((member for member in self.members if member.name == name), None)
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationMember:
+    """One member of a MariaDB with asynchronous replication."""
+
+    name: str
+    ordinal: int
+    pod: Reading[PodFacts]
+    server: Reading[ReplicationFacts]
+    volume: Reading[Volume]
+
+    @property
+    def channel(self) -> Channel | None:
+        """Its connection to a source, if it has answered and has one."""
+        return self.server.value.channel if isinstance(self.server, Known) else None
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicationEvidence:
+    """All evidence about a MariaDB with asynchronous replication."""
+
+    cluster: ClusterFacts
+    members: tuple[ReplicationMember, ...]
+
+    @property
+    def primary(self) -> ReplicationFacts | None:
+        """The server that the operator names as the primary, if it has answered."""
+        servers = (one.server for one in self.members if one.name == self.cluster.primary)
+        return next((server.value for server in servers if isinstance(server, Known)), None)

@@ -10,6 +10,7 @@ from hasteward import (
     EngineInfo,
     EngineSpec,
     Feature,
+    RepairPlan,
     Right,
     hookimpl,
 )
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
         Manifest,
         PutBack,
         Reading,
-        RepairPlan,
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
@@ -116,10 +116,15 @@ class GaleraEngine(EngineSpec):
     @hookimpl
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read every member and assess the cluster. Changes nothing."""
-        from hasteward_galera.collect import collect
+        from hasteward_galera.collect import collect, read_cluster
         from hasteward_galera.diagnose import report
 
-        return report(cluster, collect(context, cluster))
+        if (facts := read_cluster(context, cluster)).replication:
+            from hasteward_galera.collect.replication import collect_replication
+            from hasteward_galera.diagnose.replication import replication_report
+
+            return replication_report(cluster, collect_replication(context, cluster, facts))
+        return report(cluster, collect(context, cluster, facts))
 
     @hookimpl
     def plan(
@@ -140,6 +145,8 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.evidence import Evidence
         from hasteward_galera.plan import stop_outage
 
+        if report.unrepaired:
+            return RepairPlan(())
         evidence = report.evidence_as(Evidence)
         return stop_outage(cluster, evidence, analyse(evidence), context.run.id)
 

@@ -59,7 +59,9 @@ def _beside_component(member: MemberEvidence, evidence: Evidence, verdict: Verdi
         case Unread():
             return _wait("its pod could not be read")
         case Absent():
-            return _wait("its StatefulSet recreates its pod")
+            return _wait(
+                "its pod is kept from starting" if member.gated else "its StatefulSet recreates its pod"
+            )
         case Known(pod):
             inside = (one for one in evidence.members if verdict.standings[one.name] is Standing.IN)
             peers = [one for one in inside if one is not member]
@@ -116,6 +118,8 @@ def _full(member: MemberEvidence, standing: Standing, peers: list[MemberEvidence
     dispensable = standing.holds_nothing_else or standing is Standing.UNFINISHED
     if dispensable and any(would_fit(member, one) for one in peers):
         return Remedy(Remediation.RESEED, "its volume is full, but large enough for the data of the others")
+    if not isinstance(member.volume, Known):
+        return _wait("it has run out of space, and its volume was not measured")
     return _wait("its disk is full: enlarge the volume")
 
 

@@ -21,6 +21,11 @@ def is_almost_full(volume: Volume) -> bool:
     return volume.free < volume.size * _LEAST_FREE
 
 
+def is_exhausted(volume: Volume) -> bool:
+    """Whether writes fail for lack of space."""
+    return volume.no_inodes or volume.free < min(volume.size * _FULL_SHARE, _FULL_BYTES)
+
+
 def is_full(member: MemberEvidence | None) -> bool:
     """Whether its server cannot write. An error in its log does not count once there is space again."""
     if member is None:
@@ -28,9 +33,8 @@ def is_full(member: MemberEvidence | None) -> bool:
     if not isinstance(member.volume, Known):
         return member.disk_full
     volume = member.volume.value
-    exhausted = volume.free < min(volume.size * _FULL_SHARE, _FULL_BYTES)
     failed = member.disk_full and is_almost_full(volume) and volume.free < _ENOUGH_BYTES
-    return exhausted or failed or volume.no_inodes or member.too_small or volume.free < member.refused_bytes
+    return is_exhausted(volume) or failed or member.too_small or volume.free < member.refused_bytes
 
 
 def hangs(member: MemberEvidence) -> bool:

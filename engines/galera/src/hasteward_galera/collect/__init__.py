@@ -41,9 +41,10 @@ from hasteward_galera.analyse.components import (
     server_of,
     unasked,
 )
+from hasteward_galera.analyse.hazard import is_shut
 from hasteward_galera.analyse.outage import fails_in_jobs
 from hasteward_galera.collect.causes import with_logs, with_space
-from hasteward_galera.collect.clusters import WITHOUT_GALERA
+from hasteward_galera.collect.clusters import SINGLE_SERVER
 from hasteward_galera.collect.deep import deepen
 from hasteward_galera.collect.login import password
 from hasteward_galera.evidence import (
@@ -60,6 +61,7 @@ from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.galera import parse_server, parse_volume
 from hasteward_galera.facts.objects import (
     hints,
+    is_gated,
     mapping,
     name_of,
     parse_claim,
@@ -79,7 +81,7 @@ from hasteward_galera.resources import (
 )
 from hasteward_sql.mysql.quoting import option_file
 
-__all__ = ["collect", "read_cluster", "read_server", "read_servers"]
+__all__ = ["ask", "collect", "read_cluster", "read_pods", "read_server", "read_servers"]
 
 #: attempts to query the servers while their component changes
 _TRIES = 3
@@ -112,20 +114,20 @@ class _Inventory:
         )
 
 
-def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
+def collect(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts | None = None) -> Evidence:
     """Read the MariaDB, its StatefulSet, pods, claims and servers; with --deep also the files of stopped
-    members.
+    members. `facts` is the MariaDB, if it was read just now.
 
     Raises InvalidInput if the cluster does not exist.
     """
-    evidence = _collect(context, cluster)
+    evidence = _collect(context, cluster, facts or read_cluster(context, cluster))
     if context.depth < Depth.DEEP:
         return evidence
     deadline = context.clock.monotonic() + _RESTLESS_SECONDS
     for tries in itertools.count(1):
         names = [member.name for member in evidence.members if _was_restarting(member)]
         # the back-off of a crash loop doubles, and between two recoveries the operator stops all members
-        passes = components(evidence) or fails_in_jobs(evidence.cluster)
+        passes = components(evidence) or fails_in_jobs(evidence.cluster) or is_shut(evidence)
         started = any(_needs_stop(member) for member in evidence.members)
         if (
             not names
@@ -135,7 +137,7 @@ def collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
             break
         context.reporter.emit(StepDone("triage", f"{listed(names)} was being restarted; reading again"))
         context.clock.sleep(_RESTART_SECONDS)
-        evidence = _collect(context, cluster)
+        evidence = _collect(context, cluster, read_cluster(context, cluster))
     return evidence
 
 
@@ -151,11 +153,10 @@ def _was_restarting(member: MemberEvidence) -> bool:
     return _needs_stop(member) or ending or (member.stale_bootstrap and has_no_socket(member))
 
 
-def _collect(context: EngineContext, cluster: ClusterRef) -> Evidence:
-    facts = read_cluster(context, cluster)
+def _collect(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -> Evidence:
     if not facts.galera:
         raise InvalidInput(
-            f"MariaDB {cluster.namespace}/{cluster.name}: {WITHOUT_GALERA}",
+            f"MariaDB {cluster.namespace}/{cluster.name}: {SINGLE_SERVER}",
             hint=f"kubectl get mariadb {cluster.name} -n {cluster.namespace}",
             code="cluster.not_understood",
         )
@@ -256,8 +257,22 @@ def _member(
         recovered=Unread("the position in InnoDB was not recovered"),
         volume=Unread("df was not run"),
         hints=hints(facts, name),
+        gated=_waits_at_gate(inventory, name),
     )
     return with_logs(context, cluster, member)
+
+
+def read_pods(
+    context: EngineContext, cluster: ClusterRef, names: Sequence[str]
+) -> dict[str, Reading[PodFacts]]:
+    """The pods of these members now."""
+    pods = attempt("the list of pods", lambda: _named(context.kubernetes.list(PODS, cluster.namespace)))
+    return {name: _pod(_Inventory(pods, pods), name) for name in names}
+
+
+def _waits_at_gate(inventory: _Inventory, name: str) -> bool:
+    rows = inventory.pods.value if isinstance(inventory.pods, Known) else {}
+    return name in rows and is_gated(mapping(rows[name].get("spec")))
 
 
 def _pod(inventory: _Inventory, name: str) -> Reading[PodFacts]:
@@ -265,6 +280,8 @@ def _pod(inventory: _Inventory, name: str) -> Reading[PodFacts]:
         case Known(rows):
             if name not in rows:
                 return Absent(f"there is no pod {name}")
+            if _waits_at_gate(inventory, name):
+                return Absent(f"a scheduling gate keeps pod {name} from starting")
             return attempt(f"pod {name}", lambda: parse_pod(rows[name]))
         case Absent(why) | Unread(why):
             return Unread(why)
@@ -352,12 +369,9 @@ def _with_new_pods(
     """Read the pods of silent members again: their servers may have ended meanwhile."""
     if not any(_is_silent(member) for member in members):
         return members
-    pods = attempt("the list of pods", lambda: _named(context.kubernetes.list(PODS, cluster.namespace)))
-    inventory = _Inventory(pods, pods)
+    pods = read_pods(context, cluster, [member.name for member in members])
     return tuple(
-        _with_new_pod(context, cluster, member, _pod(inventory, member.name))
-        if _is_silent(member)
-        else member
+        _with_new_pod(context, cluster, member, pods[member.name]) if _is_silent(member) else member
         for member in members
     )
 
@@ -392,12 +406,7 @@ def _query_members(
 ) -> tuple[MemberEvidence, ...]:
     """Query all servers in parallel, so that the answers belong together and a slow one delays nobody."""
     alive = [member.name for member in members if isinstance(member.pod, Known) and member.pod.value.alive]
-    match secret:
-        case Known(root_password):
-            found = _ask(context, cluster, alive, root_password)
-        case Absent(why) | Unread(why):
-            unread = Forbidden if isinstance(secret, Forbidden) else Unread
-            found = {name: unread(f"the server of {name} could not be queried: {why}") for name in alive}
+    found = ask(context, cluster, alive, secret)
     return tuple(
         _with_answers(member, found[member.name]) if member.name in found else member for member in members
     )
@@ -423,11 +432,21 @@ def _with_answers(member: MemberEvidence, answers: Reading[Mapping[str, Answer]]
             return replace(member, server=answers, volume=answers)
 
 
-def _ask(
-    context: EngineContext, cluster: ClusterRef, names: Sequence[str], root_password: str
+def ask(
+    context: EngineContext,
+    cluster: ClusterRef,
+    names: Sequence[str],
+    secret: Reading[str],
+    argv: Sequence[str] = (),
 ) -> dict[str, Reading[Mapping[str, Answer]]]:
-    feed = option_file(root_password) if root_password else ""
-    argv = status_argv(DATA, CONFIG, measure=context.depth >= Depth.DEEP)
+    """Run a script in these members at once, with root's password; by default that for Galera's status."""
+    if not isinstance(secret, Known):
+        unread = Forbidden if isinstance(secret, Forbidden) else Unread
+        return {
+            name: unread(f"the server of {name} could not be queried: {why_not(secret)}") for name in names
+        }
+    feed = option_file(secret.value) if secret.value else ""
+    argv = argv or status_argv(DATA, CONFIG, measure=context.depth >= Depth.DEEP)
     asked = [Question(pod_of(cluster, name), argv, feed) for name in names]
     answers = zip(names, capture_each(short(context), asked), strict=True)
     return {name: attempt(f"the server of {name}", partial(_parts, name, answer)) for name, answer in answers}
@@ -447,7 +466,7 @@ def read_servers(
 ) -> dict[str, Reading[ServerFacts]]:
     """Query some servers now, in parallel."""
     found: dict[str, Reading[ServerFacts]] = {}
-    for name, answers in _ask(context, cluster, members, root_password).items():
+    for name, answers in ask(context, cluster, members, Known(root_password, "the Secret")).items():
         match answers:
             case Known(parts):
                 found[name] = attempt(f"the server of {name}", partial(_server, parts))

@@ -5,12 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import EngineContext, FoundCluster, Json, Reading, list_clusters
-from hasteward_galera.facts.objects import is_galera
+from hasteward_galera.facts.objects import is_galera, is_replicated
 from hasteward_galera.resources import MARIADBS
 
-WITHOUT_GALERA = (
-    "spec.galera.enabled is not set, so it is backed up and restored, but not triaged or repaired"
-)
+SINGLE_SERVER = "it has neither Galera nor replication, so it is backed up and restored, but not triaged"
 
 
 def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
@@ -19,6 +17,5 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
 
 
 def _found(body: Json) -> FoundCluster:
-    return replace(
-        FoundCluster.of("galera", MARIADBS, body), untriaged="" if is_galera(body) else WITHOUT_GALERA
-    )
+    several = is_galera(body) or is_replicated(body)
+    return replace(FoundCluster.of("galera", MARIADBS, body), untriaged="" if several else SINGLE_SERVER)

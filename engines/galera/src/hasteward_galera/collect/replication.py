@@ -1,43 +1,101 @@
-"""Connects to a MariaDB without Galera."""
+"""Reads a MariaDB without Galera, and connects to its servers."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
-from functools import partial
 
-from hasteward import ClusterRef, EngineContext, InvalidInput, attempt, noted, short
+from hasteward import (
+    Answer,
+    ClusterRef,
+    EngineContext,
+    InvalidInput,
+    Known,
+    Reading,
+    Unread,
+    Warned,
+    attempt,
+    noted,
+)
+from hasteward_galera.analyse.replicas import Fault, notes, state_of
 from hasteward_galera.analyse.replication import confirm_primary, named_primary, no_primary
-from hasteward_galera.collect import read_cluster
-from hasteward_galera.collect.login import require_password
-from hasteward_galera.evidence import ClusterFacts, ReplicationFacts
+from hasteward_galera.collect import ask, read_cluster, read_pods
+from hasteward_galera.collect.login import password, require_password
+from hasteward_galera.diagnose.login import require_login
+from hasteward_galera.evidence import ClusterFacts, PodFacts, ReplicationEvidence, ReplicationMember
+from hasteward_galera.facts.galera import parse_volume
 from hasteward_galera.facts.replication import QUERY, parse_replication
-from hasteward_galera.resources import pod_of
+from hasteward_galera.facts.shell import query_argv
+from hasteward_galera.resources import CONFIG, DATA, pod_of
 from hasteward_sql import mysql
+
+#: a replica that was just started connects within this time, and no longer shows the age of an old event
+_GRACE_SECONDS = 3.0
+
+
+def collect_replication(
+    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts
+) -> ReplicationEvidence:
+    """The evidence for triage. What may have been a matter of a moment is read again."""
+    secret = password(context, cluster, facts)
+    evidence = _read(context, cluster, facts, secret)
+    if any(state_of(evidence, one).fault in {Fault.CONNECTING, Fault.LAGGING} for one in evidence.members):
+        context.clock.sleep(_GRACE_SECONDS)
+        evidence = _read(context, cluster, facts, secret)
+    now = read_cluster(context, cluster)  # a switchover may have begun, or ended
+    return (
+        replace(evidence, cluster=now)
+        if now.primary == facts.primary
+        else _read(context, cluster, now, secret)
+    )
+
+
+def _read(
+    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, secret: Reading[str]
+) -> ReplicationEvidence:
+    pods, argv = read_pods(context, cluster, _members(cluster, facts)), query_argv(DATA, CONFIG, QUERY)
+    alive = [name for name, pod in pods.items() if _may_run(pod)]
+    answers = ask(context, cluster, [name for name in alive if name != facts.primary], secret, argv)
+    # the primary is read last, so that no other server is ahead only because it was read later
+    answers |= ask(context, cluster, [name for name in alive if name == facts.primary], secret, argv)
+    stopped = Unread("its server does not run")
+    members = (_member(name, pod, answers.get(name, stopped)) for name, pod in pods.items())
+    return ReplicationEvidence(facts, tuple(members))
+
+
+def _may_run(pod: Reading[PodFacts]) -> bool:
+    return pod.value.running if isinstance(pod, Known) else isinstance(pod, Unread)
+
+
+def _member(name: str, pod: Reading[PodFacts], answers: Reading[Mapping[str, Answer]]) -> ReplicationMember:
+    ordinal = int(name.rpartition("-")[2])
+    if not isinstance(answers, Known):
+        return ReplicationMember(name, ordinal, pod, answers, answers)
+    parts = answers.value
+    server = attempt(f"the server of {name}", lambda: parse_replication(parts["status"]))
+    volume = attempt(f"df in {name}", lambda: parse_volume(parts["disk"], faults=parts.get("faults")))
+    return ReplicationMember(name, ordinal, pod, server, volume)
 
 
 def on_primary(
-    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts
+    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, *, writes: bool
 ) -> tuple[EngineContext, mysql.Server]:
     """The primary's server, and a context whose `check_lease` also refuses once it is no longer the primary:
     root can write to a read-only replica, which would then differ from the others.
     """
-    name, password = named_primary(cluster, facts), require_password(context, cluster, facts)
-    server = mysql.connect(context, pod_of(cluster, name), user="root", password=password)
-    if not facts.replication:
-        return context, server
-
-    def read(member: str) -> ReplicationFacts:
-        return parse_replication(replace(server, place=pod_of(cluster, member)).plain(short(context), QUERY))
+    name, secret = named_primary(cluster, facts), require_password(context, cluster, facts)
 
     def check() -> None:
         context.check_lease()
         if (now := named_primary(cluster, read_cluster(context, cluster))) != name:
             raise no_primary(cluster, f"{now} has replaced {name} as the primary")
 
-    # the primary is read last, so that no other server is ahead only because it was read later
-    members = [*(one for one in _members(cluster, facts) if one != name), name]
-    servers = {one: attempt(f"the position of {one}", partial(read, one)) for one in members}
-    return replace(noted(context, confirm_primary(cluster, name, servers)), check_lease=check), server
+    evidence, guarded = _read(context, cluster, facts, Known(secret, "the Secret")), context
+    require_login(cluster, facts, [one for one in evidence.members if one.name == name])
+    if facts.replication:
+        confirm_primary(cluster, evidence)
+        guarded = replace(noted(context, notes(evidence, writes=writes)), check_lease=check)
+    return guarded, mysql.connect(context, pod_of(cluster, name), user="root", password=secret)
 
 
 def on_member(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, ordinal: int) -> mysql.Server:
@@ -45,8 +103,13 @@ def on_member(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, 
     name, members = f"{cluster.name}-{ordinal}", _members(cluster, facts)
     if name not in members:
         raise InvalidInput(f"there is no member {ordinal}, only {', '.join(members)}", code="member.unknown")
-    password = require_password(context, cluster, facts)
-    return mysql.connect(context, pod_of(cluster, name), user="root", password=password)
+    secret = require_password(context, cluster, facts)
+    if facts.replication:
+        evidence = _read(context, cluster, facts, Known(secret, "the Secret"))
+        require_login(cluster, facts, [evidence.members[ordinal]])
+        if (state := state_of(evidence, evidence.members[ordinal])).fault:
+            context.reporter.emit(Warned("dump.behind", f"{name} may lack recent data: it {state.text}"))
+    return mysql.connect(context, pod_of(cluster, name), user="root", password=secret)
 
 
 def other_members(cluster: ClusterRef, facts: ClusterFacts, server: mysql.Server) -> list[mysql.Server]:

@@ -7,12 +7,14 @@ from __future__ import annotations
 from hasteward import ClusterRef, Diagnosis, Known, Severity
 from hasteward_galera.analyse import LAG_SETS, Analysis, server_of, work_of
 from hasteward_galera.diagnose.commands import repair_for, sql_on
+from hasteward_galera.diagnose.login import about_login
 from hasteward_galera.diagnose.space import about_volume
 from hasteward_galera.evidence import Evidence, ServerFacts
 from hasteward_galera.facts.formatting import counted, listed
 
 #: flow control that pauses replication for a larger share of time slows down all writes
 _PAUSED = 0.5
+DESYNCED = "Donor/Desynced"
 
 
 def about_availability(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
@@ -21,11 +23,14 @@ def about_availability(cluster: ClusterRef, evidence: Evidence, analysis: Analys
         one for member in evidence.members for one in about_volume(cluster, evidence, analysis, member)
     ]
     unready = _none_ready(cluster, evidence, analysis)
-    return [*volumes, *unready, *_stall(cluster, evidence, analysis), *_paused(cluster, evidence)]
+    login = about_login(cluster, evidence.cluster, evidence.members)
+    return [*volumes, *login, *unready, *_stall(cluster, evidence, analysis), *_paused(cluster, evidence)]
 
 
 def is_slow(server: ServerFacts) -> bool:
     """Whether it holds back the others. The paused time alone does not tell: it rises on all members."""
+    if server.state == DESYNCED:  # it takes no part in flow control
+        return False
     return server.queue > LAG_SETS or (server.throttling and server.paused > _PAUSED)
 
 

@@ -24,10 +24,11 @@ from hasteward_galera.analyse import (
     server_of,
     work_of,
 )
-from hasteward_galera.diagnose.availability import is_slow
+from hasteward_galera.diagnose.availability import DESYNCED, is_slow
 from hasteward_galera.diagnose.commands import logs_of, overwrite, repair_for, repair_of, sql_on, triage_of
+from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.diagnose.outage import next_command
-from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
+from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, ServerFacts
 from hasteward_galera.facts.formatting import counted
 
 Finding = tuple[str, Severity, str, str]
@@ -41,10 +42,10 @@ def about_member(
     if assessment is None:
         return []
     found: list[Finding] = []
-    if work_of(evidence) is None:
+    if work_of(evidence) is None and not refuses_login(member):
         remedy = _remedy(cluster, evidence, member, assessment, analysis)
         found = _cause(member, analysis, remedy) or _health(cluster, member, assessment, analysis, remedy)
-    found += [*_server(cluster, member), *_object_findings(cluster, member)]
+    found += [*_server(cluster, evidence, member), *_object_findings(cluster, member)]
     missing = tuple(f"unknown: {what}" for what in assessment.missing)
     words = (*assessment.evidence, *missing)
     return [Diagnosis(name, level, text, words, remedy, member.name) for name, level, text, remedy in found]
@@ -123,7 +124,23 @@ def _health(
             return []
 
 
-def _server(cluster: ClusterRef, member: MemberEvidence) -> list[Finding]:
+def _unsynced(cluster: ClusterRef, evidence: Evidence, name: str, server: ServerFacts) -> Finding:
+    """A lock desyncs a server just as a transfer does. But a donor has a joiner in its component."""
+    servers = [found for one in evidence.members if (found := server_of(one)) and found.primary]
+    settled = [one for one in servers if one.view == server.view and one.state in {"Synced", DESYNCED}]
+    lock = "FLUSH TABLES WITH READ LOCK or BACKUP STAGE"
+    if server.state == DESYNCED and len(settled) >= server.size:
+        summary = f"{name} is desynced while no member joins: a session holds {lock}, as backups do"
+        remedy = f"let that session end, or KILL it: {sql_on(cluster, name, 'SHOW FULL PROCESSLIST')}"
+        return "galera-locked", Severity.WARNING, summary, remedy
+    what = {
+        DESYNCED: f"it sends a state transfer, or a session holds {lock}",
+        "Joined": "it applies what it has missed",
+    }.get(server.state, "it receives a state transfer")
+    return "galera-transfer", Severity.WARNING, f"{name} is {server.state}: {what}", logs_of(cluster, name)
+
+
+def _server(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> list[Finding]:
     server, found = server_of(member), []
     if server is None:
         return []
@@ -133,8 +150,7 @@ def _server(cluster: ClusterRef, member: MemberEvidence) -> list[Finding]:
         remedy = sql_on(cluster, name, "SET GLOBAL wsrep_desync=OFF")
         found.append(("galera-desynced", Severity.WARNING, summary, remedy))
     elif server.primary and not server.synced:
-        summary = f"{name} is {server.state}: it sends or receives a state transfer"
-        found.append(("galera-transfer", Severity.WARNING, summary, logs_of(cluster, member.name)))
+        found.append(_unsynced(cluster, evidence, name, server))
     if not server.stalled and is_slow(server):
         summary = (
             f"{name} cannot keep up and slows down all writes: {counted(server.queue, 'write-set')} queued,"

@@ -25,6 +25,7 @@ from hasteward_galera.analyse import (
     work_of,
 )
 from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, triage_of, watch
+from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.resources import claim_of
 from hasteward_sql.mysql.client import release
@@ -60,7 +61,8 @@ def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
         return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, words, remedy)]
     summary = "servers run but none answered: it is unknown whether the cluster works"
     remedy = logs_of(cluster, next(iter(running)))
-    return [Diagnosis("galera-unasked", Severity.WARNING, summary, words, remedy)]
+    explained = all(map(refuses_login, running.values()))
+    return [] if explained else [Diagnosis("galera-unasked", Severity.WARNING, summary, words, remedy)]
 
 
 def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:

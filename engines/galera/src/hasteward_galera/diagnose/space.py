@@ -33,8 +33,20 @@ def about_volume(
         level, summary = Severity.CRITICAL, f"the volume of {name} is full"
         if member.too_small and volume is not None and not is_almost_full(volume):
             summary = f"the volume of {name} is too small for the data of the others"
+        if volume is None:
+            summary = f"the server of {name} has run out of space"
+        if _is_unmeasured(evidence, member):
+            remedy = f"measure its volume and the data first: {triage_of(cluster)}"
         remedy = _emptied(cluster, evidence, analysis, member) or remedy
     return [Diagnosis(finding, level, summary, (words,), remedy, name)]
+
+
+def _is_unmeasured(evidence: Evidence, member: MemberEvidence) -> bool:
+    """Whether --deep could show that its volume is large enough. A claim can never be made smaller again."""
+    if not isinstance(member.files, Unread) or BY_HELPER not in member.files.reason:
+        return False
+    volumes = (one.volume for one in (member, *_serving(evidence, member)))
+    return any(not isinstance(one, Known) or one.value.data is None for one in volumes)
 
 
 def _emptied(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence) -> str:

@@ -82,7 +82,7 @@ def _without_galera(
 ) -> DumpProof:
     """Dump the primary. A replica may be behind."""
     if options.instance is None:
-        context, server = on_primary(context, cluster, facts)
+        context, server = on_primary(context, cluster, facts, writes=False)
     else:
         server = on_member(context, cluster, facts, options.instance)
     proof = mysql.dump(

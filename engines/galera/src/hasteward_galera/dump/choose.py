@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from hasteward import Authority, ClusterRef, InvalidInput, Refused
 from hasteward_galera.analyse import Analysis, server_of
+from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence, ServerFacts
 from hasteward_galera.facts.formatting import listed
 
@@ -24,6 +25,7 @@ def choose_member(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, instance: int | None
 ) -> Chosen:
     """The requested member, or the Synced member with the shortest queue, preferably not the primary."""
+    require_login(cluster, evidence.cluster, evidence.members)
     if instance is not None:
         return _wanted(cluster, evidence, instance)
     component = analysis.verdict.component

@@ -16,10 +16,11 @@ from hasteward_galera.evidence import (
     OperatorState,
     PodFacts,
     RecoveryJob,
+    ReplicaSettings,
     SetFacts,
 )
 from hasteward_galera.facts.galera import position
-from hasteward_galera.resources import CONTAINER, SUSPENDED_BY, USER
+from hasteward_galera.resources import CONTAINER, GATE, SUSPENDED_BY, USER
 
 #: the last pod of a rolling update is ready within this time, although the operator calls it done before
 _LAST_POD_SECONDS = 120.0
@@ -40,6 +41,11 @@ def name_of(body: Mapping[str, Any]) -> str:
 def is_galera(body: Mapping[str, Any]) -> bool:
     """Whether a MariaDB is a Galera cluster."""
     return bool(mapping(mapping(body.get("spec")).get("galera")).get("enabled"))
+
+
+def is_replicated(body: Mapping[str, Any]) -> bool:
+    """Whether a MariaDB is a primary with asynchronous replicas."""
+    return bool(mapping(mapping(body.get("spec")).get("replication")).get("enabled"))
 
 
 def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> ClusterFacts:
@@ -82,7 +88,24 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         updating=_is_updating(spec, conditions),
         switches=_switches(spec, conditions),
         galera=is_galera(body),
-        replication=bool(mapping(spec.get("replication")).get("enabled")),
+        replication=is_replicated(body),
+        replica=_replica(spec, status),
+        read_only=all(mapping(spec.get("maintenance")).get(key) for key in ("enabled", "readOnly")),
+    )
+
+
+def _replica(spec: Mapping[str, Any], status: Mapping[str, Any]) -> ReplicaSettings:
+    replica = mapping(mapping(spec.get("replication")).get("replica"))
+    template = mapping(mapping(replica.get("bootstrapFrom")).get("physicalBackupTemplateRef"))
+    return ReplicaSettings(
+        recovery=bool(mapping(replica.get("recovery")).get("enabled")),
+        template=str(template.get("name") or ""),
+        max_lag=int(replica.get("maxLagSeconds") or 0),
+        keeps_binlogs=bool(spec.get("pointInTimeRecoveryRef") or spec.get("maxScaleRef")),
+        errors={
+            name: tuple(int(row[key]) for key in ("lastIOErrno", "lastSQLErrno") if row.get(key))
+            for name, row in mapping(mapping(status.get("replication")).get("replicas")).items()
+        },
     )
 
 
@@ -141,9 +164,20 @@ def parse_set(body: Mapping[str, Any]) -> SetFacts:
         replicas=int(spec.get("replicas", 1)),
         ready=int(status.get("readyReplicas", 0)),
         deletes_claims=policy.get("whenScaled") == "Delete",
-        template=parse_pod({"metadata": {}, "spec": mapping(mapping(spec.get("template")).get("spec"))}),
+        template=parse_pod({"metadata": {}, "spec": pod_spec_of(body)}),
         storage=_requested(claims.get("storage", {})),
+        gated=is_gated(pod_spec_of(body)),
     )
+
+
+def pod_spec_of(stateful_set: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The `spec` of its new pods."""
+    return mapping(mapping(mapping(stateful_set.get("spec")).get("template")).get("spec"))
+
+
+def is_gated(pod_spec: Mapping[str, Any]) -> bool:
+    """Whether a pod waits at our scheduling gate. It has never run then."""
+    return any(row["name"] == GATE for row in pod_spec.get("schedulingGates") or ())
 
 
 def _requested(claim: Mapping[str, Any]) -> str:
@@ -188,10 +222,11 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
 
 
 def mounts(body: Mapping[str, Any]) -> frozenset[str]:
-    """The volume claims of a pod that has not ended."""
-    if mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"}:
+    """The volume claims of a pod that has not ended, and is not kept from starting."""
+    spec = mapping(body.get("spec"))
+    if mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"} or is_gated(spec):
         return frozenset()
-    volumes = mapping(body.get("spec")).get("volumes") or ()
+    volumes = spec.get("volumes") or ()
     return frozenset(
         str(row["persistentVolumeClaim"]["claimName"]) for row in volumes if row.get("persistentVolumeClaim")
     )

@@ -28,13 +28,13 @@ for n in mariadb mysql; do command -v "$n" >/dev/null 2>&1 && { c=$n; break; }; 
 """
 
 #: $1 data directory, $2 configuration directory, $3 SQL statements, $4 not empty to run du even if the
-#: server answers; stdin: an option file, or nothing
+#: server answers, $5 another option of the client; stdin: an option file, or nothing
 STATUS: Final = (
     _CLIENT
     + r"""
 if [ -z "$c" ]; then echo "@@ status 127"; echo "there is no client program"; else
   o=$("$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 \
-    --batch --skip-column-names -e "$3" 2>&1); r=$?
+    --batch --skip-column-names $5 -e "$3" 2>&1); r=$?
   echo "@@ status $r"; printf '%s\n' "$o"
 fi
 if [ -n "$4" ] || [ "${r:-0}" != 0 ]; then echo "@@ data 0"; du -sk "$1" 2>/dev/null; fi
@@ -131,6 +131,11 @@ exit 0
 def status_argv(data: str, config: str, *, measure: bool = False) -> list[str]:
     """Query a running server; the password comes through standard input."""
     return ["env", "LC_ALL=C", "sh", "-c", STATUS, "sh", data, config, STATUS_SQL, "du" if measure else ""]
+
+
+def query_argv(data: str, config: str, query: str) -> list[str]:
+    """Like `status_argv`, for another query, whose answer has the names of its columns."""
+    return ["env", "LC_ALL=C", "sh", "-c", STATUS, "sh", data, config, query, "", "--column-names"]
 
 
 def sql_argv(statements: str) -> list[str]:

@@ -44,10 +44,10 @@ def restore(
 ) -> RestoreOutcome:
     """Check, show the plan, load, compare on all members, swap, and verify that they are still Synced."""
     if not (facts := read_cluster(context, cluster)).galera:
-        context, primary = on_primary(context, cluster, facts)
+        context, primary = on_primary(context, cluster, facts, writes=True)
         replicas = other_members(cluster, facts, primary)
         outcome = mysql.restore(context, cluster, primary, source, options, replicas=replicas)
-        return replace(outcome, untriaged=True)
+        return replace(outcome, untriaged=not facts.replication)
     evidence = collect(context, cluster)
     target = find_target(cluster, evidence, analyse(evidence), options)
     check_space(cluster, evidence, target, source.manifest, options)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from hasteward import Authority, ClusterRef, Known, Manifest, Refused, RestoreOptions
 from hasteward_galera.analyse import Analysis, Component, server_of
+from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import human, listed
 from hasteward_sql.mysql.gates import entries_of
@@ -27,6 +28,7 @@ def find_target(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, options: RestoreOptions
 ) -> Target:
     """The primary. Refused unless the state of the cluster allows a restore."""
+    require_login(cluster, evidence.cluster, evidence.members)
     component = analysis.verdict.component
     if component is None or analysis.authority is not Authority.PROVABLE:
         raise Refused(

@@ -15,4 +15,4 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
     back = mysql.undo_restore(
         writer.context, cluster, writer.server, run, grouped=writer.grouped, replicas=writer.replicas
     )
-    return replace(back, untriaged=not writer.grouped)
+    return replace(back, untriaged=not (writer.grouped or writer.replicas))

@@ -32,5 +32,5 @@ def find_writer(context: EngineContext, cluster: ClusterRef, *, force: bool) -> 
         password = require_password(context, cluster, evidence.cluster)
         server = mysql.connect(context, pod_of(cluster, target.member), user="root", password=password)
     else:
-        context, server = on_primary(context, cluster, facts)
+        context, server = on_primary(context, cluster, facts, writes=True)
     return Writer(context, server, other_members(cluster, facts, server), facts.galera)

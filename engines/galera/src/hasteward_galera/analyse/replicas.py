@@ -1,0 +1,153 @@
+"""Judges the members of a MariaDB with asynchronous replication. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from hasteward import Absent, Authority, Health, Known, why_not
+from hasteward_galera.analyse.gtids import Comparison, compare
+from hasteward_galera.analyse.replication import primary_doubt
+from hasteward_galera.evidence import Channel, ClusterFacts, ReplicationEvidence, ReplicationMember
+from hasteward_galera.facts.formatting import listed
+from hasteward_galera.facts.replication import describe_error
+
+#: a replica is this far behind after any large transaction
+_LAG_SECONDS = 60
+
+
+class Fault(Enum):
+    """Why a member does not have, or will not get, the primary's latest data."""
+
+    DOWN = auto()
+    UNREAD = auto()
+    #: it has no source
+    DETACHED = auto()
+    OTHER_SOURCE = auto()
+    STOPPED = auto()
+    CONNECTING = auto()
+    LAGGING = auto()
+
+
+_HEALTH = {
+    None: Health.HEALTHY,
+    Fault.DOWN: Health.DOWN,
+    Fault.UNREAD: Health.UNDETERMINABLE,
+    Fault.LAGGING: Health.LAGGING,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """`text` continues a sentence that begins with the member's name. `errors` are those of its threads."""
+
+    fault: Fault | None
+    text: str
+    errors: tuple[int, ...] = ()
+
+    @property
+    def health(self) -> Health:
+        """The fault in the words of triage."""
+        return _HEALTH.get(self.fault, Health.NOT_STREAMING)
+
+
+def state_of(evidence: ReplicationEvidence, member: ReplicationMember) -> State:
+    """Whether it runs, and follows the primary."""
+    if not isinstance(member.server, Known):
+        return _unanswered(evidence.cluster, member)
+    if member.name == evidence.cluster.primary:
+        return State(None, "is the operator's primary")
+    channel = member.server.value.channel
+    if channel is None:
+        return State(Fault.DETACHED, "does not replicate from any server")
+    if _has_other_source(evidence, channel):
+        text = f"replicates from {channel.host}, not from the primary {evidence.cluster.primary}"
+        return State(Fault.OTHER_SOURCE, text + _because(channel.errors), channel.errors)
+    return _threads(evidence.cluster, channel)
+
+
+def _unanswered(facts: ClusterFacts, member: ReplicationMember) -> State:
+    """The liveness probe kills a replica whose threads have stopped, so its error is mostly second-hand."""
+    pod = member.pod
+    ready = isinstance(pod, Known) and pod.value.ready
+    errors = () if ready or member.name == facts.primary else facts.replica.errors.get(member.name, ())
+    last = f", and had stopped replicating when the operator last saw it{_because(errors)}" if errors else ""
+    if isinstance(pod, Absent) or (isinstance(pod, Known) and not pod.value.alive):
+        return State(Fault.DOWN, f"is down{last}", errors)
+    return State(Fault.STOPPED if errors else Fault.UNREAD, f"could not be queried{last}", errors)
+
+
+def _has_other_source(evidence: ReplicationEvidence, channel: Channel) -> bool:
+    """The server id of the source is current only while the replica is connected."""
+    primary = evidence.primary
+    if channel.io == "Yes" and primary is not None:
+        return channel.source_id != primary.server_id
+    others = {one.name for one in evidence.members} - {evidence.cluster.primary}
+    return channel.host.partition(".")[0] in others
+
+
+def _threads(facts: ClusterFacts, channel: Channel) -> State:
+    why = _because(channel.errors)
+    if stopped := [name for name, runs in (("I/O", channel.io), ("SQL", channel.sql)) if runs == "No"]:
+        threads = f"{' and '.join(stopped)} thread{'s' if stopped[1:] else ''}"
+        return State(Fault.STOPPED, f"has stopped its {threads}{why or ' without an error'}", channel.errors)
+    if channel.io != "Yes" or channel.behind is None:
+        return State(Fault.CONNECTING, f"is not connected to the primary{why}", channel.errors)
+    limit = max(channel.delay + _LAG_SECONDS, facts.replica.max_lag)
+    delay = f", with a configured delay of {channel.delay} s" if channel.delay else ""
+    text = f"is {channel.behind} s behind the primary (threshold {limit} s{delay})"
+    return State(Fault.LAGGING if channel.behind > limit else None, text)
+
+
+def _because(errors: tuple[int, ...]) -> str:
+    return f": {' and '.join(map(describe_error, errors))}" if errors else ""
+
+
+def compared(evidence: ReplicationEvidence, member: ReplicationMember) -> Comparison | None:
+    """Its GTIDs beside the primary's; None if there is nothing to compare."""
+    facts, primary = evidence.cluster, evidence.primary
+    if primary is None or not isinstance(member.server, Known) or primary_doubt(evidence):
+        return None
+    # the operator resets the GTIDs of a replica when it points it to a new primary
+    repointed = state_of(evidence, member).fault not in {Fault.DETACHED, Fault.OTHER_SOURCE}
+    older = "PrimarySwitched" in facts.conditions and (facts.replica.keeps_binlogs or not repointed)
+    return compare(member.server.value, primary, older=older)
+
+
+def errant(evidence: ReplicationEvidence) -> dict[str, str]:
+    """The members with transactions that the primary lacks, each with its last GTIDs."""
+    found = ((one.name, compared(evidence, one)) for one in evidence.members)
+    return {name: listed(map(str, gtids.errant)) for name, gtids in found if gtids and gtids.errant}
+
+
+def judge(evidence: ReplicationEvidence) -> tuple[Authority, str]:
+    """Whether the primary has the transactions of all members, and the reason."""
+    primary = evidence.cluster.primary
+    if doubt := primary_doubt(evidence):
+        return Authority.UNDETERMINABLE, doubt
+    if names := errant(evidence):
+        return Authority.DIVERGED, f"the primary {primary} lacks transactions of {listed(names)}"
+    for member in evidence.members:
+        gtids = compared(evidence, member)
+        if gtids is None:
+            return (
+                Authority.UNDETERMINABLE,
+                f"the GTIDs of {member.name} are unknown: {why_not(member.server)}",
+            )
+        if gtids.unknown and state_of(evidence, member).health is Health.NOT_STREAMING:
+            return Authority.UNDETERMINABLE, f"{primary} has no record of the GTIDs of {member.name}"
+    return Authority.PROVABLE, f"GTIDs show no transaction that the primary {primary} lacks"
+
+
+def notes(evidence: ReplicationEvidence, *, writes: bool) -> list[str]:
+    """What the plan of a run on the primary says about the replicas."""
+    found = [f"{evidence.cluster.primary} is the primary"]
+    for member in evidence.members:
+        state = state_of(evidence, member)
+        if state.fault is None:
+            continue
+        outcome = {Fault.LAGGING: "gets this change late", Fault.UNREAD: "may miss this change"}.get(
+            state.fault, "will miss this change until it replicates again"
+        )
+        found.append(f"{member.name} {outcome}: it {state.text}" if writes else f"{member.name} {state.text}")
+    return found + [f"{name} has transactions that the primary lacks" for name in errant(evidence)]
