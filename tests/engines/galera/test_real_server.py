@@ -350,3 +350,19 @@ def test_a_restore_that_dies_anywhere_leaves_the_old_or_the_new_on_galera(
     shop: Node, steward: Steward
 ) -> None:
     assert die_everywhere(shop, steward, max(7, sweeps.stride(14))) == {"old", "new"}
+
+
+def test_a_read_lock_is_not_taken_for_a_state_transfer(galera: Node) -> None:
+    client = ["mariadb", "--no-defaults", "-uroot", f"--socket={galera.socket}"]
+    with subprocess.Popen(client, stdin=subprocess.PIPE, text=True) as session:
+        print("FLUSH TABLES WITH READ LOCK;", file=session.stdin, flush=True)
+        await_state(galera, "Donor/Desynced")
+        report = plugin.triage(Steward(galera).context(), CLUSTER)
+    await_state(galera, "Synced")
+
+    assert {one.id for one in report.diagnoses} & {"galera-locked", "galera-transfer"} == {"galera-locked"}
+
+
+def await_state(node: Node, state: str) -> None:
+    while state not in node.sql("SHOW STATUS LIKE 'wsrep_local_state_comment'"):
+        time.sleep(0.05)
