@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from galera_kit import CLUSTER, OTHER, U, World, gvwstate, node
@@ -85,7 +85,20 @@ class Truth(World):
         return self.api
 
     def has_pod(self, name: str) -> bool:
-        return (PODS.title, "db", name) in self.api.objects
+        """Whether it has a pod that is not kept from starting."""
+        pod = self.api.objects.get((PODS.title, "db", name))
+        return pod is not None and "schedulingGates" not in pod["spec"]
+
+    def _create_pod(self, name: str) -> None:
+        """Create the pod if it is missing. With a scheduling gate it gets no node."""
+        if (PODS.title, "db", name) in self.api.objects:
+            return
+        gates = self.api.objects[_SET]["spec"]["template"]["spec"].get("schedulingGates")
+        if not gates:
+            self._start(name)
+            return
+        pod = self._pod(replace(self.servers[name], scheduled=False, runs=False))
+        self.api.add(PODS, pod | {"spec": pod["spec"] | {"schedulingGates": gates}})
 
     # -- operator and kubelet --
 
@@ -95,8 +108,7 @@ class Truth(World):
         self._operate()
         if _SET in self.api.objects:
             for name in self.servers:
-                if not self.has_pod(name):
-                    self._start(name)
+                self._create_pod(name)
         for name, server in self.servers.items():
             if self.has_pod(name):
                 self._put(PODS, self._pod(server))

@@ -309,6 +309,7 @@ class World:
         spec: Json = {"replicas": self.replicas, "persistentVolumeClaimRetentionPolicy": policy}
         size = {"resources": {"requests": {"storage": self.new_claims}}}
         spec["volumeClaimTemplates"] = [{"metadata": {"name": "storage"}, "spec": size}]
+        spec["template"] = {"spec": {}}
         return _named("db", "sts") | {"spec": spec, "status": {"readyReplicas": 3}}
 
     @staticmethod

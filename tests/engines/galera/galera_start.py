@@ -47,21 +47,24 @@ class Dead(Truth):
 
     def tick(self) -> None:
         """Also scales pods down, and lets a resumed operator stop a cluster with GaleraReady=False."""
-        wanted = self.api.objects[_SET]["spec"]["replicas"] if _SET in self.api.objects else 0
+        wanted = self._wanted()
         for name, server in self.servers.items():
-            if server.number >= wanted and self.has_pod(name):
+            if server.number >= wanted and (PODS.title, "db", name) in self.api.objects:
                 self.api.remove(PODS, "db", name)
         self._stop_servers()
         self._operate()
         for name, server in self.servers.items():
-            if server.number < wanted and not self.has_pod(name):
-                self._start(name)
+            if server.number < wanted:
+                self._create_pod(name)
         for name in sorted(self.servers):
             if self.has_pod(name) and name not in self.main:
                 self._join(name)
         for name, server in self.servers.items():
             if self.has_pod(name):
                 self._put(PODS, self._pod(server))
+
+    def _wanted(self) -> int:
+        return self.api.objects[_SET]["spec"]["replicas"] if _SET in self.api.objects else 0
 
     def fall(self) -> None:
         """Crash all servers at once."""

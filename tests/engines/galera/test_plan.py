@@ -75,13 +75,18 @@ def test_the_member_with_all_data_starts_and_everything_before_that_can_be_undon
     stage.plan()
 
     assert steps(stage) == [
-        "suspend the MariaDB and wait until the operator is idle",
-        "scale the StatefulSet to 0 and wait until no server runs",
+        "suspend the MariaDB",
+        "keep new pods from starting, by a scheduling gate in the StatefulSet",
+        "delete all pods and wait until no server runs",
+        "wait until the operator is idle",
         "read the position of every member again, now that they are stopped",
         "remove bootstrap flags and the last view from db-0, so that it can only join",
         "remove bootstrap flags and the last view from db-2, so that it can only join",
         "write 1-bootstrap.cnf and safe_to_bootstrap: 1 on db-1",
-        "scale the StatefulSet to 3: db-1 starts the cluster, and the others join it",
+        (
+            "remove the scheduling gate: db-1 starts the cluster, and the others join it;"
+            " GaleraReady is False meanwhile, so that no probe ends a long transfer"
+        ),
         "wait until db-1 is Synced in a Primary component",
         "remove 1-bootstrap.cnf from db-1, so that it only joins after its next restart",
         "wait until db-0 is Synced in the same component as db-1",
@@ -91,7 +96,7 @@ def test_the_member_with_all_data_starts_and_everything_before_that_can_be_undon
         "resume the MariaDB",
     ]
     reversals = [step.reversal for step in stage.approval.plans[-1].steps]
-    assert reversals.index(Reversal.FORWARD_ONLY) == 6
+    assert reversals.index(Reversal.FORWARD_ONLY) == 8
 
 
 def test_a_branch_is_given_up_only_by_force_and_after_its_capture(stage: Stage) -> None:

@@ -214,13 +214,12 @@ def test_approving_the_stop_but_not_the_start_leaves_everything_as_before() -> N
 def test_a_history_that_shows_once_all_are_stopped_is_not_given_up_without_its_capture() -> None:
     truth, world = galera_start.make("waiting")
     truth.servers["db-2"].recovered = (OTHER, 5000)
-    before = world.essence()
 
-    with pytest.raises(Refused) as caught:
+    with pytest.raises(Refused, match="stays suspended") as caught:
         repair_now(world, RepairRequest(promote=1, force=True, escrow=False))
 
     assert caught.value.hint.startswith("omit --no-escrow")
-    assert world.essence() == before
+    assert not any(map(truth.has_pod, truth.servers))
 
 
 def test_a_set_that_the_operator_had_just_scaled_to_zero_is_not_scaled_back_once_the_cluster_serves() -> None:
@@ -235,7 +234,7 @@ def test_a_set_that_the_operator_had_just_scaled_to_zero_is_not_scaled_back_once
     world.approval = meanwhile  # type: ignore[assignment]
 
     assert repair_now(world).well
-    assert truth.api.writes.count("patch statefulsets db") == 1
+    assert truth.api.objects[STATEFUL_SETS.title, "db", "db"]["spec"]["replicas"] == 3
 
 
 def test_a_recovery_from_the_wrong_member_is_halted_and_not_waited_out() -> None:
@@ -294,19 +293,17 @@ def test_a_server_that_does_not_answer_but_may_serve_is_not_stopped() -> None:
 def test_what_could_not_be_read_although_all_were_stopped_is_named() -> None:
     truth, world = galera_start.make("waiting")
     truth.servers["db-2"].recovered = None
-    before = world.essence()
 
     with pytest.raises(Refused, match="its position was not recovered") as caught:
         repair_now(world)
 
     assert caught.value.hint.splitlines()[0].endswith(" -n db --promote 1 --force")
-    assert world.essence() == before
+    assert not any(map(truth.has_pod, truth.servers))
 
 
-def test_two_histories_that_show_once_all_are_stopped_are_named_and_everything_is_as_before() -> None:
+def test_two_histories_that_show_once_all_are_stopped_are_named_and_stay_stopped() -> None:
     truth, world = galera_start.make("waiting")
     truth.servers["db-2"].recovered = (OTHER, 5000)
-    before = world.essence()
 
     with pytest.raises(Refused, match="db-2 has another history") as caught:
         repair_now(world)
@@ -315,8 +312,9 @@ def test_two_histories_that_show_once_all_are_stopped_are_named_and_everything_i
         "--promote 1 --force",
         "--promote 2 --force",
     ]
-    assert world.essence() == before
+    assert not any(map(truth.has_pod, truth.servers))
     assert repair_now(world, RepairRequest(promote=1, force=True)).well
+    assert not world.unfinished
 
 
 def test_a_stop_that_is_killed_anywhere_is_ended_by_the_next_repair() -> None:
@@ -324,7 +322,8 @@ def test_a_stop_that_is_killed_anywhere_is_ended_by_the_next_repair() -> None:
     for each in kills(lambda: galera_start.make("waiting")[1], repair_now, 40):
         each.world.next_run()
         result = repair_now(each.world)
-        if not result.well or each.world.unfinished or each.world.helpers:
+        suspended = (result.after or result.before).maintenance
+        if not result.well or suspended or each.world.unfinished or each.world.helpers:
             wrong.append(str(each.fault))
 
     assert wrong == []

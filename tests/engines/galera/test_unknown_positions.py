@@ -163,8 +163,8 @@ def test_under_the_zero_uuid_writes_end_before_the_stop_and_all_are_captured(sta
     assert found(stage.triage(), "galera-zero-history").remedy == REPAIR
     assert choices(stage) == [f"--promote {number} --force" for number in range(3)]
     stage.plan(promote=0, force=True)
-    assert stage.planned.kinds()[1] == Kind.REJECT
-    assert stage.approval.plans[-1].steps[2].reversal is Reversal.FORWARD_ONLY
+    assert stage.planned.kinds()[3] == Kind.REJECT
+    assert stage.approval.plans[-1].steps[4].reversal is Reversal.FORWARD_ONLY
     assert captured(stage) == ["db-0", "db-1", "db-2"]
 
 

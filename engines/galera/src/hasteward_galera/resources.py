@@ -23,6 +23,10 @@ USER: Final = 999
 SHARED_CONFIG: Final = "galera"
 #: the annotation of a MariaDB that a run of ours has suspended, with the run's id
 SUSPENDED_BY: Final = "hasteward.prplanit.com/suspended-by"
+#: the scheduling gate that keeps the members' pods from starting
+GATE: Final = "hasteward.prplanit.com/fence"
+#: the annotation of a StatefulSet with that gate, with the `updateStrategy` that it gets back
+FORMER_STRATEGY: Final = "hasteward.prplanit.com/update-strategy"
 
 #: mount points in a helper pod: the volume, scratch space, and the volume of the configuration
 MOUNT: Final = "/data"

@@ -30,6 +30,7 @@ class Waking(VirtualClock):
         self._left -= 1
         if self._left == 0:
             self._world.servers.hanging.clear()
+            self._world.servers.stubborn.clear()
 
 
 def run(world: ToyWorld, clock: Waking) -> RepairResult:
@@ -53,6 +54,7 @@ def fenced() -> ToyWorld:
     world.kubernetes.remove(LEASES, "db", "hasteward-toy-box")  # so that no sleep is spent on the Lease
     assert world.fences == "box-3,box-9"
     world.harm("hanging", "box-3")
+    world.servers.stubborn.add("box-3")  # or the triage before the undo would find it awake
     return world
 
 

@@ -24,6 +24,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
         return report
     if journal is None:
         return report
+    fenced = not all(record.forward and record.over for record in journal.records)
     # an undo brings back no cluster that was down before
     verbs = ("repair",) if journal.point_of_no_return or not report.primaries else ("undo", "repair")
     found = Diagnosis(
@@ -32,8 +33,10 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
         "a repair is running, or was interrupted",
         (
             f"ConfigMap {journal_name(cluster)} has the journal of run {journal.run}",
-            *([f"do not change this by hand: {report.maintenance}"] if report.maintenance else []),
+            *([f"do not change this by hand: {report.maintenance}"] if report.maintenance and fenced else []),
         ),
         "\n".join(f"hasteward {verb} {cluster.flags}" for verb in verbs),
     )
+    if not fenced:  # only postponed acts are left, and they may wait for what the other findings name
+        return replace(report, diagnoses=(*report.diagnoses, found))
     return replace(report, diagnoses=(found, *(replace(one, remedy="") for one in report.diagnoses)))

@@ -6,7 +6,7 @@ never compares histories. It chooses within seconds, and a suspension does not e
 
 from __future__ import annotations
 
-from hasteward import Authority, Known, Unread
+from hasteward import Absent, Authority, Known, Unread
 from hasteward_galera.analyse.components import server_of, unasked
 from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import ClusterFacts, Evidence, OperatorState
@@ -19,7 +19,12 @@ _HISTORIES = "it would compare the seqnos of different histories"
 def hazard_of(evidence: Evidence, verdict: Verdict, *, down: bool) -> str:
     """Why the operator must be kept from going on; "" if it may. `down` is set if no server is Primary."""
     facts = evidence.cluster
-    if facts.creating or not facts.replicas or (facts.suspended and not _goes_on(evidence)):
+    if (
+        facts.creating
+        or not facts.replicas
+        or is_shut(evidence)
+        or (facts.suspended and not _goes_on(evidence))
+    ):
         return ""
     if facts.latched:
         # once the chosen member serves, the others keep their data until they join it
@@ -72,6 +77,11 @@ def reads_states(evidence: Evidence) -> bool:
     facts = evidence.cluster
     begins = len(facts.state) < facts.replicas and not (facts.recovered or facts.bootstrap_pod)
     return begins and _is_scaled_up(evidence)
+
+
+def is_shut(evidence: Evidence) -> bool:
+    """Whether all members are stopped behind our scheduling gate."""
+    return evidence.gated and all(isinstance(member.pod, Absent) for member in evidence.members)
 
 
 def can_halt(evidence: Evidence) -> bool:

@@ -104,7 +104,11 @@ def _stuck(evidence: Evidence) -> str:
         return "its recovery is disabled (spec.galera.recovery)"
     if why := _failure(evidence):
         return why
-    pending = [m.name for m in evidence.members if isinstance(m.pod, Known) and not m.pod.value.scheduled]
+    pending = [
+        m.name
+        for m in evidence.members
+        if m.gated or (isinstance(m.pod, Known) and not m.pod.value.scheduled)
+    ]
     if pending:
         return f"it waits for {listed(pending)}, whose pod cannot be scheduled"
     seconds = facts.conditions["GaleraReady"].seconds

@@ -66,7 +66,8 @@ def judge(evidence: Evidence) -> Verdict:
     reason = verdict.reason
     if verdict.leader:
         at = _at(verdict.holdings[verdict.leader])
-        reason += f"; of the others, {verdict.leader} is the most advanced, at {at}"
+        # among equals, the first is the one that is offered as a choice
+        reason += f"; of the others, {verdict.newest[0]} is the most advanced, at {at}"
     return replace(verdict, illegible=illegible, reason=reason)
 
 
@@ -144,7 +145,7 @@ def _split(
             standings[member.name] = _weakest(
                 [compare(holdings[member.name], _reference(evidence, one)) for one in found]
             )
-    return _conclude(questions, standings, holdings, found, component=None, leader="", newest=())
+    return _conclude(questions, standings, holdings, found)
 
 
 def _weakest(found: list[Standing]) -> Standing:
@@ -198,7 +199,6 @@ def _running(
         holdings,
         (component,),
         component=component,
-        leader="",
         newest=tuple(name for name in component.members if _complete(evidence.member(name), component)),
         words=words,
     )
@@ -251,7 +251,7 @@ def _none_running(
     if leader is None:
         questions += unknown or without_position(holdings)
         standings = {name: _alone(held) for name, held in holdings.items()}
-        return _conclude(questions, standings, holdings, (), component=None, leader="", newest=())
+        return _conclude(questions, standings, holdings, ())
     name, at, view = leader
     reference = Reference(at.uuid, at.seqno, view, running=False, replicas=evidence.cluster.replicas)
     standings = compare_all(holdings, reference, {name: Standing.IN})
@@ -274,7 +274,6 @@ def _none_running(
         standings,
         holdings,
         (),
-        component=None,
         leader=name,
         newest=newest,
         words=f"there is no Primary component, and {name} has the data of {_compared(standings)}, up to {at}",
@@ -336,9 +335,9 @@ def _conclude(
     holdings: Mapping[str, Reading[Holding]],
     found: tuple[Component, ...],
     *,
-    component: Component | None,
-    leader: str,
-    newest: tuple[str, ...],
+    component: Component | None = None,
+    leader: str = "",
+    newest: tuple[str, ...] = (),
     words: str = "",
 ) -> Verdict:
     if not questions:

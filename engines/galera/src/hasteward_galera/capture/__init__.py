@@ -9,11 +9,14 @@ To read the data, unpack the tar and start a MariaDB of that image on it, with `
 
 from __future__ import annotations
 
+import contextlib
 import tarfile
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from hasteward import (
     Captures,
+    DependencyError,
     DumpProof,
     DumpSink,
     EngineContext,
@@ -29,6 +32,7 @@ from hasteward_galera.resources import CAPTURE_FILE, CAPTURE_FORMAT
 
 #: a tar ends with blocks of zeroes
 _END_MARKER = bytes(tarfile.BLOCKSIZE)
+_CHECK_SECONDS = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,10 +47,32 @@ class Stopped:
     position: str = ""
 
 
-def save_datadir(context: EngineContext, captures: Captures, member: Stopped) -> str:
+class _Watched:
+    """A sink that calls `check` every few seconds."""
+
+    def __init__(self, context: EngineContext, sink: DumpSink, check: Callable[[], None]) -> None:
+        self._clock, self._sink, self._check = context.clock, sink, check
+        self._checked = self._clock.monotonic()
+
+    @property
+    def position(self) -> int:
+        return self._sink.position
+
+    def write(self, data: bytes | memoryview) -> None:
+        self._sink.write(data)
+        if self._clock.monotonic() - self._checked > _CHECK_SECONDS:
+            with contextlib.suppress(DependencyError):  # a lost answer does not end hours of work
+                self._check()
+            self._checked = self._clock.monotonic()
+
+
+def save_datadir(
+    context: EngineContext, captures: Captures, member: Stopped, check: Callable[[], None]
+) -> str:
     """Capture the member's files into the repository. Returns the id of the proven snapshot.
 
-    The caller MUST have verified that no server uses them, and that none can start.
+    The caller MUST have verified that no server uses them, and that none can start. `check` raises if that
+    has changed; it is called during the capture, and before its proof.
     """
     context.reporter.emit(PhaseStarted("capture", f"capturing the files of {member.name}"))
     answer = capture(context, member.pod, script(SIZE, member.data))
@@ -57,8 +83,9 @@ def save_datadir(context: EngineContext, captures: Captures, member: Stopped) ->
 
     def produce(sink: DumpSink) -> DumpProof:
         context.reporter.emit(Progress("dump", 0, about=size))
-        writer = SectionWriter(context, sink, answer.algorithm)
+        writer = SectionWriter(context, _Watched(context, sink, check), answer.algorithm)
         writer.stream("files", "", member.pod, script(TAR, member.data), end_marker=_END_MARKER)
+        check()
         catalog = {
             "member": member.name,
             "image": member.image,

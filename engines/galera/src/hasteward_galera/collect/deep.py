@@ -44,7 +44,7 @@ from hasteward_galera.evidence import (
 )
 from hasteward_galera.facts.galera import parse_files, parse_recovered, parse_volume
 from hasteward_galera.facts.helpers import RECOVERY_KIB, data_folder, reader
-from hasteward_galera.facts.objects import mapping, mounts
+from hasteward_galera.facts.objects import is_gated, mapping, mounts
 from hasteward_galera.facts.shell import files_argv, recover_argv
 from hasteward_galera.resources import CONTAINER, MOUNT, SCRATCH, claim_of
 
@@ -150,6 +150,8 @@ def _users(context: EngineContext, cluster: ClusterRef, of: MemberEvidence) -> o
     for body in pods:
         labels = mapping(body["metadata"].get("labels"))
         if claim_of(member) not in mounts(body) and body["metadata"]["name"] != member:
+            continue
+        if is_gated(mapping(body.get("spec"))):
             continue
         if labels.get("app.kubernetes.io/managed-by") == "hasteward" or body["metadata"]["name"] == failing:
             continue

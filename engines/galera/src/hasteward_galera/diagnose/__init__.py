@@ -8,6 +8,7 @@ from hasteward import ClusterRef, Diagnosis, TriageReport
 from hasteward_galera.analyse import Analysis, Choice, analyse, choose, server_of
 from hasteward_galera.diagnose.availability import about_availability
 from hasteward_galera.diagnose.cluster import about_cluster
+from hasteward_galera.diagnose.gate import about_gate
 from hasteward_galera.diagnose.member import about_member
 from hasteward_galera.diagnose.operator import about_hazard, about_operator
 from hasteward_galera.diagnose.outage import about_outage
@@ -62,6 +63,7 @@ def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tup
     """All findings, those about the cluster first."""
     found = [
         *about_hazard(cluster, evidence, analysis),
+        *about_gate(cluster, evidence, analysis),
         *about_availability(cluster, evidence, analysis),
         *about_outage(cluster, evidence, analysis),
         *about_cluster(cluster, evidence, analysis),

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 
 from hasteward import Assessment, Authority, ClusterRef, Remediation
 from hasteward_galera.analyse import Analysis
-from hasteward_galera.resources import CONTAINER
+from hasteward_galera.resources import CONTAINER, GATE
 
 
 def triage_of(cluster: ClusterRef) -> str:
@@ -22,6 +23,13 @@ def repair_of(cluster: ClusterRef) -> str:
 def patch_of(cluster: ClusterRef, merge: str) -> str:
     """The command that changes the MariaDB object."""
     return f"kubectl patch mariadb {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
+
+
+def gate_of(cluster: ClusterRef, *, wanted: bool) -> str:
+    """The command that keeps new pods from starting, or lets them start again."""
+    spec = {"schedulingGates": [{"name": GATE}] if wanted else None}
+    merge = json.dumps({"spec": {"template": {"spec": spec}}}, separators=(",", ":"))
+    return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
 def overwrite(cluster: ClusterRef, member: Assessment) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity
 from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_recovery, server_of, work_of
-from hasteward_galera.diagnose.commands import patch_of, repair_of, watch
+from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, watch
 from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.resources import CONFIG, CONTAINER
@@ -29,6 +29,8 @@ def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
         words = ("it has begun, and goes on when suspended: only a member that is stopped keeps its data",)
         if can_halt(evidence):
             commands.append(f"kubectl scale statefulset {cluster.name} -n {cluster.namespace} --replicas=0")
+            if not facts.bootstrap_pod:  # after its Jobs it scales up again
+                commands.append(gate_of(cluster, wanted=True))
     summary = f"stop the operator's recovery before anything else, or data may be lost: {analysis.hazard}"
     return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, words, "\n".join(commands))]
 

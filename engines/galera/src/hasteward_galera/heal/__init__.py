@@ -4,11 +4,12 @@ repeated.
 
 from __future__ import annotations
 
-from hasteward import Captures, ClusterRef, EngineContext, HealRequest, StepHandler, walk
+from hasteward import Captures, ClusterRef, Direction, EngineContext, HealRequest, StepHandler, walk
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.data import Capture, Clear, HelperPod, JoinOnly, Recover, SavePosition, Volumes
 from hasteward_galera.heal.joining import Rejoin, Restart, Tidy
 from hasteward_galera.heal.latch import Latch
+from hasteward_galera.heal.rollback import Guarded, Rollback
 from hasteward_galera.heal.start import start_handlers
 from hasteward_galera.heal.switches import Orphan, Stop, Suspend, SwitchPrimary, Unlatch
 from hasteward_galera.plan.kinds import Kind
@@ -20,6 +21,9 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
         entry.act.kind in {Kind.STOP_ALL, Kind.UNFORCE, Kind.SETTLE} for entry in order.journal.record.entries
     )
     found = (start_handlers if starts else handlers)(ClusterClient(cluster), order.captures)
+    if order.direction is Direction.BACK:
+        rollback = Rollback(ClusterClient(cluster), order)
+        found = {kind: Guarded(handler, rollback) for kind, handler in found.items()}
     walk(context, order, {kind.value: handler for kind, handler in found.items()})
 
 

@@ -24,7 +24,7 @@ from hasteward import (
     end_helper,
     is_helper,
 )
-from hasteward_galera.facts.objects import mapping, mounts, name_of
+from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of
 from hasteward_galera.heal.waiting import POLL_SECONDS, wait_until_nothing
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, SUSPENDED_BY
 
@@ -54,15 +54,18 @@ class ClusterClient:
         """The object."""
         return context.kubernetes.get(MARIADBS, self.cluster.namespace, self.cluster.name)
 
+    def generation(self, context: EngineContext) -> str:
+        """Changes with every change of its `spec`, so also if it was resumed for a moment."""
+        return str(self.mariadb(context)["metadata"].get("generation", ""))
+
     def _change(
         self, context: EngineContext, change: Callable[[Json], Json | None], resource: Resource = MARIADBS
-    ) -> None:
-        """Patch the MariaDB with what `change` returns for its current state; None changes nothing."""
+    ) -> bool:
+        """Patch the object with what `change` returns for its current state. False if that is None."""
         for attempt in range(1, _TRIES + 1):
-            body = self.mariadb(context)
-            patch = change(body)
-            if patch is None:
-                return
+            body = self.stateful_set(context) if resource is STATEFUL_SETS else self.mariadb(context)
+            if body is None or (patch := change(body)) is None:
+                return False
             version = body["metadata"].get("resourceVersion")
             patch["metadata"] = {**mapping(patch.get("metadata")), "resourceVersion": version}
             context.check_lease()
@@ -73,68 +76,60 @@ class ClusterClient:
                     raise
                 context.clock.sleep(POLL_SECONDS)
             else:
-                return
+                break
+        return True
 
-    def suspend(self, context: EngineContext, run: str, meanwhile: Callable[[], None]) -> None:
-        """Suspend the MariaDB for `run`, and wait until the operator has ended what it was doing.
+    def suspend(self, context: EngineContext, run: str) -> bool:
+        """Suspend the MariaDB for `run`; False if that was done before.
 
-        `meanwhile` is called as long as it has not.
         Refused if somebody else has suspended it: only they know when it may be resumed.
         """
+        changed = self.suspend_again(context, run)
+        if not changed and _suspended_by(self.mariadb(context)) != run:
+            raise self.refused("suspended", f"MariaDB {self.cluster} was suspended since the plan was made")
+        return changed
+
+    def suspend_again(self, context: EngineContext, run: str) -> bool:
+        """Suspend the MariaDB for `run` if somebody has resumed it, and return whether that was so."""
 
         def change(body: Json) -> Json | None:
-            if not mapping(body["spec"]).get("suspend"):
-                return {"metadata": {"annotations": {SUSPENDED_BY: run}}, "spec": {"suspend": True}}
-            if _suspended_by(body) != run:
-                raise self.refused(
-                    "suspended", f"MariaDB {self.cluster} was suspended since the plan was made"
-                )
-            return None
+            if mapping(body["spec"]).get("suspend"):
+                return None
+            return {"metadata": {"annotations": {SUSPENDED_BY: run}}, "spec": {"suspend": True}}
 
+        return self._change(context, change)
+
+    def await_idle(self, context: EngineContext, meanwhile: Callable[[], None]) -> None:
+        """Wait until the operator confirms the suspension anew, and call `meanwhile` as long as it has not.
+
+        Whoever else has suspended the MariaDB may have stopped the operator too. Then only a recovery is
+        waited for, and the timeout is no error.
+        """
+        ours = bool(_suspended_by(self.mariadb(context)))
+        if not ours and not self.is_latched(context):
+            return
         self._change(context, _forget_suspension, _STATUS)
-        self._change(context, change)
-        if why := self._await_idle(context, meanwhile):
+
+        def busy() -> str:
+            if why := _busy(self.mariadb(context)):
+                meanwhile()
+            return why
+
+        why = wait_until_nothing(
+            context, busy, context.tuning.heal_seconds, what="the operator is not idle yet"
+        )
+        if why and ours:
             raise RunFailed(
                 f"the operator has not confirmed that the MariaDB is suspended: {why}",
                 hint="kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator",
                 code="heal.not_suspended",
             )
 
-    def await_end_of_recovery(self, context: EngineContext, meanwhile: Callable[[], None]) -> None:
-        """Wait for a recovery that goes on although somebody has suspended the MariaDB. An operator that is
-        down never confirms that, so the timeout is no error.
-        """
-        if self.is_latched(context):
-            self._await_idle(context, meanwhile)
-
-    def _await_idle(self, context: EngineContext, meanwhile: Callable[[], None]) -> str:
-        def busy() -> str:
-            if why := self._busy(context):
-                meanwhile()
-            return why
-
-        seconds, what = context.tuning.heal_seconds, "the operator is not idle yet"
-        return wait_until_nothing(context, busy, seconds, what=what)
-
-    def _busy(self, context: EngineContext) -> str:
-        """What the operator still does; "" once it has seen `spec.suspend`.
-
-        Until then a recovery goes on: it scales the StatefulSet, runs Jobs and deletes pods.
-        """
-        ready = _condition(self.mariadb(context), "Ready")
-        if ready.get("reason") == "Suspended":
-            return ""
-        if ready.get("reason") == "GaleraNotReady" or "error recovering cluster" in ready.get("message", ""):
-            return "it ends the current step of its recovery first, which can take five minutes"
-        return (
-            f"condition Ready is {ready.get('reason') or 'missing'} ({ready.get('message') or 'no message'})"
-        )
-
-    def resume(self, context: EngineContext, run: str, was: object = None) -> None:
-        """Resume the MariaDB if `run` has suspended it. `was` is the former value of `spec.suspend`."""
+    def resume(self, context: EngineContext, was: object = None) -> None:
+        """Resume the MariaDB if we have suspended it. `was` is the former value of `spec.suspend`."""
 
         def change(body: Json) -> Json | None:
-            if _suspended_by(body) != run:
+            if not _suspended_by(body):
                 return None
             return {"metadata": {"annotations": {SUSPENDED_BY: None}}, "spec": {"suspend": was}}
 
@@ -144,11 +139,13 @@ class ClusterClient:
         """Whether GaleraReady is False: an operator that is resumed then stops all members."""
         return _condition(self.mariadb(context), _LATCH).get("status") == "False"
 
-    def latch(self, context: EngineContext) -> None:
+    def latch(self, context: EngineContext, run: str) -> None:
         """Set GaleraReady to False: until it is True again, no probe kills a member that is not Synced.
 
         What the operator noted in an earlier recovery is forgotten, as the operator itself does then.
         """
+        if self.suspend_again(context, run):  # a resumed operator would stop all members for it
+            self.await_idle(context, lambda: None)
         self._set_ready(
             context, {"status": "False", "reason": "GaleraNotReady", "message": "Galera not ready"}
         )
@@ -231,6 +228,10 @@ class ClusterClient:
         except ApiNotFound:
             return None
 
+    def change_set(self, context: EngineContext, change: Callable[[Json], Json | None]) -> None:
+        """Patch it, if it exists, with what `change` returns for its current state."""
+        self._change(context, change, STATEFUL_SETS)
+
     def scale(self, context: EngineContext, replicas: int) -> None:
         """Set the number of pods. Only lasts while the MariaDB is suspended."""
         found = self.stateful_set(context)
@@ -295,6 +296,15 @@ class ClusterClient:
         found = self.pod(context, name)
         return "" if found is None else str(found["metadata"].get("uid", ""))
 
+    def server_uid(self, context: EngineContext, name: str) -> str:
+        """As `uid`, but also "" for a pod that is kept from starting."""
+        found = self.pod(context, name)
+        return (
+            ""
+            if found is None or is_gated(mapping(found.get("spec")))
+            else str(found["metadata"].get("uid", ""))
+        )
+
     def delete(self, context: EngineContext, name: str, uid: str) -> None:
         """Delete the pod with this UID, and wait until it is gone, with its processes."""
         if not uid or self.uid(context, name) != uid:
@@ -349,15 +359,22 @@ def manifest_of(body: Json) -> str:
 
 
 def _forget_suspension(body: Json) -> Json | None:
-    """During a recovery, Ready keeps the reason of an earlier suspension, which would pass for the answer."""
-    stale = _condition(body, "Ready").get("reason") == "Suspended" and not mapping(body["spec"]).get(
-        "suspend"
-    )
-    if not stale or _condition(body, _LATCH).get("status") != "False":
+    """Ready keeps the reason of an earlier suspension until a pass ends, which would pass for the answer."""
+    if _condition(body, "Ready").get("reason") != "Suspended":
         return None
-    recovering = {"reason": "GaleraNotReady", "message": "Galera not ready"}
-    rows = [row | recovering if row["type"] == "Ready" else row for row in body["status"]["conditions"]]
+    asked = {"reason": "Suspending", "message": "Waiting for the operator to confirm the suspension"}
+    rows = [row | asked if row["type"] == "Ready" else row for row in body["status"]["conditions"]]
     return {"status": {"conditions": rows}}
+
+
+def _busy(body: Json) -> str:
+    """What the operator still does; "" once a pass has begun with `spec.suspend`."""
+    ready = _condition(body, "Ready")
+    if ready.get("reason") == "Suspended":
+        return ""
+    if _condition(body, _LATCH).get("status") == "False":
+        return "it ends the current step of its recovery first, which can take five minutes"
+    return f"condition Ready is {ready.get('reason') or 'missing'} ({ready.get('message') or 'no message'})"
 
 
 def _suspended_by(body: Json) -> str:

@@ -14,6 +14,7 @@ from hasteward import (
     Json,
     Known,
     Memo,
+    Overtaken,
     PodRef,
     Record,
     RunFailed,
@@ -23,7 +24,7 @@ from hasteward import (
     end_helper,
     start_helper,
 )
-from hasteward_galera.analyse import Standing, analyse
+from hasteward_galera.analyse import Standing, analyse, server_of
 from hasteward_galera.capture import Stopped, save_datadir
 from hasteward_galera.collect import collect
 from hasteward_galera.collect.deep import recover
@@ -71,10 +72,22 @@ class Volumes:
 
     def isolate(self, context: EngineContext, record: Record, *, until: Kind = Kind.HELPER) -> None:
         """Repeat all isolation steps, because any of them may have been undone by somebody."""
+        if self.client.server_uid(context, record.target.member):
+            self._started(context, record)
         for kind in _ISOLATION[: _ISOLATION.index(until) + 1]:
             for entry in record.entries:
                 if entry.act.kind == kind and entry.act.member == record.target.member:
                     self.isolation[kind].do(context, entry.act, record, entry.memo)
+
+    def _started(self, context: EngineContext, record: Record) -> None:
+        """The member has got a pod. If it serves, its data is no longer what the plan was about."""
+        member = record.target.member
+        server = server_of(read_now(context, self.client.cluster).member(member))
+        text = f"the fence around {member} is broken: somebody has created its pod"
+        if server is not None and server.primary and not server.empty:
+            hint = f"hasteward repair {self.client.cluster.flags}"
+            raise Overtaken(f"{text}, and its server accepts writes", hint=hint, code="heal.fence_broken")
+        context.reporter.emit(Warned("heal.fence_broken", f"{text}; it is stopped again"))
 
     def open(self, context: EngineContext, record: Record) -> PodRef:
         """The helper pod in the journal, once nothing else uses the volumes."""
@@ -151,7 +164,12 @@ class Capture(VolumeStep):
         member = Stopped(
             act.member, int(act.args["ordinal"]), pod, act.args["data"], act.args["image"], position
         )
-        save_datadir(context, self.captures, member)
+        save_datadir(context, self.captures, member, lambda: self._check(context, act.member))
+
+    def _check(self, context: EngineContext, member: str) -> None:
+        if self.client.server_uid(context, member):
+            text = f"the fence around {member} is broken: somebody has created its pod during the capture"
+            raise self.client.refused("fence_broken", text)
 
 
 class Clear(VolumeStep):

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from hasteward import Act, ActState, EngineContext, Known, Memo, Record, Warned
 from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
+from hasteward_galera.analyse.release import is_down
 from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.evidence import Evidence
@@ -47,11 +48,17 @@ class Rejoin(Step):
         """The timeout is extended while a state transfer makes progress without a restart."""
         del memo
         seen: list[Evidence] = []
-        restarted = False
+        restarted, served = False, context.clock.monotonic()
 
         def missing() -> str:
-            nonlocal restarted
+            nonlocal restarted, served
             seen[:] = [read_now(context, self.client.cluster)]
+            if not is_down(seen[0]):
+                served = context.clock.monotonic()
+            elif context.clock.monotonic() - served > _PATIENCE_SECONDS:
+                text = f"{act.member} cannot join: no server is Primary any more"
+                context.reporter.emit(Warned("heal.not_synced", text))
+                return ""
             if not restarted and (uid := _given_up(seen[0], act.member)):
                 text = f"{act.member} has left the cluster after a failed transfer, and is restarted once"
                 context.reporter.emit(Warned("heal.joiner_restarted", text))

@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 
 from hasteward import Act, EngineContext, Memo, Record
+from hasteward_galera.analyse import components
 from hasteward_galera.facts.objects import mapping
+from hasteward_galera.heal.members import read_now
 from hasteward_galera.heal.switches import Step
 
 
@@ -22,14 +24,16 @@ class Latch(Step):
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Also keeps a sole donor in service, or no member would serve during the transfer."""
-        del record, memo
+        del memo
         if act.args["serves"]:
             self.client.serve_as_donor(context, value=True)
-        self.client.latch(context)
+        self.client.latch(context, record.run)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only if the others serve: else the operator's recovery is what they need."""
-        if self.client.is_latched(context):
+        """Only if members serve: else the operator's recovery, or another repair, is what they need."""
+        if components(read_now(context, self.client.cluster)):
+            self.client.unlatch(context)
+        elif record.point_of_no_return and self.client.is_latched(context):
             self.check_others(context, record)
             self.client.unlatch(context)
         # a value that somebody has set since stays

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from hasteward import Absent, ClusterRef, Depth, EngineContext, Known, Record, Unread, short
-from hasteward_galera.analyse import cause_of, components, hangs, has_no_socket, server_of
+from hasteward_galera.analyse import cause_of, components, hangs, has_no_socket, server_of, unasked
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import counted, human, listed
@@ -29,6 +29,13 @@ def serving(evidence: Evidence, record: Record) -> tuple[str, ...]:
     return tuple(
         name for name, server in found if server is not None and server.synced and server.uuid == history
     )
+
+
+def are_gone(evidence: Evidence, record: Record) -> bool:
+    """Whether it is proven that none of them is Primary with that history any more."""
+    servers = (server_of(evidence.member(name)) for name in others_of(record))
+    history = record.preconditions["history"]
+    return not unasked(evidence) and not any(one and one.primary and one.uuid == history for one in servers)
 
 
 def not_joined(evidence: Evidence, member: str, others: Collection[str]) -> str:

@@ -9,7 +9,6 @@ from functools import partial
 
 from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
-    PODS,
     Act,
     Captures,
     Depth,
@@ -26,21 +25,23 @@ from hasteward import (
     helper_pod,
     short,
 )
-from hasteward_galera.analyse import Choice, analyse, confirm, confirm_chosen, positions, server_of, unasked
+from hasteward_galera.analyse import Choice, analyse, confirm, confirm_chosen, positions, server_of
 from hasteward_galera.capture import Stopped, save_datadir
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, Position
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, volumes
-from hasteward_galera.facts.objects import mapping, mounts, name_of, parse_pod, parse_set, recovers
+from hasteward_galera.facts.objects import name_of, parse_pod
 from hasteward_galera.facts.starting import prepare_argv, restore_argv, settle_argv
 from hasteward_galera.facts.volumes import CLEAR, script
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.data import run_script
+from hasteward_galera.heal.fence import Fence, Idle, SetGate, StopAll, SuspendAtOnce
+from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.joining import Rejoin
 from hasteward_galera.heal.members import not_joined, read_now
 from hasteward_galera.heal.reject import Reject
-from hasteward_galera.heal.switches import Step, Suspend
+from hasteward_galera.heal.switches import Step
 from hasteward_galera.heal.waiting import POLL_SECONDS, wait_until_nothing
 from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.resources import CONFIG, DATA, claim_of, pod_of
@@ -57,11 +58,13 @@ _CAPTURED = "captured:"
 
 def start_handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
     """The handler of each kind of step."""
-    suspend, stop = Suspend(client), StopAll(client)
-    isolation: dict[Kind, StepHandler] = {Kind.SUSPEND: suspend, Kind.STOP_ALL: stop, Kind.HOLD: stop}
-    offline = Offline(client, isolation)
+    offline = Offline(client)
     return {
-        **isolation,
+        Kind.SUSPEND: SuspendAtOnce(client),
+        Kind.GATE: SetGate(client),
+        Kind.STOP_ALL: StopAll(client),
+        Kind.HOLD: StopAll(client),
+        Kind.IDLE: Idle(client),
         Kind.UNFORCE: Unforce(client),
         Kind.REJECT: Reject(client),
         Kind.CLEAR: ClearStopped(client, offline),
@@ -98,85 +101,11 @@ class Unforce(Step):
             self.client.force_pod(context, memo["was"])
 
 
-class StopAll(Step):
-    """Stops all servers, because only then are their positions final. Only as `HOLD` may one serve."""
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Record the number of pods. Refused if one of the members serves, or if volumes would be deleted."""
-        del record
-        self.client.await_end_of_recovery(context, partial(self.halt_unsafe_recovery, context))
-        why = wait_until_nothing(
-            context,
-            lambda: "" if act.kind == Kind.HOLD else self._may_serve(context),
-            _PATIENCE_SECONDS,
-            what="no server is stopped yet",
-        )
-        if why:
-            raise self.client.refused("unasked", f"no server of {self.client.cluster} is stopped: {why}")
-        found = self.client.stateful_set(context)
-        if found is None:
-            text = f"there is no StatefulSet {self.client.cluster.name} that would start the servers again"
-            raise self.client.refused("no_set", text)
-        if parse_set(found).deletes_claims:
-            raise self.client.refused(
-                "retention", f"scaling down StatefulSet {self.client.cluster.name} would delete its volumes"
-            )
-        return {"replicas": str(mapping(found["spec"]).get("replicas", 1))}
-
-    def _may_serve(self, context: EngineContext) -> str:
-        evidence = read_now(context, self.client.cluster)
-        if analyse(evidence).outage is None:
-            text = f"{self.client.cluster} accepts writes again, so no server is stopped"
-            raise self.client.refused("running", text)
-        silent = unasked(evidence)
-        return f"{listed(silent)} did not answer and may accept writes" if silent else ""
-
-    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until every pod is gone, with its server."""
-        del act, record, memo
-        self.client.scale(context, 0)
-        why = wait_until_nothing(
-            context,
-            lambda: self._left(context),
-            context.tuning.delete_seconds,
-            what="not all servers are stopped",
-        )
-        if why:
-            raise RunFailed(
-                f"not all servers are stopped after {context.tuning.delete_seconds:.0f} s: {why}",
-                hint=f"kubectl get pods -n {self.client.cluster.namespace} -o wide",
-                code="heal.not_stopped",
-            )
-
-    def _left(self, context: EngineContext) -> str:
-        prefix = f"{self.client.cluster.name}-"
-        pods = context.kubernetes.list(PODS, self.client.cluster.namespace)
-        # the pod of a recovery Job outlives the recovery for a moment
-        members = {name_of(body): (mounts(body) and recovers(body)) or name_of(body) for body in pods}
-        left = [name for name, of in members.items() if of.startswith(prefix) and of[len(prefix) :].isdigit()]
-        return f"{listed(left)} still {'exist' if left[1:] else 'exists'}" if left else ""
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Let the StatefulSet create the pods again. A cluster that was started since keeps all of them."""
-        del act
-        found = self.client.stateful_set(context)
-        stopped = found is not None and mapping(found["spec"]).get("replicas") == 0
-        if stopped and not any(entry.act.kind == Kind.START and entry.begun for entry in record.entries):
-            self.client.scale(context, int(memo["replicas"]))
-
-
 @dataclass(frozen=True, slots=True)
 class Offline:
-    """Access to the volumes of stopped members. `isolation` are the steps that keep all servers down."""
+    """Access to the volumes of stopped members."""
 
     client: ClusterClient
-    isolation: dict[Kind, StepHandler]
-
-    def secure(self, context: EngineContext, record: Record) -> None:
-        """Repeat the isolation steps, because somebody may have undone them."""
-        for entry in record.entries:
-            if entry.act.kind in self.isolation and entry.begun:
-                self.isolation[Kind(entry.act.kind)].do(context, entry.act, record, entry.memo)
 
     @contextlib.contextmanager
     def open(
@@ -227,7 +156,7 @@ class Positions(OfflineStep):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Refused if the cluster must not be started from the target after all."""
         del act
-        self.offline.secure(context, record)
+        Fence(self.client).secure(context, record)
         why, held = "", any(entry.act.kind == Kind.HOLD for entry in record.entries)
         for _ in range(_READS):
             evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster)
@@ -267,7 +196,7 @@ class CaptureStopped(OfflineStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
         del memo
-        self.offline.secure(context, record)
+        Fence(self.client).secure(context, record)
         at = _position(record, act.member) or _position(record, _CAPTURED + act.member)
         evidence = read_now(context, self.client.cluster)
         with self.offline.open(context, act.member, write=False) as (pod, data, _):
@@ -279,7 +208,7 @@ class CaptureStopped(OfflineStep):
                 image=evidence.cluster.image,
                 position=f"{at.uuid}:{at.seqno}" if at is not None else "",
             )
-            save_datadir(context, self.captures, member)
+            save_datadir(context, self.captures, member, partial(Fence(self.client).check, context, record))
 
 
 class Prepare(OfflineStep):
@@ -288,7 +217,7 @@ class Prepare(OfflineStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The old files are kept."""
         del memo
-        self.offline.secure(context, record)
+        Fence(self.client).secure(context, record)
         with self.offline.open(context, act.member, write=True) as (pod, data, config):
             context.check_lease()
             at, first = _position(record, act.member), act.kind == Kind.FIRST
@@ -296,9 +225,13 @@ class Prepare(OfflineStep):
             run_script(context, pod, argv, what=f"preparing {act.member}")
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the old files."""
+        """Restore the old files. If a server runs on them, they are outdated, and are only removed."""
         del memo
-        with self.offline.open(context, act.member, write=True) as (pod, data, config):
+        body = self.client.pod(context, act.member)
+        if body is not None and parse_pod(body).alive:
+            _settle(context, self.client, act.member, record.run)
+            return
+        with self.offline.open(context, act.member, write=True, beside=act.member) as (pod, data, config):
             context.check_lease()
             argv = restore_argv(data, config, record.run)
             run_script(context, pod, argv, what=f"restoring the files of {act.member}")
@@ -310,7 +243,7 @@ class ClearStopped(OfflineStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The member then receives all data."""
         del memo
-        self.offline.secure(context, record)
+        Fence(self.client).secure(context, record)
         with self.offline.open(context, act.member, write=True) as (pod, data, _):
             context.check_lease()
             if data:
@@ -320,10 +253,17 @@ class ClearStopped(OfflineStep):
 class Start(Step):
     """Lets the StatefulSet create all pods."""
 
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Only if no server has run since the positions were read."""
+        del act
+        Fence(self.client).secure(context, record)
+        return {}
+
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """As long as GaleraReady is False, no probe kills a member that receives its data."""
-        del record, memo
-        self.client.latch(context)
+        del memo
+        self.client.latch(context, record.run)
+        Gate(self.client).lift(context)
         self.client.scale(context, int(act.args["replicas"]))
 
 
@@ -394,7 +334,7 @@ class Settle(Step):
             if isinstance(member.pod, Known) and member.pod.value.alive:
                 why = wait_until_nothing(
                     context,
-                    partial(self._tidy, context, member.name, record.run),
+                    partial(_settle, context, self.client, member.name, record.run),
                     _PATIENCE_SECONDS if member.name == act.member else 0,
                     what=f"1-bootstrap.cnf is still on {member.name}",
                 )
@@ -402,11 +342,12 @@ class Settle(Step):
                     text = f"files of the start were not removed from {member.name}: {why}"
                     context.reporter.emit(Warned("heal.not_tidied", text))
 
-    def _tidy(self, context: EngineContext, member: str, run: str) -> str:
-        context.check_lease()
-        pod = pod_of(self.client.cluster, member)
-        run_script(short(context), pod, settle_argv(DATA, CONFIG, run), what="removing files")
-        return ""
+
+def _settle(context: EngineContext, client: ClusterClient, member: str, run: str) -> str:
+    context.check_lease()
+    pod = pod_of(client.cluster, member)
+    run_script(short(context), pod, settle_argv(DATA, CONFIG, run), what="removing files")
+    return ""
 
 
 class TidyAll(OfflineStep):

@@ -10,14 +10,15 @@ from hasteward import (
     Act,
     EngineContext,
     Memo,
+    Overtaken,
     Record,
-    Warned,
 )
-from hasteward_galera.analyse import analyse, can_halt, unasked
+from hasteward_galera.analyse.release import is_down
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping
 from hasteward_galera.heal.client import ClusterClient, manifest_of
-from hasteward_galera.heal.members import not_joined, others_of, read_now, serving
+from hasteward_galera.heal.gate import ungated
+from hasteward_galera.heal.members import are_gone, not_joined, others_of, read_now, serving
 from hasteward_galera.heal.waiting import wait_until_nothing
 
 #: a StatefulSet recreates a pod within seconds, unless something prevents it
@@ -38,29 +39,18 @@ class Step:
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Nothing to undo."""
 
-    def halt_unsafe_recovery(self, context: EngineContext) -> None:
-        """Keep all servers down if the recovery whose end we wait for has chosen a member that may lack data.
-
-        A server that may accept writes is never stopped. Once resumed, the operator scales up by itself.
-        """
-        if not self.client.is_latched(context):
-            return
-        evidence = read_now(context, self.client.cluster)
-        analysis = analyse(evidence)
-        if analysis.hazard and analysis.outage is not None and can_halt(evidence) and not unasked(evidence):
-            self.client.scale(context, 0)
-            text = f"the StatefulSet is scaled to 0 to stop the operator's recovery: {analysis.hazard}"
-            context.reporter.emit(Warned("heal.halted", text))
-
     def check_others(self, context: EngineContext, record: Record) -> None:
         """Refused unless another member serves: it is the source of the data, and keeps the cluster up."""
         evidence = read_now(context, self.client.cluster)
-        if not serving(evidence, record):
-            raise self.client.refused(
-                "no_donor",
-                f"none of {listed(others_of(record))} is Synced any more, or they have another history than"
-                f" {record.preconditions['history']}, so {record.target.member} is not touched",
-            )
+        if serving(evidence, record):
+            return
+        text = (
+            f"none of {listed(others_of(record))} is Synced any more, or they have another history than"
+            f" {record.preconditions['history']}, so {record.target.member} is not touched"
+        )
+        if record.point_of_no_return and are_gone(evidence, record):
+            raise Overtaken(text, hint=f"hasteward repair {self.client.cluster.flags}", code="heal.no_donor")
+        raise self.client.refused("no_donor", text)
 
 
 class SwitchPrimary(Step):
@@ -72,8 +62,11 @@ class SwitchPrimary(Step):
         self.client.switch_primary(context, int(act.args["from"]), int(act.args["to"]))
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Name the former primary again. Does not wait, because it may be as down as it was before."""
-        del record, memo
+        """Name the former primary again, unless it has served before and does not now."""
+        del memo
+        served = record.preconditions["synced"] == "yes"
+        if served and not_joined(read_now(context, self.client.cluster), act.member, others_of(record)):
+            return
         self.client.name_primary(context, int(act.args["to"]), int(act.args["from"]))
 
 
@@ -87,13 +80,21 @@ class Suspend(Step):
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Wait until the operator is idle: a recovery that is under way goes on until then."""
-        del act, memo
-        self.client.suspend(context, record.run, partial(self.halt_unsafe_recovery, context))
+        del memo
+        confirmed = any(entry.act == act and entry.over for entry in record.entries)
+        if self.client.suspend(context, record.run) or not confirmed:
+            self.client.await_idle(context, partial(self._watch, context, record))
+
+    def _watch(self, context: EngineContext, record: Record) -> None:
+        """If that recovery stops all members, the rollback keeps it from starting the wrong one."""
+        self.client.suspend_again(context, record.run)
+        if self.client.is_latched(context) and is_down(read_now(context, self.client.cluster)):
+            self.check_others(context, record)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Resume it, unless the suspension is somebody else's."""
-        del act
-        self.client.resume(context, record.run, json.loads(memo.get("was", "null")))
+        del act, record
+        self.client.resume(context, json.loads(memo.get("was", "null")))
 
 
 class Orphan(Step):
@@ -105,7 +106,7 @@ class Orphan(Step):
         found = self.client.stateful_set(context)
         if found is None:
             raise self.client.refused("no_set", f"there is no StatefulSet that would recreate {act.member}")
-        return {"set": manifest_of(found)}
+        return {"set": manifest_of(ungated(found))}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The pods keep running."""
@@ -131,7 +132,7 @@ class Stop(Step):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Refused if the member has changed since the plan, or if the others would not go on serving."""
         self.check_others(context, record)
-        if self.client.uid(context, act.member) != record.preconditions["pod"]:
+        if self.client.server_uid(context, act.member) != record.preconditions["pod"]:
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
         if record.preconditions["synced"] == "no":
             evidence = read_now(context, self.client.cluster)

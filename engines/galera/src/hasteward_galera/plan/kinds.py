@@ -30,7 +30,9 @@ class Kind(StrEnum):
     # the start of a cluster without a Primary component
     UNFORCE = "unforce"
     REJECT = "reject"
+    GATE = "gate"
     STOP_ALL = "stop-all"
+    IDLE = "idle"
     POSITIONS = "positions"
     JOIN = "join"
     FIRST = "first"

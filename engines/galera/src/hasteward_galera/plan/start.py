@@ -1,7 +1,7 @@
 """Plans how a cluster without a Primary component is started from one member, which all others join. Pure.
 
-Every server is stopped first, because only then are the positions final. Until the StatefulSet is scaled up
-again, everything can be undone, unless servers that accepted writes were stopped, or damaged files deleted.
+Every server is stopped first, because only then are the positions final. Until the scheduling gate is
+removed, everything can be undone, unless servers that accepted writes were stopped, or damaged files deleted.
 """
 
 from __future__ import annotations
@@ -154,10 +154,12 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
     )
     _check_set(cluster, evidence, target)
     hold = replace(suspend(first.name), id="hold-suspend", args={"release": "resume the MariaDB"})
-    args = {"release": "leave all members running", **_helpers(cluster, evidence, run)}
+    args = {"release": "leave all members running"}
+    gate = [replace(act, id="hold-gate", args=args) for act in _gate(evidence, first.name)]
+    args = {"release": "keep the new pods", **_helpers(cluster, evidence, run)}
     stop = replace(stop_all(first.name), id="hold-stop", args=args)
     return RepairPlan(
-        (Treatment(target, (stop,) if evidence.cluster.suspended else (hold, stop)),),
+        (Treatment(target, (*([] if evidence.cluster.suspended else [hold]), *gate, stop)),),
         notes=("clients are not affected: no server accepts connections",),
         harmless=True,
     )
@@ -219,7 +221,10 @@ class _StartPlan:
         acts = [] if facts.suspended else [suspend(name)]
         acts += [_unforce(self.evidence, name)] if facts.forced_pod else []
         acts += [*self._stop(), *map(_capture, self._captured), *self._prepare(), *self._clear()]
-        text = f"scale the StatefulSet to {facts.replicas}: {name} starts the cluster, and the others join it"
+        text = (
+            f"remove the scheduling gate: {name} starts the cluster, and the others join it;"
+            " GaleraReady is False meanwhile, so that no probe ends a long transfer"
+        )
         acts.append(Act("start", Kind.START, name, text, _FORWARD, {"replicas": str(facts.replicas)}))
         text = f"wait until {name} is Synced in a Primary component"
         acts.append(Act("lead", Kind.LEAD, name, text, _READ))
@@ -240,13 +245,17 @@ class _StartPlan:
         name, tried = self.target.member, _helpers(self.cluster, self.evidence, self.run)
         text = "read the position of every member again, now that they are stopped"
         positions = Act("positions", Kind.POSITIONS, name, text, _READ, tried)
+        gate = _gate(self.evidence, name)
+        idle = Act("idle", Kind.IDLE, name, "wait until the operator is idle", _READ)
         if not self.serving:
-            return [stop_all(name), positions]
+            return [*gate, stop_all(name), idle, positions]
         reject = f"let {listed(self.serving)} refuse all statements, and apply what they have received"
-        hold = "scale the StatefulSet to 0: an outage until the files are captured and the cluster is started"
+        hold = "delete all pods: an outage until the files are captured and the cluster is started"
         server = server_of(self.evidence.member(name))
         args = {"members": ",".join(self.serving), "process": server.node if server is not None else ""}
         return [
+            idle,
+            *gate,
             Act("reject", Kind.REJECT, name, reject, _BACK, args),
             Act("stop", Kind.HOLD, name, hold, _FORWARD),
             positions,
@@ -287,14 +296,20 @@ def _helpers(cluster: ClusterRef, evidence: Evidence, run: str) -> dict[str, str
 
 
 def suspend(name: str) -> Act:
-    """The operator does nothing from then on."""
-    text = "suspend the MariaDB and wait until the operator is idle"
-    return Act("suspend", Kind.SUSPEND, name, text, _BACK)
+    """The operator begins no new pass from then on."""
+    return Act("suspend", Kind.SUSPEND, name, "suspend the MariaDB", _BACK)
+
+
+def _gate(evidence: Evidence, name: str) -> list[Act]:
+    if isinstance(evidence.stateful_set, Known) and evidence.stateful_set.value.gated:
+        return []
+    text = "keep new pods from starting, by a scheduling gate in the StatefulSet"
+    return [Act("gate", Kind.GATE, name, text, _BACK)]
 
 
 def stop_all(name: str) -> Act:
     """No server runs from then on."""
-    text = "scale the StatefulSet to 0 and wait until no server runs"
+    text = "delete all pods and wait until no server runs"
     return Act("stop", Kind.STOP_ALL, name, text, _BACK)
 
 

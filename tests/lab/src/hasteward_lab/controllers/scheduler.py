@@ -35,6 +35,9 @@ class Scheduler(Controller):
                 self._place(pod)
 
     def _place(self, pod: Object) -> None:
+        if pod["spec"].get("schedulingGates"):
+            self.store.modify(PODS, pod["metadata"]["namespace"], pod["metadata"]["name"], _gated)
+            return
         problem = self._claims(pod)
         nodes = self.store.listing(NODES)
         fitting = [] if self._faults.unschedulable(pod["metadata"]["name"]) else _fitting(pod, nodes)
@@ -95,6 +98,11 @@ class Scheduler(Controller):
         if refused and refused.get("status") != before:
             component = "default-scheduler"
             events.record(self.store, refused, "Warning", "FailedScheduling", message, component=component)
+
+
+def _gated(pod: Object) -> None:
+    row = {"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}
+    pod.setdefault("status", {}).update({"phase": "Pending", "conditions": [row]})
 
 
 def _fitting(pod: Object, nodes: list[Object]) -> list[str]:

@@ -1,0 +1,151 @@
+"""The scheduling gate that keeps servers from starting.
+
+A recovery of the operator goes on when it is suspended: it scales the StatefulSet and deletes pods. But it
+leaves the template alone, and a pod with a gate gets no node. A resumed operator restores the template, but
+does not touch pods without a node, so these hold their members' places even then.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from hasteward import PODS, ApiNotFound, EngineContext, Json, RunFailed
+from hasteward_galera.facts.formatting import listed
+from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of, pod_spec_of, recovers
+from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.waiting import wait_until_nothing
+from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
+
+
+@dataclass(frozen=True, slots=True)
+class Gate:
+    """Sets and removes the gate of one cluster. Every method can be repeated."""
+
+    client: ClusterClient
+
+    def is_set(self, context: EngineContext) -> bool:
+        """Whether new pods get the gate."""
+        return is_gated(pod_spec_of(self.client.stateful_set(context) or {}))
+
+    def set(self, context: EngineContext) -> None:
+        """New pods get the gate; those that exist go on running."""
+        self.client.change_set(context, _gating)
+
+    def lift(self, context: EngineContext) -> None:
+        """Remove the gate, and have the pods that wait at it created anew."""
+        self.client.change_set(context, lambda body: _with_gate(body, wanted=False))
+        self._delete(context, self.waiting, "pods still have the scheduling gate")
+        self.client.change_set(context, _former_strategy)
+
+    def stop_servers(self, context: EngineContext) -> None:
+        """Delete the pods that can run a server, all at once, and wait until they are gone."""
+        self.set(context)
+        self._delete(context, self.passed, "not all servers are stopped")
+
+    def await_jobs(self, context: EngineContext) -> None:
+        """The pod of a recovery Job outlives the recovery for a moment."""
+
+        def left() -> str:
+            jobs = [pod for pod in self._pods(context) if mounts(pod) and self._is_member(recovers(pod))]
+            return _exist(jobs)
+
+        self._await(context, left, "not all servers are stopped")
+
+    def waiting(self, context: EngineContext) -> list[Json]:
+        """The members' pods that have the gate."""
+        return [pod for pod in self._members(context) if is_gated(mapping(pod.get("spec")))]
+
+    def passed(self, context: EngineContext) -> list[Json]:
+        """The members' pods in which a server runs, or can start."""
+        return [pod for pod in self._members(context) if claim_of(name_of(pod)) in mounts(pod)]
+
+    def _pods(self, context: EngineContext) -> list[Json]:
+        return context.kubernetes.list(PODS, self.client.cluster.namespace)
+
+    def _members(self, context: EngineContext) -> list[Json]:
+        return [pod for pod in self._pods(context) if self._is_member(name_of(pod))]
+
+    def _is_member(self, name: str) -> bool:
+        stem, _, ordinal = name.rpartition("-")
+        return stem == self.client.cluster.name and ordinal.isdigit()
+
+    def _delete(
+        self, context: EngineContext, which: Callable[[EngineContext], list[Json]], what: str
+    ) -> None:
+        def left() -> str:
+            found = self.client.stateful_set(context) or {"metadata": {}}
+            observed = mapping(found.get("status")).get("observedGeneration", 0)
+            if observed < found["metadata"].get("generation", 0):  # it would create the same pods again
+                return "the controller has not seen the new template of the StatefulSet"
+            pods = which(context)
+            for pod in pods:
+                if "deletionTimestamp" not in pod["metadata"]:
+                    context.check_lease()
+                    with contextlib.suppress(ApiNotFound):
+                        context.kubernetes.delete(PODS, self.client.cluster.namespace, name_of(pod))
+            return _exist(pods)
+
+        self._await(context, left, what)
+
+    def _await(self, context: EngineContext, left: Callable[[], str], what: str) -> None:
+        seconds = context.tuning.delete_seconds
+        if why := wait_until_nothing(context, left, seconds, what=what):
+            raise RunFailed(
+                f"{what} after {seconds:.0f} s: {why}",
+                hint=f"kubectl get pods -n {self.client.cluster.namespace} -o wide",
+                code="heal.not_stopped",
+            )
+
+
+def _exist(pods: list[Json]) -> str:
+    names = [name_of(pod) for pod in pods]
+    return f"{listed(names)} still {'exist' if names[1:] else 'exists'}" if names else ""
+
+
+def gated(body: Json) -> Json:
+    """The StatefulSet as `Gate.set` leaves it."""
+    return _merged(body, _gating(body) or {})
+
+
+def ungated(body: Json) -> Json:
+    """The StatefulSet without the gate in its template."""
+    return _merged(body, _with_gate(body, wanted=False) or {})
+
+
+def _merged(body: object, patch: Json) -> Json:
+    old = mapping(body)
+    new = {
+        key: _merged(old.get(key), part) if isinstance(part, dict) else part for key, part in patch.items()
+    }
+    return {key: part for key, part in {**old, **new}.items() if part is not None}
+
+
+def _with_gate(body: Json, *, wanted: bool) -> Json | None:
+    spec = pod_spec_of(body)
+    if is_gated(spec) is wanted:
+        return None
+    others = [row for row in spec.get("schedulingGates") or () if row["name"] != GATE]
+    gates = [*others, {"name": GATE}] if wanted else others
+    return {"spec": {"template": {"spec": {"schedulingGates": gates or None}}}}
+
+
+def _gating(body: Json) -> Json | None:
+    """A rolling update would stop servers for the new template, and may create pods from the old one."""
+    patch, strategy = _with_gate(body, wanted=True), mapping(body["spec"].get("updateStrategy"))
+    if strategy.get("type") != "RollingUpdate":
+        return patch
+    spec = {**(patch["spec"] if patch else {}), "updateStrategy": {"type": "OnDelete", "rollingUpdate": None}}
+    return {"metadata": {"annotations": {FORMER_STRATEGY: json.dumps(strategy)}}, "spec": spec}
+
+
+def _former_strategy(body: Json) -> Json | None:
+    former = mapping(body["metadata"].get("annotations")).get(FORMER_STRATEGY)
+    if former is None:
+        return None
+    return {
+        "metadata": {"annotations": {FORMER_STRATEGY: None}},
+        "spec": {"updateStrategy": json.loads(former)},
+    }
