@@ -243,11 +243,11 @@ def _compare_member(member: MemberEvidence, reference: MemberEvidence, theirs: P
 
 def _result_by_streaming(member: MemberEvidence, reference: MemberEvidence) -> _Result | None:
     """A standby that streams from the reference has its WAL, whatever its files say."""
-    if isinstance(reference.server, Known) and streams_damaged(member, reference.server.value):
-        return _Result(Standing.BEHIND)
-    if not isinstance(member.server, Known) or not isinstance(reference.server, Known):
+    if not isinstance(reference.server, Known):
         return None
-    if not follows(member, reference):
+    if streams_damaged(member, reference.server.value):
+        return _Result(Standing.BEHIND)
+    if not isinstance(member.server, Known) or not follows(member, reference):
         return None
     mine, theirs = member.server.value.reached, reference.server.value.reached
     if member.system_id != reference.system_id or mine is None or theirs is None or mine > theirs:

@@ -16,6 +16,9 @@ from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import Evidence, Position
 from hasteward_galera.facts.formatting import listed
 
+#: compared with this, data counts as contained only if a common process has carried it to the chosen member
+_NO_DATA = Reference("", -1, None, running=False, replicas=0)
+
 
 @dataclass(frozen=True, slots=True)
 class Choice:
@@ -65,9 +68,7 @@ def choose(
     if isinstance(held, NoChoice):
         return held
     at = held.position
-    standings = compare_all(
-        verdict.holdings, _reference(held, evidence.cluster.replicas), {name: Standing.IN}
-    )
+    standings = compare_all(verdict.holdings, _NO_DATA, {name: Standing.IN})
     captures = tuple(one for one, standing in standings.items() if not standing.holds_nothing_else)
     contested = tuple(one for one in captures if standings[one] is not Standing.UNFINISHED)
     where = at or "without a position"
@@ -103,14 +104,6 @@ def _first(evidence: Evidence, verdict: Verdict) -> str:
     leader = next(one for one, standing in verdict.standings.items() if standing is Standing.IN)
     equals = [leader, *verdict.newest]
     return next((one for one in equals if not is_full(evidence.member(one))), leader)
-
-
-def _reference(held: Holding, replicas: int) -> Reference:
-    """Data without a position has nothing in common with that of others."""
-    at = held.position
-    if at is None:
-        return Reference("", -1, None, running=False, replicas=replicas)
-    return Reference(at.uuid, at.seqno, held.view, running=False, replicas=replicas)
 
 
 def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:

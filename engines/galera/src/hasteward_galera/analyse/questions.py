@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Absent, Known, Reading, Unread
+from hasteward import Absent, Known, Reading, Unread, why_not
 from hasteward_galera.analyse.standing import Holding, Kind, Standing
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, MemberEvidence, PodFacts
 from hasteward_galera.facts.formatting import listed
@@ -53,13 +53,8 @@ def why_unknown(member: MemberEvidence, held: Reading[Holding]) -> str:
         case Absent(why) | Unread(why):
             return f"the data of {member.name} could not be read ({why})"
         case Known(found) if found.position is None:
-            match member.recovered:
-                case Absent(why) | Unread(why):
-                    return (
-                        f"{member.name} was not shut down cleanly, and its position was not recovered ({why})"
-                    )
-                case Known():
-                    return f"{member.name} was not shut down cleanly, and its position was not recovered"
+            why = why_not(member.recovered)
+            return f"{member.name} was not shut down cleanly, and its position was not recovered ({why})"
         case Known(found) if isinstance(member.recovered, Absent):
             why = f"no server starts on its files ({member.recovered.proof})"
             return f"grastate.dat of {member.name} says {found.position}, but {why}"

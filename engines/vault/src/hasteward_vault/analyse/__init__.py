@@ -82,7 +82,8 @@ def analyse(evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> Analysis:
     raft = raft_of(claimant)
     peers = tuple(_match(evidence, peer, raft) for peer in raft.peers) if raft is not None else ()
     voters = [match for match in peers if match.peer.voter]
-    reached = frozenset(_name(match) for match in voters if _reached(evidence, claimant, match))
+    following = [match for match in peers if claimant is not None and _reached(evidence, claimant, match)]
+    reached = frozenset(_name(match) for match in following if match.peer.voter)
     quorum = Quorum(len(voters), len(reached)) if peers else None
     questions = _questions(evidence, claiming, leading, claimant, quorum)
     left = survival(evidence, questions)
@@ -111,14 +112,14 @@ def analyse(evidence: Evidence, *, lag_entries: int = LAG_ENTRIES) -> Analysis:
         peers=peers,
         dead=dead,
         reached=reached,
-        following=frozenset(_name(match) for match in peers if _reached(evidence, claimant, match)),
+        following=frozenset(map(_name, following)),
         survival=left,
     )
 
 
-def _match(evidence: Evidence, peer: Peer, raft: Raft | None) -> PeerMatch:
+def _match(evidence: Evidence, peer: Peer, raft: Raft) -> PeerMatch:
     found = next((member.name for member in evidence.members if is_peer(peer, member)), "")
-    return PeerMatch(peer, found, raft.watch(peer.id) if raft is not None else None)
+    return PeerMatch(peer, found, raft.watch(peer.id))
 
 
 def _dead(evidence: Evidence, match: PeerMatch) -> bool:
@@ -126,7 +127,7 @@ def _dead(evidence: Evidence, match: PeerMatch) -> bool:
 
     Only for peers named like pods of the StatefulSet. Any other peer may be a server outside of it.
     """
-    host = match.peer.address.split(".")[0].rsplit(":", 1)[0]
+    host = match.peer.address.split(".")[0].split(":")[0]
     pattern = re.compile(rf"{re.escape(evidence.stateful_set.name)}-\d+")
     if not (pattern.fullmatch(match.peer.id) or pattern.fullmatch(host)):
         return False
@@ -157,15 +158,13 @@ def _name(match: PeerMatch) -> str:
     return match.member or match.peer.id
 
 
-def _reached(evidence: Evidence, claimant: MemberEvidence | None, match: PeerMatch) -> bool:
+def _reached(evidence: Evidence, claimant: MemberEvidence, match: PeerMatch) -> bool:
     """Whether a peer is proven to run and to follow the claimant."""
     leader = status_of(claimant)
-    member = evidence.member(match.member) if match.member else None
-    if claimant is None or leader is None:
-        return False
+    member = evidence.member(match.member)
     if member is claimant:
         return True
-    if member is not None and _gone(member.pod):
+    if leader is None or (member is not None and _gone(member.pod)):
         return False
     status = status_of(member)
     if status is not None:
@@ -232,7 +231,7 @@ def _leader_questions(
 ) -> list[Question]:
     if len(leading) == 1:
         return []
-    if len(leading) > 1:
+    if leading:
         names = ", ".join(member.name for member in leading)
         text = f"{len(leading)} members claim to lead: {names}; an election is in progress, or"
         return [Question(Uncertainty.TWO_LEADERS, f"{text} the members cannot reach each other")]

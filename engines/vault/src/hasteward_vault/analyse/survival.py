@@ -88,18 +88,15 @@ def survival(evidence: Evidence, questions: tuple[Question, ...]) -> Survival | 
         key=lambda one: (one.log.end, one.name),
         reverse=True,
     )
-    gone, unsure = [], []
+    gone, unsure = [], list(_outside(evidence, newest))
     named = {one.name for one in survivors}
-    for peer, member in _peers_and_members(evidence, newest):
-        if member is not None and member.name in named:
-            continue
-        match _remaining_data(peer, member):
+    # also one that is no peer may have data: it was removed, or has joined after this configuration
+    for member in (one for one in evidence.members if one.name not in named):
+        match _remaining_data(member):
             case Absent(proof):
                 gone.append(proof)
-            case Known(text, _) | Unread(text):
-                unsure.append(
-                    Question(Uncertainty.MAY_RETURN, text, member.name if member is not None else "")
-                )
+            case Unread(text):
+                unsure.append(Question(Uncertainty.MAY_RETURN, text, member.name))
     found = Survival(len(newest.voters), tuple(survivors), tuple(gone), tuple(unsure))
     return found if found.fit else None
 
@@ -113,25 +110,15 @@ def _peer(log: RaftLog, member: MemberEvidence) -> Peer | None:
     return next((peer for peer in log.peers if is_peer(peer, member)), None)
 
 
-def _peers_and_members(
-    evidence: Evidence, newest: RaftLog
-) -> Iterator[tuple[Peer | None, MemberEvidence | None]]:
-    """Every peer with its member, then the members that are not peers.
-
-    Such a member may still have data: it may have been removed, or have joined after this configuration.
-    """
+def _outside(evidence: Evidence, newest: RaftLog) -> Iterator[Question]:
     for peer in newest.peers:
-        yield peer, next((one for one in evidence.members if is_peer(peer, one)), None)
-    for member in evidence.members:
-        if _peer(newest, member) is None:
-            yield None, member
+        if not any(is_peer(peer, member) for member in evidence.members):
+            text = f"peer {peer.id} at {peer.address} is not a pod of the StatefulSet and may be healthy"
+            yield Question(Uncertainty.MAY_RETURN, text)
 
 
-def _remaining_data(peer: Peer | None, member: MemberEvidence | None) -> Known[str] | Absent | Unread:
+def _remaining_data(member: MemberEvidence) -> Absent | Unread:
     """What a member that is no survivor may still have. Absent when it is proven to have no data."""
-    if member is None:
-        where = f"{peer.id} at {peer.address}" if peer is not None else ""
-        return Unread(f"peer {where} is not a pod of the StatefulSet and may be healthy")
     match member.pod:
         case Known(pod) if pod.alive:
             status = status_of(member)
@@ -145,16 +132,16 @@ def _remaining_data(peer: Peer | None, member: MemberEvidence | None) -> Known[s
             return Unread(f"{member.name} could not be read ({reason})")
 
 
-def _data_on_volume(member: MemberEvidence) -> Known[str] | Absent | Unread:
+def _data_on_volume(member: MemberEvidence) -> Absent | Unread:
     match member.claim:
         case Absent(proof):
             return Absent(f"{member.name} does not run, and {proof}")
-        case Known(volume, source):
+        case Known(volume):
             left = f"{member.name} does not run, but its data still exists (volume {volume})"
             more = (
                 "it may have the latest data: start it again; it counts as lost only without its volume claim"
             )
-            return Known(f"{left}; {more}", source)
+            return Unread(f"{left}; {more}")
         case Unread(reason):
             return Unread(
                 f"{member.name} does not run, and whether its data still exists is unknown ({reason})"

@@ -88,7 +88,7 @@ def leads(member: MemberEvidence) -> bool:
 
 def is_peer(peer: Peer, member: MemberEvidence) -> bool:
     """Whether a peer of the configuration is this member: by id, host name or IP address."""
-    host = peer.address.rsplit(":", 1)[0]
+    host = peer.address.rsplit(":", 1)[0].strip("[]")
     address = member.pod.value.address if isinstance(member.pod, Known) else ""
     return peer.id == member.name or host.split(".")[0] == member.name or (bool(address) and host == address)
 

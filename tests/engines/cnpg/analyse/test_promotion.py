@@ -1,0 +1,104 @@
+"""A promotion loses no commit that was not captured, and a rewind mixes no histories."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from wal_evidence import (
+    DIFFERENT,
+    FAILED,
+    FORMER,
+    PRIMARY,
+    RECYCLED,
+    compared,
+    down,
+    seen,
+    standby,
+    stopped,
+    writer,
+)
+
+from hasteward_cnpg.analyse.authority import judge
+from hasteward_cnpg.analyse.promotion import highest_timeline, not_promotable, rewind_point
+from hasteward_cnpg.evidence import Lsn
+
+REPLICA = standby("pg-3", 0x70, 0x50)
+DIVERGED = compared(FORMER, 0x50, own=1, lacks=2)
+
+
+def test_no_capture_makes_up_for_a_failed_read() -> None:
+    verdict = judge(seen(PRIMARY, down("pg-2", FAILED)))
+
+    assert not_promotable(verdict, "pg-1", ["pg-2"]) == verdict.reason
+
+
+def test_where_one_member_has_every_commit_no_other_is_promoted() -> None:
+    verdict = judge(seen(PRIMARY, compared(FORMER, 0x50, own=1, lacks=0)))
+
+    assert not_promotable(verdict, "pg-2", []) == ""
+    assert not_promotable(verdict, "pg-1", ["pg-2"]) == f"it does not have the latest data: {verdict.reason}"
+
+
+def test_after_a_split_every_other_branch_with_commits_is_captured() -> None:
+    verdict = judge(seen(PRIMARY, DIVERGED, REPLICA, compared(stopped("pg-4", 0x58), 0x50, own=0)))
+    first, second = (
+        f"{name} has commits that would be lost ({verdict.branches[name].text})" for name in ("pg-1", "pg-2")
+    )
+
+    assert not_promotable(verdict, "pg-2", ["pg-1"]) == ""
+    assert not_promotable(verdict, "pg-2", []) == first
+    assert not_promotable(verdict, "pg-3", []) == f"{second}; {first}"
+
+
+@pytest.mark.parametrize(("member", "at_stake"), [("pg-1", "pg-2"), ("pg-2", "pg-1"), ("pg-3", "pg-1, pg-2")])
+def test_beside_an_illegible_member_all_are_captured_who_may_have_more(member: str, at_stake: str) -> None:
+    verdict = judge(seen(PRIMARY, down("pg-2", RECYCLED), REPLICA))
+
+    assert (
+        not_promotable(verdict, member, [])
+        == f"{at_stake} may have commits that would be lost: {verdict.reason}"
+    )
+    assert not_promotable(verdict, member, at_stake.split(", ")) == ""
+
+
+def test_the_new_timeline_is_above_that_of_every_member() -> None:
+    assert highest_timeline(seen(PRIMARY, stopped("pg-2", 0x60, 0x10, 0x20))) == 3
+    assert highest_timeline(seen(PRIMARY, writer("pg-2", 0x60, timeline=5, ancestors=None))) == 5
+    assert highest_timeline(seen(down("pg-1", RECYCLED))) == 1
+
+
+def test_a_member_is_rewound_to_a_fork_up_to_which_the_wal_is_the_same() -> None:
+    evidence = seen(PRIMARY, DIVERGED, REPLICA)
+    direct = compared(stopped("pg-4", 0x70, 0x58), 0x58, own=1, lacks=1, to="pg-2")
+
+    assert [rewind_point(evidence, one, DIVERGED) for one in (PRIMARY, REPLICA, direct)] == [
+        Lsn(0x50),
+        Lsn(0x50),
+        Lsn(0x58),
+    ]
+
+
+@pytest.mark.parametrize(
+    "doubt",
+    [
+        {"alike": DIFFERENT},
+        {"alike": FAILED},
+        {"own": RECYCLED},
+        {"lacks": RECYCLED},
+        {"fork": 0x4F},
+        {"to": "pg-3"},
+    ],
+)
+def test_a_member_is_not_rewound_by_the_history_files_alone(doubt: dict[str, Any]) -> None:
+    member = compared(FORMER, **{"fork": 0x50} | doubt)
+
+    assert rewind_point(seen(PRIMARY, member), member, PRIMARY) is None
+
+
+def test_nothing_is_rewound_without_both_positions_and_the_primary() -> None:
+    illegible = down("pg-2", RECYCLED)
+
+    assert rewind_point(seen(PRIMARY, illegible), illegible, PRIMARY) is None
+    assert rewind_point(seen(PRIMARY, illegible), PRIMARY, illegible) is None
+    assert rewind_point(seen(DIVERGED, REPLICA), REPLICA, DIVERGED) is None

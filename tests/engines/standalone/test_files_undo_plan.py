@@ -1,0 +1,76 @@
+"""Which restore of several directories an undo means, and what it exchanges."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from hasteward import Refused, Restores
+from hasteward_standalone.facts.traces import Folder, Traces
+from hasteward_standalone.plan import Scope
+from hasteward_standalone.plan.undo import interrupted, last_of, put_back
+
+FIRST, SECOND = (Folder(f".hasteward-old-2026010{day}T000000Z", f"r{day}") for day in (1, 2))
+UNDO = replace(SECOND, undoes="r1")
+
+
+def after(*runs: Folder) -> Traces:
+    """A directory that has recorded these runs, and has kept what they replaced."""
+    record = Restores()
+    for one in runs:
+        record = record.swapped(one.run, one.job, undo=bool(one.undoes))
+    return Traces(record.text, kept=runs)
+
+
+@pytest.mark.parametrize(
+    ("directories", "run"),
+    [
+        ([after(FIRST), after(FIRST)], ""),
+        ([Traces(half=FIRST)], "r1"),
+        ([Traces(half=UNDO)], "r1"),
+        ([after(FIRST), Traces(leftovers=(FIRST,))], "r1"),
+        ([after(FIRST, SECOND), Traces(leftovers=(FIRST,))], ""),
+        ([replace(after(FIRST, UNDO), kept=(UNDO,)), after(FIRST)], "r1"),
+        ([Traces(kept=(UNDO,)), Traces(kept=(FIRST,))], "r1"),
+    ],
+)
+def test_a_run_that_stopped_within_or_between_directories_is_the_one_to_undo(
+    directories: list[Traces], run: str
+) -> None:
+    assert interrupted(directories) == run
+
+
+def test_the_record_tells_the_last_restore_and_without_one_the_time() -> None:
+    assert last_of({"/a": after(SECOND), "/b": after(SECOND, FIRST)}) == "r1"
+    assert last_of({"/a": Traces(kept=(SECOND,)), "/b": Traces(kept=(FIRST,))}) == "r2"
+
+
+@pytest.mark.parametrize(
+    ("other", "code", "why"),
+    [
+        (after(SECOND), "undo.older", "last changed were /a by run r1, /b by run r2"),
+        (replace(after(FIRST), kept=()), "undo.nothing_kept", "run r1 has replaced in /b were deleted"),
+    ],
+)
+def test_an_undo_that_would_reach_only_some_directories_must_be_named(
+    other: Traces, code: str, why: str
+) -> None:
+    with pytest.raises(Refused, match=why) as refusal:
+        last_of({"/a": after(FIRST), "/b": other})
+
+    assert refusal.value.code == code
+
+
+def test_an_undo_goes_around_what_must_stay_and_enters_nothing_that_was_not_restored() -> None:
+    live = {"app": True, "app/new": False, "app/mount": True, "other": True, "other/file": False}
+
+    scope = put_back(Scope(("app",)), live, {"app": True, "app/old": False}, ["app/mount", "other/mount"])
+
+    assert scope == Scope(("app/new", "app/old"), ("app",))
+
+
+def test_an_undo_takes_away_new_files_but_no_excluded_database_or_its_log() -> None:
+    live = dict.fromkeys(("new", "cache.db", "cache.db-wal"), False)
+
+    assert put_back(Scope(("old",), ("",), ("*.db",)), live, {}, []).paths == ("new", "old")

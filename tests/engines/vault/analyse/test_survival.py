@@ -1,0 +1,112 @@
+"""A majority is lost only with its data, and the cluster goes on only from the latest log."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from vault_evidence import FAILED, member, peer, pod, seen, server
+
+from hasteward import Absent, Known
+from hasteward_vault.analyse.survival import Survival, survival
+from hasteward_vault.analyse.verdict import Question, Uncertainty
+from hasteward_vault.evidence import MemberEvidence, Peer, RaftLog
+
+NO_LEADER = Question(Uncertainty.NO_LEADER, "")
+THREE = (peer(0), peer(1), peer(2))
+NO_POD = Absent("no pod")
+
+
+def survivor(number: int, term: int = 3, index: int = 50, peers: tuple[Peer, ...] = THREE) -> MemberEvidence:
+    return replace(server(number), log=Known(RaftLog(peers, term, index), "files"))
+
+
+def empty(number: int) -> MemberEvidence:
+    return replace(server(number, initialized=False), log=Known(RaftLog((), 0, 0), "files"))
+
+
+def left(*members: MemberEvidence) -> Survival:
+    found = survival(seen(*members), (NO_LEADER, Question(Uncertainty.STALE_LEADER, "")))
+    assert found is not None
+    return found
+
+
+def test_a_voter_is_lost_if_it_runs_empty_or_has_no_volume() -> None:
+    found = left(survivor(0), empty(1), member(2, pod=NO_POD, claim=Absent("it has no claim")))
+
+    assert found.lost
+    assert found.text == (
+        "a majority of the 3 voters is lost for good: bao-1 is empty; bao-2 does not run, and it has"
+        " no claim; remaining: bao-0 up to entry 50 of term 3"
+    )
+
+
+@pytest.mark.parametrize("peers", [THREE, THREE[:2]], ids=["peer", "removed"])
+@pytest.mark.parametrize(
+    ("third", "why"),
+    [
+        (replace(server(2), log=FAILED), "runs, but its data could not be read (timed out)"),
+        (
+            replace(survivor(2), status=FAILED),
+            "runs, but its data could not be read (its server did not answer)",
+        ),
+        (member(2, pod=FAILED, claim=Absent("it has no claim")), "could not be read (timed out)"),
+        (
+            member(2, pod=NO_POD, claim=FAILED),
+            "does not run, and whether its data still exists is unknown (timed out)",
+        ),
+        (
+            member(2, pod=pod(running=False), claim=Known("pv-2", "api")),
+            (
+                "does not run, but its data still exists (volume pv-2); it may have the latest data:"
+                " start it again; it counts as lost only without its volume claim"
+            ),
+        ),
+    ],
+)
+def test_nothing_is_lost_while_a_member_may_return_with_data(
+    peers: tuple[Peer, ...], third: MemberEvidence, why: str
+) -> None:
+    found = left(survivor(0, peers=peers), empty(1), third)
+
+    assert (found.short, found.lost) == (True, False)
+    assert found.open == (Question(Uncertainty.MAY_RETURN, f"bao-2 {why}", "bao-2"),)
+
+
+def test_a_peer_outside_the_stateful_set_is_not_given_up() -> None:
+    text = "peer bao-2 at bao-2.bao:8201 is not a pod of the StatefulSet and may be healthy"
+
+    assert left(survivor(0), empty(1)).open == (Question(Uncertainty.MAY_RETURN, text),)
+
+
+@pytest.mark.parametrize(
+    ("term", "index", "fit"),
+    [(4, 10, ["bao-0"]), (3, 51, ["bao-0"]), (3, 50, ["bao-1", "bao-0"]), (2, 99, ["bao-1"])],
+)
+def test_the_later_term_wins_and_then_the_longer_log(term: int, index: int, fit: list[str]) -> None:
+    assert [one.name for one in left(survivor(0, term, index), survivor(1), empty(2)).fit] == fit
+
+
+@pytest.mark.parametrize(
+    ("peers", "lost"),
+    [
+        (THREE, False),
+        ((*THREE, peer(3)), True),
+        ((peer(0, voter=False), *THREE[1:]), True),
+        (THREE[1:], True),
+    ],
+)
+def test_votes_are_counted_by_the_configuration_of_the_latest_log(
+    peers: tuple[Peer, ...], lost: bool
+) -> None:
+    assert left(survivor(0), survivor(1, index=51, peers=peers), empty(2), empty(3)).lost is lost
+
+
+def test_nobody_is_chosen_without_a_log_or_if_the_latest_is_of_a_removed_server() -> None:
+    assert survival(seen(empty(0), server(1)), (NO_LEADER,)) is None
+    assert survival(seen(survivor(0), survivor(3, index=51)), (NO_LEADER,)) is None
+
+
+@pytest.mark.parametrize("questions", [(), (NO_LEADER, Question(Uncertainty.OTHER_CLUSTER, ""))])
+def test_logs_are_compared_only_if_a_leader_is_all_that_is_missing(questions: tuple[Question, ...]) -> None:
+    assert survival(seen(survivor(0), empty(1), empty(2)), questions) is None
