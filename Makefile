@@ -37,7 +37,7 @@ demo: setup-demo-$(ENGINE)  ## a database on this machine: triage, backup, damag
 test: setup-test  ## the quick tests (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process, COVERAGE=1 as CI)
 ifeq ($(COVERAGE),1)
 	@$(PYTEST) -m "not long and not wide" --cov --cov-report= $(PYTEST_ARGS)
-	@coverage report --precision=1 --fail-under=99.5 --include="$$(python tests/support/contracts.py)"
+	@gates=$$(python tests/support/contracts.py); echo "$$gates" | xargs -L 1 coverage report --precision=1 --fail-under=99.5
 else
 	@$(PYTEST) -m "not long and not wide" $(PYTEST_ARGS)
 endif

@@ -1,6 +1,6 @@
-"""The files of core whose tests are measured. Run as a program, it prints those for `coverage --include`.
+"""The files whose tests are measured. Run as a program, it prints one line of them for each coverage gate.
 
-Both lists follow the import contract "pure" in pyproject.toml: a module that is added there is in them.
+Those of core follow the import contract "pure" in pyproject.toml: a module that is added there is measured.
 """
 
 from __future__ import annotations
@@ -9,7 +9,8 @@ import tomllib
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-SOURCE = ROOT / "core" / "src"
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
+SOURCES = [ROOT / "core" / "src", *sorted(ROOT.glob("engines/*/src"))]
 
 
 def files_of(*modules: str) -> list[Path]:
@@ -17,24 +18,33 @@ def files_of(*modules: str) -> list[Path]:
     files: list[Path] = []
     for module in modules:
         path = module.replace(".", "/")
-        found = [*SOURCE.glob(f"{path}.py"), *SOURCE.glob(f"{path}/**/*.py")]
+        found = [
+            file for source in SOURCES for end in (".py", "/**/*.py") for file in source.glob(path + end)
+        ]
         assert found, f"there is no module {module}"
         files += found
     return sorted(files)
 
 
 def pure_modules() -> list[str]:
-    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     (pure,) = [
-        contract for contract in project["tool"]["importlinter"]["contracts"] if contract["id"] == "pure"
+        contract for contract in PROJECT["tool"]["importlinter"]["contracts"] if contract["id"] == "pure"
     ]
     return [module for module in pure["source_modules"] if module.startswith("hasteward.")]
 
 
-#: every small change to them must fail a test (tests/architecture/test_mutants.py)
-MUTATED = files_of(*pure_modules(), "hasteward.streams")
-#: CI measures their coverage
-COVERED = [*MUTATED, *files_of("hasteward.pipelines", "hasteward.builtin.keys.rotation")]
+def by_engine(files: list[Path]) -> dict[str, list[Path]]:
+    found: dict[str, list[Path]] = {}
+    for file in files:
+        found.setdefault(file.relative_to(ROOT / "engines").parts[0], []).append(file)
+    return found
+
+
+CORE = files_of(*pure_modules(), "hasteward.streams")
+ENGINES = by_engine(files_of("*.analyse", "*.plan"))
+#: each has a gate of its own, so that the size of one hides no gap in another
+COVERED = {"core": [*CORE, *files_of("hasteward.pipelines", "hasteward.builtin.keys.rotation")], **ENGINES}
 
 if __name__ == "__main__":
-    print(",".join(map(str, COVERED)))
+    for covered in COVERED.values():
+        print(*(file.relative_to(ROOT) for file in covered))
