@@ -85,6 +85,8 @@ class Busy(Dead):
         if self.main:
             super()._operate()
         self._put(STATEFUL_SETS, self._stateful_set())
+        for name in self.servers:
+            self._create_pod(name)
         if self.recovers and not any(map(self.serves, self.servers)) and all(map(self.has_pod, self.servers)):
             self.bootstrap(max(self.servers, key=self._rank))
 
@@ -119,8 +121,8 @@ class Busy(Dead):
         return under_way
 
     def fail_over(self) -> bool:
-        self.mariadb["status"] |= {"currentPrimary": "db-2", "currentPrimaryPodIndex": 2}
-        self.mariadb["spec"]["galera"]["primary"]["podIndex"] = 2
+        self.mariadb["status"] |= {"currentPrimary": "db-1", "currentPrimaryPodIndex": 1}
+        self.mariadb["spec"]["galera"]["primary"]["podIndex"] = 1
         return True
 
     def resume(self) -> bool:
@@ -133,14 +135,17 @@ class Busy(Dead):
             return False
         for name in names:
             self.evict(name)
+            self.servers[name].grastate = ""
             self.api.add(PODS, self._pod(self.servers[name]))
         for files in self.config.values():
             files.clear()
         self._serve(names[0], U, 100)
+        self.tick()
         return True
 
     def crash(self) -> bool:
         if served := bool(self.main):
+            self.main = set(filter(self.serves, self.servers))
             self.fall()
         return served
 

@@ -71,6 +71,9 @@ class HastewardError(Exception):
         if code:
             self.code = code
 
+    def __str__(self) -> str:
+        return self.message  # callers may have added to it
+
 
 class RunFailed(HastewardError):
     """The work has begun and failed."""
