@@ -175,7 +175,7 @@ def processes() -> Processes:
 
 
 @contextmanager
-def _file_system(options: str) -> Iterator[Path]:
+def file_system(options: str) -> Iterator[Path]:
     """A tmpfs that only one sleeping process has mounted; others reach it through /proc."""
     own = ["unshare", "--mount"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--mount"]
     script = f"mount -t tmpfs -o {options} none /mnt && echo mounted && exec sleep 900"
@@ -193,7 +193,7 @@ def _file_system(options: str) -> Iterator[Path]:
 @pytest.fixture
 def small_file_system() -> Iterator[Path]:
     """One of 6 MiB."""
-    with _file_system("size=6m") as directory:
+    with file_system("size=6m") as directory:
         yield directory
 
 
@@ -206,5 +206,5 @@ def small_repository(template: Path, small_file_system: Path) -> Path:
 @pytest.fixture
 def read_only() -> Iterator[Path]:
     """A directory in which nobody can write, root neither."""
-    with _file_system("ro") as directory:
+    with file_system("ro") as directory:
         yield directory

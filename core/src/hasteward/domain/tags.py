@@ -96,7 +96,8 @@ class Snapshot:
 
     `path` has no leading slash; `size` is in bytes, None if restic did not record it. `time` is the time of
     the backup; `made` and `ended` are when restic began and finished the snapshot, None if not recorded.
-    `copied` means that it was made in another repository.
+    `copied` means that it was made in another repository. `stored` is by how many bytes it made that
+    repository grow, None if not recorded.
     """
 
     id: str
@@ -108,6 +109,7 @@ class Snapshot:
     made: datetime | None = None
     ended: datetime | None = field(default=None, compare=False)
     copied: bool = field(default=False, compare=False)
+    stored: int | None = field(default=None, compare=False)
 
     @property
     def short_id(self) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hasteward.adapters.restic.environment import child_environment
-from hasteward.adapters.restic.failures import Outcome, Redactor, failure
+from hasteward.adapters.restic.failures import Outcome, Redactor, failure, stalled
 from hasteward.adapters.restic.known import KnownRepositories
 from hasteward.adapters.restic.password import Password, from_file
 from hasteward.adapters.restic.program import Program
@@ -133,4 +133,20 @@ def test_a_full_repository_names_what_makes_room() -> None:
     error = failure(Outcome(1, b"", stderr), doing="saving x", location="/my backups", redact=Redactor([]))
 
     assert error.code == "restic.full"
-    assert error.hint.endswith(": hasteward prune --backups-path '/my backups' --dry-run")
+    assert error.hint.splitlines()[0].endswith(": hasteward prune --backups-path '/my backups'")
+
+
+def test_no_prune_is_suggested_for_a_full_temporary_directory() -> None:
+    outcome = Outcome(1, b"", "Fatal: write /tmp/restic-temp-pack-1: no space left on device")
+
+    error = failure(outcome, doing="saving x", location="/my backups", redact=Redactor([]))
+
+    assert ("TMPDIR" in error.hint, "prune" in error.hint) == (True, False)
+
+
+def test_retries_over_a_quota_mean_a_full_repository() -> None:
+    outcome = Outcome(0, b"", "Save(<lock/ab>) returned error, retrying after 1s: write: disk quota exceeded")
+
+    error = stalled(outcome, doing="saving x", seconds=1, redact=Redactor([]), location="/my backups")
+
+    assert error.code == "restic.full"

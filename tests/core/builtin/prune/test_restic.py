@@ -98,7 +98,7 @@ class Store:
         return sorted(tag.removeprefix("type=") for each in tags for tag in each if tag.startswith("type="))
 
     def size(self) -> int:
-        return sum(file.stat().st_size for file in self.location.rglob("*") if file.is_file())
+        return sum(file.stat().st_size for file in self.location.glob("*/**/*") if file.is_file())
 
 
 @pytest.fixture(autouse=True)

@@ -7,6 +7,7 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from hasteward.adapters.restic.disk import space_at
 from hasteward.adapters.secrets import SHORTEST as SHORTEST_SECRET
 from hasteward.adapters.stores.variables import (
     ALL_CREDENTIALS,
@@ -16,6 +17,7 @@ from hasteward.adapters.stores.variables import (
     without_credentials,
 )
 from hasteward.domain.errors import DependencyError
+from hasteward.domain.space import PACK_BYTES, shortage
 
 __all__ = [
     "SHORTEST_SECRET",
@@ -48,7 +50,9 @@ def child_environment(given: Mapping[str, str], location: str, password: str) ->
 
 
 def cache_usable(environment: Mapping[str, str]) -> bool:
-    """Whether restic can use a cache. Without HOME, as in a scratch image, it needs --no-cache."""
+    """Whether restic can use a cache. Without HOME, as in a scratch image, it needs --no-cache. So it
+    does on a full disk, where it cannot read what it cannot put into the cache.
+    """
     if directory := environment.get("RESTIC_CACHE_DIR"):
         cache = Path(directory)
     elif directory := environment.get("XDG_CACHE_HOME"):
@@ -57,7 +61,8 @@ def cache_usable(environment: Mapping[str, str]) -> bool:
         cache = Path(directory) / ".cache" / "restic"
     else:
         return False
-    return can_make(cache)
+    space = next(filter(None, map(space_at, (cache, *cache.parents))), None)
+    return can_make(cache) and not (space and shortage(space, PACK_BYTES))
 
 
 def can_make(directory: Path) -> bool:

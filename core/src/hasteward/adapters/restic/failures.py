@@ -7,6 +7,7 @@ import signal
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from hasteward.adapters.restic.disk import disk_of
 from hasteward.adapters.restic.location import command_for, local_path, redact_location
 from hasteward.adapters.secrets import Secrets
 from hasteward.domain.errors import (
@@ -31,6 +32,9 @@ _FULL = re.compile(
     r"no space left|quota ?exceeded|StorageFull|insufficient storage|file too large|50[07] Insufficient",
     re.IGNORECASE,
 )
+#: files of restic that are not in the repository
+_ELSEWHERE = re.compile("restic-temp-pack|target directory")
+_NO_FOLDER = re.compile(r"-tmp-\d+: no such file")
 _RETRYING = re.compile(r"^.* returned error, retrying after [^:]*: (.*)$", re.MULTILINE)
 #: the file whose request is retried, ``data/3f5a…``
 _RETRIED = re.compile(r"(?:<|\\u003c)(\w+/[0-9a-f]+).* returned error, retrying")
@@ -172,20 +176,46 @@ def failure(
             code="restic.cache",
         )
     message = f"{doing} failed: {words or f'restic exited with {outcome.status}'}"
-    return _by_words(message, words, command_for(location, named, "prune", "--dry-run"))
+    explain = _full if _FULL.search(words) else index_missing
+    return explain(message, location, named) or _by_words(message, words)
 
 
-def _by_words(message: str, words: str, prune: str) -> HastewardError:
+def _full(message: str, location: str, named: Sequence[str]) -> HastewardError:
+    disk, prune = disk_of(location), command_for(location, named, "prune")
+    otherwise = (
+        "if that frees too little: enlarge the storage (gives up nothing), prune with lower --keep options"
+        " (gives up old backups), or use another repository (starts without history)"
+    )
+    if _ELSEWHERE.search(message) and not (disk and disk.is_tight()):
+        hint = "free some space at that path, which is not in the repository; TMPDIR moves temporary files"
+    elif disk:
+        hint = (
+            "a prune removes what neither the default nor the configured retention keeps (if you prune with"
+            f" --keep options, add them): {prune}\n{otherwise}"
+        )
+    else:
+        hint = (
+            "a prune needs some space on the server for its lock and a new index. To see what it would"
+            f" remove: {prune} --dry-run\n{otherwise}"
+        )
+    return RunFailed(message, hint=hint, code="restic.full")
+
+
+def index_missing(message: str, location: str, named: Sequence[str]) -> HastewardError | None:
+    """The error for a failure while the index is being rebuilt, which would look like damage."""
+    if not (disk := disk_of(location)) or not disk.may_lack_index():
+        return None
+    return DependencyError(
+        f"{message}; a prune has not finished rebuilding the index",
+        hint=command_for(location, named, "prune", "--rebuild-index"),
+        code="repository.index",
+    )
+
+
+def _by_words(message: str, words: str) -> HastewardError:
     """The error for exit code 1, which can mean anything; only the message tells whether the backend was the
     reason.
     """
-    if _FULL.search(words):
-        return RunFailed(
-            message,
-            hint="free some space on the storage of the repository; a prune needs none, and this"
-            f" shows what it would remove: {prune}",
-            code="restic.full",
-        )
     if _DENIED.search(words):
         return PermissionDenied(
             message,
@@ -199,8 +229,22 @@ def _by_words(message: str, words: str, prune: str) -> HastewardError:
     return RunFailed(message, code="restic.failed")
 
 
-def stalled(outcome: Outcome, *, doing: str, seconds: float, redact: Redactor) -> HastewardError:
+def stalled(
+    outcome: Outcome,
+    *,
+    doing: str,
+    seconds: float,
+    redact: Redactor,
+    location: str = "",
+    named: Sequence[str] = (),
+) -> HastewardError:
     """The error for a restic that was ended because it made no progress."""
+    if location and (disk := disk_of(location)) and (reason := redact(outcome.last_retry)):
+        # restic retries over a quota, and if there is no room for the folder of a new file
+        if _FULL.search(reason):
+            return _full(f"{doing} failed: {reason}", location, named)
+        if _NO_FOLDER.search(reason) and disk.is_tight():
+            return _full(f"{doing} failed: no space left for a folder: {reason}", location, named)
     about = [*_RETRIED.findall(outcome.stderr)[-1:], redact(outcome.last_retry)]
     return DependencyError(
         ": ".join([f"restic made no progress for {seconds:g} s while {doing}", *filter(None, about)]),

@@ -72,6 +72,7 @@ class ConfigDocument(BaseModel):
 
 class _Summary(BaseModel):
     total_bytes_processed: int | None = None
+    data_added_packed: int | None = None
     backup_start: AwareDatetime | None = None
     backup_end: AwareDatetime | None = None
 
@@ -110,6 +111,7 @@ class SnapshotDocument(BaseModel):
             made=made.astimezone(UTC) if made else None,
             ended=ended.astimezone(UTC) if ended else None,
             copied=bool(self.original),
+            stored=self.summary.data_added_packed if self.summary else None,
         )
 
 

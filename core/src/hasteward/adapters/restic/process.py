@@ -74,8 +74,9 @@ class ResticProcess:
         retries: Retries | None = None,
         listen: Callable[[bytes], None] | None = None,
         named: Sequence[str] = (),
+        location: str = "",
     ) -> None:
-        self._named = named
+        self._named, self._location = named, location
         self._child = child
         self._retries = retries or Retries()
         self._heard = listen
@@ -188,7 +189,14 @@ class ResticProcess:
     def stall_error(self, doing: str, seconds: float) -> HastewardError:
         """The domain error for ResticStalled."""
         so_far = Outcome(0, b"", self.stderr_end())
-        return stalled(so_far, doing=doing, seconds=seconds, redact=self.redact)
+        return stalled(
+            so_far,
+            doing=doing,
+            seconds=seconds,
+            redact=self.redact,
+            location=self._location,
+            named=self._named,
+        )
 
     def end(self, patience: float) -> None:
         """Wait `patience` seconds, then send SIGTERM, so that restic removes its lock, then SIGKILL."""
@@ -311,6 +319,7 @@ class Launcher:
                 retries=self.retries,
                 listen=self.listen,
                 named=self.named,
+                location=self.location,
             )
 
     def run(self, arguments: Sequence[str], *, doing: str) -> bytes:

@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal, Protocol, cast
 
+from hasteward.adapters.restic.disk import disk_of
 from hasteward.adapters.restic.known import Witness
 from hasteward.adapters.restic.location import backend_of, redact_location
 from hasteward.adapters.restic.password import Password
@@ -99,6 +100,7 @@ class ResticRepository:
             options=replace(options, extended=(*options.extended, *opened.options)),
             files=opened.descriptors,
         )
+        self.disk = disk_of(location)
         self._pending: dict[tuple[str, ...], Pending] = {}
         self._witness = None if needed else witness
         self._needed = needed

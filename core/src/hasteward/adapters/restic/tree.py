@@ -8,7 +8,7 @@ from datetime import datetime
 from pathlib import PurePosixPath
 
 from hasteward.adapters.restic import locks
-from hasteward.adapters.restic.failures import Outcome
+from hasteward.adapters.restic.failures import Outcome, index_missing
 from hasteward.adapters.restic.messages import (
     ErrorMessage,
     StatusMessage,
@@ -120,7 +120,7 @@ def restore_tree(
             return
         reasons = [error.text for error in find_messages(ErrorMessage, process.redact(process.stderr_text()))]
         if damaged := [reason for reason in reasons if _DAMAGED.search(reason)]:
-            raise Unproven(
+            raise index_missing(f"{doing} failed", launcher.location, launcher.named) or Unproven(
                 f"{path} in the repository is damaged: {some_of(damaged, '; ')}",
                 hint="hasteward get backups   # select another snapshot",
                 code="proof.tree",

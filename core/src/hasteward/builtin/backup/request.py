@@ -10,6 +10,7 @@ from hasteward.app import rights
 from hasteward.app.document import Result
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
+from hasteward.app.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, RunFailed
@@ -161,6 +162,8 @@ class BackupRequest:
         if not run.dry_run:
             remove_dead(context)  # there may never be another drill
         result = save_member(engine, context, cluster, repository, options)
+        if not result.dry_run:
+            after_writing(run, self.repository, repository, result.added)
         return BackupData(
             cluster=ClusterData.of(cluster),
             snapshot=result.snapshot,

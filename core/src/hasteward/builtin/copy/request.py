@@ -12,6 +12,7 @@ from hasteward.app.execution import launcher_of
 from hasteward.app.lines import plan_data
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData, PlanData
+from hasteward.app.space import after_writing
 from hasteward.builtin.copy.rules import MissingBackup, lacking, not_arrived
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
@@ -124,6 +125,8 @@ class CopyRequest:
                 is_held()
                 for target in targets:
                     _copy(run, source, target)
+                    if target.repository and not target.error:
+                        after_writing(run, target.request, target.repository, target.size)
             if all(target.error for target in targets):
                 raise targets[0].error or AssertionError
         return CopyData(

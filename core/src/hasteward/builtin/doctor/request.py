@@ -13,9 +13,11 @@ from hasteward.app.document import Result
 from hasteward.app.opening import Opening
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
+from hasteward.app.space import Measuring, remedy
 from hasteward.builtin.doctor.readiness import check_cluster, check_engines
 from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.space import shortage
 from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
 
@@ -105,6 +107,7 @@ class DoctorRequest:
             yield _problem("repository", error)
             return
         yield CheckData("repository", "ok", f"{info.id[:10]} at {info.location}", "")
+        yield from _space(run, self.repository)
         for well, text, hint in protection(self.repository, run.clock.now()):
             yield CheckData("protection", "ok" if well else "warning", text, hint)
 
@@ -172,6 +175,21 @@ class DoctorRequest:
         if not any(check.id == "rights" for _, check in found):
             yield CheckData("rights", "skipped", "no installed engine takes backups", "")
         yield from (_said(check, cluster) for cluster, check in found)
+
+
+def _space(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:
+    try:
+        measured = run.perform(Measuring(repository))
+    except HastewardError as error:
+        yield CheckData("space", "skipped", error.message, error.hint)
+        return
+    if measured is None:
+        return
+    space, growth = measured
+    if reason := shortage(space, growth):
+        yield CheckData("space", "problem" if space.is_full else "warning", reason, remedy(repository))
+    else:
+        yield CheckData("space", "ok", str(space), "")
 
 
 def _said(check: Check, cluster: ClusterRef | None) -> CheckData:

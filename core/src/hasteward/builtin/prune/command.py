@@ -51,6 +51,13 @@ BY_POLICY = Setting(
     " alone.",
     default=False,
 )
+_REBUILD_INDEX = Setting(
+    "rebuild_index",
+    Kind.BOOLEAN,
+    "For a disk that has no room for a second index: remove no snapshot, and delete the index before the"
+    " unused data. No backup can be restored until it has finished.",
+    default=False,
+)
 
 
 def _by_policy(inputs: Inputs) -> Search | None:
@@ -125,6 +132,7 @@ def _work(inputs: Inputs) -> Work:
         clusters=inputs.limits,
         by_policy=by_policy,
         by_hand=None if by_policy or inputs.job else _by_hand(inputs),
+        rebuild_index=chosen.flag("rebuild_index"),
     )
     return Work(request, prune)
 
@@ -138,7 +146,7 @@ COMMAND = Command(
     " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
     " takes the place of a sound one. A --keep option that is not given has its default, or the value of the"
     " cluster's prune job or BackupPolicy if that keeps more; 0 disables it.",
-    settings=(*KEEP, BY_POLICY, _TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
+    settings=(*KEEP, BY_POLICY, _REBUILD_INDEX, _TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
         ExitCode.PARTIAL: "pruned, but the object locks of the files that stay were not extended",

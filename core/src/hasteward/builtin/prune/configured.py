@@ -44,12 +44,16 @@ class ByHand:
         """The policy for each cluster of `backups`."""
         policies = dict.fromkeys(map(key_of, backups), given)
         sources: dict[Key, tuple[str, ...]] = {}
-        for retention in (*self.jobs, *self._of_policies(run, backups)):
+        for retention in self.configured(run, backups):
             for key in policies.keys() & (set(map(cluster_key, retention.clusters)) or policies.keys()):
                 wider = widened(policies[key], retention.policy, self.rules, run.begun)
                 if wider != policies[key]:
                     policies[key], sources[key] = wider, (*sources.get(key, ()), retention.source)
         return Retentions(policies, sources)
+
+    def configured(self, run: Execution, backups: Sequence[Snapshot]) -> tuple[ConfiguredRetention, ...]:
+        """The retentions of the jobs and the BackupPolicies."""
+        return (*self.jobs, *self._of_policies(run, backups))
 
     def _of_policies(self, run: Execution, backups: Sequence[Snapshot]) -> list[ConfiguredRetention]:
         try:

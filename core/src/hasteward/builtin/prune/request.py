@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from hasteward.adapters.restic.disk import Disk
 from hasteward.app.clusters import Search
 from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
 from hasteward.app.results import ErrorData
 from hasteward.builtin.prune import restic
+from hasteward.builtin.prune.choices import choices
 from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.retentions import Retentions, key_of, read_retentions
 from hasteward.builtin.prune.rules import Decision, decide, leftovers
@@ -31,6 +33,7 @@ from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import RECORDS, Snapshot, SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.space import expected_growth, shortage
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
@@ -87,7 +90,8 @@ class PruneData(Result):
 
     `locked` is the number of files whose object lock was extended. `left_alone` are the clusters, as
     ``ENGINE/NAMESPACE/NAME``, that have backups but no active policy. `policies` are those in effect.
-    `lockError` says why object locks were not extended (exit status 5), else it is null.
+    `lockError` says why object locks were not extended (exit status 5), else it is null. `choices` are the
+    ways to more space, if there is still too little.
     """
 
     repository: str
@@ -98,6 +102,7 @@ class PruneData(Result):
     left_alone: tuple[str, ...] = ()
     policies: tuple[RetentionInEffectData, ...] = ()
     lock_error: ErrorData | None = None
+    choices: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -120,7 +125,7 @@ class PruneRequest:
 
     With `by_policy`, each cluster is pruned by its own BackupPolicy instead. Clusters without one are left
     alone, and no confirmation is needed. With `by_hand`, the rules that were not given keep at least what is
-    configured for a cluster.
+    configured for a cluster. With `rebuild_index`, no snapshot is removed; see `restic.rebuild_index`.
     """
 
     command: ClassVar[str] = "prune"
@@ -133,24 +138,60 @@ class PruneRequest:
     clusters: tuple[ClusterRef, ...] = ()
     by_policy: Search | None = None
     by_hand: ByHand | None = None
+    rebuild_index: bool = False
 
     def perform(self, run: Execution) -> PruneData:
         """Remove the snapshots, then their manifests and verdicts, then the data that is no longer needed."""
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         info = repository.open()
+        disk: Disk | None = getattr(repository, "disk", None)
+        snapshots, was_tight = repository.snapshots(), bool(disk and disk.is_tight())
+        try:
+            if self.rebuild_index:
+                data = _rebuild_index(run, repository, disk, snapshots)
+            else:
+                if disk and disk.may_lack_index() and not run.dry_run:
+                    restic.rebuild_index(launcher_of(repository), disk, info.id)
+                    snapshots = repository.snapshots()
+                data = self._prune(run, repository, self._matching(snapshots), is_tight=was_tight)
+        except RunFailed as error:
+            if error.code == restic.FULL:
+                left = repository.snapshots()
+                # if removing some has not helped, removing more may be a loss for nothing
+                ways = self._choices(run, [] if len(left) < len(snapshots) else left)
+                error.hint = "\n".join((error.hint, *ways))
+            raise
+        # what a removal would free is not known
+        if not disk or not (space := disk.space()) or (data.dry_run and data.removed):
+            return data
+        if not (reason := shortage(space, expected_growth(snapshots, run.clock.now()))):
+            return data
+        run.warn("repository.space", f"the file system of the repository will soon be full: {reason}")
+        removed = {snapshot.id for snapshot in data.removed}
+        left = [snapshot for snapshot in snapshots if snapshot.id not in removed]
+        return replace(data, choices=self._choices(run, left))
+
+    def _choices(self, run: Execution, left: Sequence[Snapshot]) -> tuple[str, ...]:
+        configured = self.by_hand.configured(run, left) if self.by_hand and left else ()
+        return tuple(choices(self.repository, configured, entries(left), run.clock.now()))
+
+    def _prune(
+        self, run: Execution, repository: Repository, everything: list[Snapshot], *, is_tight: bool
+    ) -> PruneData:
         rules = read_retentions(run, self.by_policy) if self.by_policy else None
-        everything = self._matching(repository)
         found = _covered(everything, rules)
         there = entries(found)
         left_alone = tuple(sorted(_names(everything) - _names(found))) if rules else ()
-        self._require_meant(run, sorted({one.snapshot.cluster for one in there}), left_alone)
+        # the first backup of a cluster may have filled the disk, and left no snapshot
+        if there or left_alone or not is_tight:
+            self._require_meant(run, sorted({one.snapshot.cluster for one in there}), left_alone)
         applied = rules or self._widened(run, there)
         decisions = self._decide(run, repository, applied, there)
         gone = [entry.snapshot.id for one in decisions if not one.kept for entry in one.entries]
 
         def recheck() -> None:
-            listed = entries(_covered(self._matching(repository), applied))
+            listed = entries(_covered(self._matching(repository.snapshots()), applied))
             _require_unkept(gone, self._decide(run, repository, applied, listed))
 
         locked, lock_error = 0, None
@@ -158,7 +199,7 @@ class PruneRequest:
             self._remove(run, repository, rules, found, gone, recheck=recheck)
             locked, lock_error = keep_locked(self.repository, run)
         return PruneData(
-            info.id,
+            repository.open().id,
             removed=tuple(_data(one for one in decisions if not one.kept)),
             kept=tuple(_data(one for one in decisions if one.kept)),
             locked=locked,
@@ -195,13 +236,13 @@ class PruneRequest:
             for key in clusters
         )
 
-    def _matching(self, repository: Repository) -> list[Snapshot]:
+    def _matching(self, snapshots: Iterable[Snapshot]) -> list[Snapshot]:
         """All matching snapshots of every type, including manifests and records of checks."""
         wanted = SnapshotFilter(namespace=self.namespace, cluster=self.cluster, clusters=self.clusters)
         engine = self.engine.lower()
         return [
             one
-            for one in repository.snapshots()
+            for one in snapshots
             if one.tags.type in RECORDS or (wanted.matches(one) and engine in {"", one.tags.engine.lower()})
         ]
 
@@ -258,12 +299,31 @@ class PruneRequest:
             refusal = error
         if not gone and not alone:
             return
-        left = _covered(self._matching(repository), rules)
+        left = _covered(self._matching(repository.snapshots()), rules)
         if still := removed & {one.id for one in left}:
             raise _not_removed(repository.open().location, len(still), len(gone)) from refusal
         if beside := alone & leftovers(left):
             restic.forget(launcher, sorted(beside))
         restic.prune(launcher)
+
+
+def _rebuild_index(
+    run: Execution, repository: Repository, disk: Disk | None, snapshots: Sequence[Snapshot]
+) -> PruneData:
+    if disk is None:
+        raise InvalidInput(
+            "--rebuild-index is for a repository in a directory or on a claim",
+            hint="run it on the server, with the repository's path",
+            code="setting.conflict",
+        )
+    step = Step("delete the index, then the unused data, and write a new index", Reversal.FORWARD_ONLY)
+    note = "no backup can be restored meanwhile; if it is interrupted, run it again"
+    repository_id, launcher = repository.open().id, launcher_of(repository)
+    if run.approve(Plan("prune a full repository", (step,), notes=(note,))):
+        restic.rebuild_index(launcher, disk, repository_id)
+        restic.prune(launcher)
+    kept = Decision(tuple(entries(snapshots)), kept=True, reasons=("--rebuild-index",))
+    return PruneData(repository_id, removed=(), kept=tuple(_data([kept])), locked=0, dry_run=run.dry_run)
 
 
 def _require_unkept(gone: Sequence[str], decisions: Sequence[Decision]) -> None:

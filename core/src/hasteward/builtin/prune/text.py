@@ -27,8 +27,9 @@ def prune(data: PruneData, paint: Paint) -> Iterable[str]:
     stay = f"{len(data.kept)} {'stays' if len(data.kept) == 1 else 'stay'}"
     if data.dry_run:
         yield f"Dry run: nothing was changed; {len(data.removed)} would be removed, {stay}."
-        return
-    yield f"{paint.good('Pruned')}: {len(data.removed)} removed, {stay}"
+    else:
+        yield f"{paint.good('Pruned')}: {len(data.removed)} removed, {stay}"
+    yield from (f"  {mark}: {words}" for choice in data.choices for mark, words in hint_lines(choice))
     if data.locked:
         yield f"Object locks were extended for {counted(data.locked, 'file')}"
     if data.lock_error:

@@ -4,7 +4,8 @@ member has.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
@@ -26,6 +27,18 @@ def _approved(plan: Plan) -> bool:
     """The user has confirmed the repair's plan, which includes the escrow."""
     del plan
     return True
+
+
+@contextmanager
+def _if_full(*choices: str) -> Iterator[None]:
+    """Add the way back to the repair to the hint for a full repository."""
+    try:
+        yield
+    except HastewardError as error:
+        if error.code == "restic.full":
+            again = "then run the same repair again; its --backups-path may name another repository"
+            error.hint = "\n".join((error.hint, again, *choices))
+        raise
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +79,10 @@ class Escrow:
     def cluster_dump(self, source: int | None = None) -> None:
         """Back up the whole cluster. If it has diverged, `source` is the member whose branch is kept."""
         self.context.reporter.emit(PhaseStarted("escrow", f"backing up {self.cluster} before the repair"))
-        self._dump(BackupOptions(reason="escrow", source=source))
+        with _if_full(
+            "--no-escrow gives up this backup of the cluster; it is refused if commits would be lost"
+        ):
+            self._dump(BackupOptions(reason="escrow", source=source))
 
     def diverged_dump(self, target: Target) -> None:
         """Dump the target while its server still answers. A failure is only a warning, because its files are
@@ -110,7 +126,8 @@ class Escrow:
             reason="escrow",
             identity=to_tag(self._identity()),
         )
-        saved = save(self.context, self.require(), data_path(self.cluster, file, ordinal), tags, produce)
+        with _if_full():
+            saved = save(self.context, self.require(), data_path(self.cluster, file, ordinal), tags, produce)
         self.saved = saved
         self.snapshots.append(Escrowed(saved.snapshot, saved.member))
         return saved.snapshot

@@ -1,0 +1,54 @@
+"""Measure the space of a repository, and prepare for the day when it is full."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from hasteward.adapters.restic.location import command_for
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.space import Space, expected_growth, shortage
+
+if TYPE_CHECKING:
+    from hasteward.adapters.restic.disk import Disk
+    from hasteward.app.execution import Execution
+    from hasteward.ports.repository import Repository
+    from hasteward.ports.request import RepositoryRequest
+
+#: with room for this many times what a run has added, the snapshots are not listed
+_PLENTY = 100
+
+
+@dataclass(frozen=True, slots=True)
+class Measuring:
+    """A request of its own, so that a claim is measured where it is mounted."""
+
+    repository: RepositoryRequest
+
+    def perform(self, run: Execution) -> tuple[Space, int] | None:
+        """The space and the expected growth; None if the storage does not tell its space."""
+        repository = run.repository(self.repository)
+        disk: Disk | None = getattr(repository, "disk", None)
+        space = disk.space() if disk else None
+        return (space, expected_growth(repository.snapshots(), run.clock.now())) if space else None
+
+
+def after_writing(run: Execution, request: RepositoryRequest, repository: Repository, added: int) -> None:
+    """Keep the reserve, and warn if the repository will soon be full. Never fails the run."""
+    disk: Disk | None = getattr(repository, "disk", None)
+    if disk is None:
+        return
+    disk.keep_reserve()
+    if not (space := disk.space()) or not shortage(space, _PLENTY * added):
+        return
+    with suppress(HastewardError):
+        if reason := shortage(space, expected_growth(repository.snapshots(), run.clock.now())):
+            text = f"the file system of the repository will soon be full: {reason}; {remedy(request)}"
+            run.warn("repository.space", text)
+
+
+def remedy(request: RepositoryRequest) -> str:
+    """What to do about a shortage."""
+    prune = command_for(request.location, request.words, "prune", "--dry-run")
+    return f"enlarge it, or see what a prune would remove: {prune}"
