@@ -34,6 +34,8 @@ from hasteward_lab.conformance.commandline import Hasteward
 from hasteward_lab.walker import DeadEnd, Patient, Walk
 
 _RECORDS = TypeAdapter(tuple[Record, ...])
+#: healthy, or not yet
+_ENDED = {0, 20}
 _UNDOING = "undo: undoing: "
 
 
@@ -57,7 +59,7 @@ class Point:
     """When a move happens. With the id of an act, `moment` is one of:
 
     - ``before ID``: the run goes on.
-    - ``in ID``: the run was killed just after it had recorded that the act begins. It is then typed again.
+    - ``in ID``: the run was killed just after it had recorded that the act begins. `repair` resumes it.
     - ``undo ID``: the rollback has triaged and is about to undo the act. Ctrl-C at `interrupt` has caused it.
     """
 
@@ -87,6 +89,7 @@ def points(broken: Broken) -> list[Point]:
     with broken() as case:
         run = _Disturbed(case, Point("", ""))
         done = run.shell(run.repair)
+    assert done.returncode in _ENDED, done.stdout
     assert run.moments, done.stdout
     moments = [*((moment, "") for moment in run.moments), *run.rollback]
     return [Point(move, *moment) for moment in moments for move in case.moves]
@@ -96,11 +99,15 @@ def play(broken: Broken, point: Point) -> Walk | None:
     """The walk from this point to a healthy cluster; None if the move cannot happen there. Raises DeadEnd."""
     with broken() as case:
         run = _Disturbed(case, point)
-        said = run.shell(run.repair).stdout
+        done = run.shell(run.repair)
+        said = done.stdout
+        if point.moment not in run.moments and done.returncode not in _ENDED:
+            raise DeadEnd(f"{said}\nthe repair has failed before {point}")
         if not run.moved:
             return None
         walk = Walk(replace(case.patient, hasteward=run), transcript=[f"{point}\n$ {run.repair}\n{said}"])
-        walk.run(after=run.repair, said=f"next: {run.repair}" if point.moment.startswith("in ") else said)
+        resume = f"next: hasteward repair {shlex.join(case.patient.where)}"
+        walk.run(after=run.repair, said=resume if point.moment.startswith("in ") else said)
         if run.harm:
             raise DeadEnd("\n\n".join([*walk.transcript, *run.harm]))
         return walk

@@ -169,6 +169,7 @@ if TYPE_CHECKING:
     from hasteward.ports.command import CommandOutcome as CommandOutcome
     from hasteward.ports.context import Captures as Captures
     from hasteward.ports.context import Depth as Depth
+    from hasteward.ports.context import Direction as Direction
     from hasteward.ports.context import DumpOptions as DumpOptions
     from hasteward.ports.context import DumpProof as DumpProof
     from hasteward.ports.context import DumpSink as DumpSink
@@ -239,8 +240,8 @@ _HOMES = {
     # arguments and results of hooks
     "domain.cluster": "ClusterRef",
     "ports.context": (
-        "Captures Depth DumpOptions DumpProof DumpSink EngineContext NativeOutcome HealRequest PutBack "
-        "ExportOptions RestoreOptions RestoreOutcome RestoreSource SectionBytes TreeSink"
+        "Captures Depth Direction DumpOptions DumpProof DumpSink EngineContext NativeOutcome HealRequest "
+        "PutBack ExportOptions RestoreOptions RestoreOutcome RestoreSource SectionBytes TreeSink"
     ),
     "domain.selection": "Selection",
     "ports.tree": "TreeSource",

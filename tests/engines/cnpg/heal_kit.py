@@ -160,13 +160,16 @@ class Truth:
             if body.get("status") != status:
                 api.add(PODS, body | {"status": status})
 
-    def _operate(self, api: FakeKubernetes) -> None:
+    def _replace_unrecoverable(self, api: FakeKubernetes) -> None:
         pods = {name: body for (title, _, name), body in api.objects.items() if title == PODS.title}
         for name, body in pods.items():
             if (body["metadata"].get("annotations") or {}).get(UNRECOVERABLE) == "true":
                 api.remove(PODS, "db", name)
                 self.volumes[name] = {"pgdata": self.cloned()}
                 self.crashing.discard(name)
+
+    def _operate(self, api: FakeKubernetes) -> None:
+        self._replace_unrecoverable(api)
         members = [name for name in self.volumes if (PODS.title, "db", name) in api.objects]
         if all(self.serves(api, name) for name in members):
             for name in self.volumes:
@@ -189,7 +192,7 @@ class Truth:
         """Whether its server runs."""
         fenced, _ = parse_fences(self.annotations(api).get(FENCED_INSTANCES, ""))
         there = (PODS.title, "db", name) in api.objects and "pgdata" in self.volumes[name]
-        return there and name not in self.crashing | self.hanging and name not in fenced
+        return there and name not in self.crashing | self.hanging and fenced.isdisjoint({name, "*"})
 
     def _runs(self, api: FakeKubernetes, name: str) -> bool:
         """Whether a server has the files open, even if it hangs."""

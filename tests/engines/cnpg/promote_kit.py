@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from heal_kit import CLUSTER, DIVERGED, PRIMARY, REPLICA, SYSTEM, Data, Ticking, Truth
+from heal_kit import CLUSTER, DIVERGED, PRIMARY, REPLICA, SICK, SYSTEM, Data, Ticking, Truth
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PODS, Json, PodRef
@@ -81,6 +81,7 @@ class Changing(Truth):
         super().tick(api)
 
     def _operate(self, api: FakeKubernetes) -> None:
+        self._replace_unrecoverable(api)
         primary = self.named()
         members = [name for name in self.volumes if (PODS.title, "db", name) in api.objects]
         if primary not in members and primary not in self._fenced(api):
@@ -96,10 +97,17 @@ class Changing(Truth):
         self._label(api)
 
     def _fail_over(self, api: FakeKubernetes, name: str) -> None:
-        body = api.objects[CLUSTERS.title, "db", "pg"]
+        old, body = self.named(), api.objects[CLUSTERS.title, "db", "pg"]
+        if self.serves(api, old):
+            self.waiting.add(old)
         status = body["status"] | {"currentPrimary": name, "targetPrimary": name}
         api.add(CLUSTERS, body | {"status": status})
-        self.volumes[name]["pgdata"] = replace(self.volumes[name]["pgdata"], standby=False)
+        data = self.volumes[name]["pgdata"]
+        if data.standby:
+            number = 1 + max(one.timeline for held in self.volumes.values() for one in held.values())
+            ancestors = (*data.ancestors, (data.timeline, data.end))
+            data = Data(number, data.end + 0x100, ancestors, data.commits, standby=False)
+        self.volumes[name]["pgdata"] = data
 
     def _label(self, api: FakeKubernetes) -> None:
         for name in self.volumes:
@@ -115,7 +123,9 @@ class Changing(Truth):
         data, primary = self.volumes[name].get("pgdata"), self.primary()
         if data is None or not self.serves(api, name) or not self.serves(api, self.named()):
             return False
-        return data.standby and data.whole and data.timeline == primary.timeline and not primary.standby
+        left = dict(primary.ancestors).get(data.timeline, 0)
+        on_its_history = data.timeline == primary.timeline or data.end <= left
+        return data.standby and data.whole and on_its_history and not primary.standby
 
     def cloned(self) -> Data:
         return replace(self.primary(), standby=True, whole=True)
@@ -131,6 +141,8 @@ class Changing(Truth):
 
     def run(self, api: FakeKubernetes, pod: PodRef, argv: list[str]) -> Result:
         """Handle one exec, including the scripts of a promotion."""
+        if (PODS.title, "db", pod.name) in api.objects and self._member(api, pod) not in self.volumes:
+            return Result(b"", b"its claim is gone", 1)
         scripts: dict[str, Callable[[FakeKubernetes, PodRef, list[str]], Result]] = {
             timeline.BRANCH: self._branch,
             timeline.MARK: self._mark,
@@ -171,7 +183,7 @@ class Changing(Truth):
     def _histories(self, _api: FakeKubernetes, _pod: PodRef, words: list[str]) -> Result:
         held, new, _, _ = self._names(words)
         assert new in held
-        assert "00000005.history" in words
+        assert timeline.history_name(self.primary().timeline) in words
         return Result()
 
     def _identify(self, api: FakeKubernetes, _pod: PodRef, words: list[str]) -> Result:
@@ -228,7 +240,7 @@ def make(state: str = testing.HEALTHY) -> tuple[Changing, testing.World]:
     """Build a world in the given state; returns it with its true state."""
     truth = Changing()
     if state != testing.HEALTHY:
-        STATES[state](truth)
+        (SICK | STATES)[state](truth)
     api = truth.kubernetes()
     world = testing.World(
         cluster=CLUSTER,

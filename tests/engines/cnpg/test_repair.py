@@ -271,13 +271,14 @@ def test_what_changed_since_the_plan_stops_it_and_all_is_taken_back(name: str) -
         repair(world)
 
     assert caught.value.code == code
-    assert not world.unfinished
+    kept = code == "heal.holds_more"  # the operator would rewind these commits
+    assert world.unfinished == kept
     assert (truth.residue(), world.helpers) == ({}, [])
     assert not {"rewind", "empty", "adopt", "clone"} & set(truth.ran)
     fences = json.loads(truth.annotations(world.kubernetes)[FENCED_INSTANCES])
-    assert fences == (["pg-3"] if code == "heal.fenced" else ["pg-9"])
+    assert fences == (["pg-3"] if code == "heal.fenced" else ["pg-3", "pg-9"] if kept else ["pg-9"])
     held = truth.annotations(world.kubernetes).get(RECONCILIATION)
-    assert held == ("disabled" if code == "heal.reconciliation_off" else None)
+    assert held == ("disabled" if kept or code == "heal.reconciliation_off" else None)
 
 
 @pytest.mark.parametrize(

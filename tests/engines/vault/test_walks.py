@@ -6,10 +6,13 @@ import base64
 import contextlib
 import shlex
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
+import sweeps
 from vault_real import Bao
+from worst_moment import Case, points, sweep
 
 from hasteward.domain.report import Authority, TriageReport
 from hasteward_lab.conformance.commandline import Hasteward, cheap_repository
@@ -82,7 +85,7 @@ def full(bao: Bao) -> None:
 
 
 @contextlib.contextmanager
-def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
+def harmed(harm: Callable[[Bao], None], folder: Path) -> Iterator[tuple[Bao, Patient]]:
     with (
         Lab.up(part="openbao", cluster="bao", namespace="vault", volume_size="256Mi") as lab,
         Hasteward.on(lab, folder) as tool,
@@ -98,7 +101,7 @@ def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
             assert lab.exec(words[3], typed).returncode == 0
 
         harm(bao)
-        yield Patient(
+        sick = Patient(
             tool,
             ("-e", "vault", "-c", "bao", "-n", "vault"),
             acknowledged={"yes"},
@@ -106,6 +109,13 @@ def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
             captured=lambda _ordinal: set(),
             by_hand={"operator unseal$": types_the_key},
         )
+        yield bao, sick
+
+
+@contextlib.contextmanager
+def patient(harm: Callable[[Bao], None], folder: Path) -> Iterator[Patient]:
+    with harmed(harm, folder) as (_, sick):
+        yield sick
 
 
 @pytest.mark.sweep(2)
@@ -123,3 +133,39 @@ def test_the_advice_leads_to_health(harm: Callable[[Bao], None], tmp_path: Path)
     (walk,) = every_choice(lambda: patient(harm, tmp_path))
 
     assert walk.commands
+
+
+@contextlib.contextmanager
+def busy(harm: Callable[[Bao], None], folders: pytest.TempPathFactory) -> Iterator[Case]:
+    with harmed(harm, folders.mktemp("tool")) as (bao, sick):
+        lab, report = bao.lab, bao.triage()
+
+        def evict(name: str) -> bool:
+            if name not in lab.pods:
+                return False
+            uid = lab.pod(name)["metadata"]["uid"]
+            lab.delete_pod(name, grace=1)
+            lab.wait(lambda: all(pod["metadata"]["uid"] != uid for pod in lab.get("pods")), 60)
+            return True
+
+        def step_down() -> bool:
+            if leader := bao.leader():
+                bao.call("POST", "sys/step-down", {}, leader)
+            return bool(leader)
+
+        survivors = report.details.get("survivors")
+        flags = ("-i", survivors[0]["member"][-1], "--force") if survivors else ()
+        moves = {f"evict {name}": partial(evict, name) for name in lab.pods} | {"step down": step_down}
+        yield Case(sick, ("--yes", *flags), moves, serving=lambda: {bao.leader()} - {""})
+
+
+@pytest.mark.long
+@pytest.mark.sweep(1)
+@pytest.mark.timeout(sweeps.size(1800, 0))
+@pytest.mark.parametrize("harm", [taken_out, majority_lost])
+def test_every_move_at_every_moment_ends_healthy(
+    harm: Callable[[Bao], None], tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    case = partial(busy, harm, tmp_path_factory)
+    found = points(case)
+    sweep(case, sweeps.dice(harm.__name__).sample(found, sweeps.size(3, len(found))))

@@ -178,11 +178,12 @@ class CnpgEngine(EngineSpec):
         from hasteward_cnpg.collect.repair_inputs import check_may_claim, read_repair_inputs
         from hasteward_cnpg.collect.timelines import next_timeline
         from hasteward_cnpg.evidence import Evidence
+        from hasteward_cnpg.plan.held import without_pause
         from hasteward_cnpg.plan.promote import promotion_plan
         from hasteward_cnpg.plan.repair import repair_plan
         from hasteward_cnpg.plan.space import SpaceKind
 
-        evidence = report.evidence_as(Evidence)
+        evidence = without_pause(cluster, report.evidence_as(Evidence), targets[0])
         inputs = read_repair_inputs(context, cluster, evidence)
         if targets[0].remediation is Remediation.PROMOTE:
             timeline = next_timeline(context, cluster, evidence)

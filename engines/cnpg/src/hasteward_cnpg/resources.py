@@ -47,6 +47,8 @@ VOLUME_DATA: Final = "PG_DATA"
 FENCED_INSTANCES: Final = "cnpg.io/fencedInstances"
 HIBERNATION: Final = "cnpg.io/hibernation"
 RECONCILIATION: Final = "cnpg.io/reconciliationLoop"
+#: the run whose rollback has kept reconciliation paused; the next repair takes that pause over
+HELD_BY: Final = "hasteward.prplanit.com/held-by"
 VOLUME_STATUS: Final = "cnpg.io/pvcStatus"
 #: finds the operator in any namespace
 OPERATOR_PODS: Final = "kubectl get pods --all-namespaces -l app.kubernetes.io/name=cloudnative-pg"

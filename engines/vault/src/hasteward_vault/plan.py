@@ -174,6 +174,7 @@ def _treat(
     pod = member.pod.value if isinstance(member.pod, Known) else None
     preconditions = {"pod": pod.uid if pod is not None else "", "leader": analysis.leader}
     name = target.member
+    preconditions["follows"] = "yes" if name in analysis.following else "no"
     if not target.remediation.overwrites:
         acts = [
             Act("restart", Kind.RESTART, name, f"delete pod {name}; its StatefulSet recreates it", _FORWARD),

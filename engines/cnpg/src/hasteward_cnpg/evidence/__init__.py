@@ -264,7 +264,7 @@ class Trouble(StrEnum):
     CERTIFICATE = "certificate rejected"
     MODE = "its data directory has a mode that its server refuses"
     NO_CONTROL = "its control file is broken"
-    NO_LOGIN = "its server refuses logins because its files are damaged"
+    NO_LOGIN = "logins fail on its damaged files"
 
 
 class ClaimState(StrEnum):

@@ -86,6 +86,7 @@ class Look:
     #: system identifier and segment size from a WAL header, if the control file is broken
     header: str = ""
     broken: bool = False
+    standby: bool = False
 
 
 def parse_look(text: str) -> Look:
@@ -115,6 +116,7 @@ def parse_look(text: str) -> Look:
         worker=(sections.get("worker") or [""])[0].strip(),
         header=" ".join(sections.get("header", [])),
         broken="header" in sections,
+        standby="standby" in sections,
     )
 
 

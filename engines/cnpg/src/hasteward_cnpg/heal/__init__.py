@@ -4,14 +4,26 @@ repeated.
 
 from __future__ import annotations
 
-from hasteward import Captures, ClusterRef, EngineContext, HealRequest, Remediation, StepHandler, walk
+from hasteward import (
+    Captures,
+    ClusterRef,
+    Direction,
+    EngineContext,
+    HealRequest,
+    Remediation,
+    StepHandler,
+    walk,
+)
 from hasteward_cnpg.heal.client import ClusterClient
 from hasteward_cnpg.heal.data import Adopt, Capture, Clone, Discard, Empty, Rewind, Verify, VolumeMaintenance
+from hasteward_cnpg.heal.hold import Hold
 from hasteward_cnpg.heal.pods import HelperPod, MarkUnrecoverable, Rejoin, Restart
 from hasteward_cnpg.heal.promote import promotion_steps
+from hasteward_cnpg.heal.recheck import Rechecked
 from hasteward_cnpg.heal.recycle import Recycle
 from hasteward_cnpg.heal.space import relief_handlers
 from hasteward_cnpg.heal.switches import FenceReplica, Pause, Remove
+from hasteward_cnpg.heal.unfence import Unfence
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.plan.space import SpaceKind
 
@@ -19,14 +31,16 @@ from hasteward_cnpg.plan.space import SpaceKind
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
     """Perform the steps in the order's journal."""
     target = order.journal.record.target
-    if target.remediation is Remediation.RELIEF:
-        walk(context, order, relief_handlers(cluster, target.member, order.captures))
-        return
     client = ClusterClient(cluster)
-    promotes = target.remediation is Remediation.PROMOTE
-    handlers = promotion_steps(client, order.captures) if promotes else _steps(client, order.captures)
-    named = {kind.value: handler for kind, handler in handlers.items()}
-    walk(context, order, {**named, SpaceKind.RECYCLE.value: Recycle(client)})
+    if target.remediation is Remediation.RELIEF:
+        handlers = relief_handlers(cluster, target.member, order.captures)
+    else:
+        steps = promotion_steps if target.remediation is Remediation.PROMOTE else _steps
+        handlers = {kind.value: step for kind, step in steps(client, order.captures).items()}
+        handlers |= {Kind.UNFENCE: Unfence(client), SpaceKind.RECYCLE: Recycle(client)}
+    if order.direction is Direction.BACK and not order.force:
+        handlers |= {kind: Hold(handlers[kind], client, order.report) for kind in (Kind.FENCE, Kind.PAUSE)}
+    walk(context, order, handlers)
 
 
 def _steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
@@ -44,10 +58,10 @@ def _steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]
         Kind.MARK_UNRECOVERABLE: MarkUnrecoverable(client),
         Kind.VERIFY: Verify(volumes),
         Kind.CAPTURE: Capture(volumes, captures),
-        Kind.REWIND: Rewind(volumes),
-        Kind.EMPTY: Empty(volumes),
-        Kind.CLONE: Clone(volumes),
-        Kind.ADOPT: Adopt(volumes),
+        Kind.REWIND: Rechecked(Rewind(volumes), volumes),
+        Kind.EMPTY: Rechecked(Empty(volumes), volumes),
+        Kind.CLONE: Rechecked(Clone(volumes), volumes),
+        Kind.ADOPT: Rechecked(Adopt(volumes), volumes),
         Kind.REJOIN: Rejoin(client),
         Kind.DISCARD: Discard(volumes),
     }

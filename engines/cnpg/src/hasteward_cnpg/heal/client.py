@@ -14,6 +14,7 @@ from hasteward import (
     EngineContext,
     HastewardError,
     Json,
+    Overtaken,
     Record,
     Refused,
     RunFailed,
@@ -81,6 +82,22 @@ class ClusterClient:
     def refused(self, code: str, text: str) -> Refused:
         """The cluster is not as the plan found it, so nothing (more) is done."""
         return Refused(text, hint=f"hasteward triage {self.cluster.flags} --deep", code=f"heal.{code}")
+
+    def overtaken(self, text: str) -> Overtaken:
+        """The repair must not be finished."""
+        return Overtaken(text, hint=f"hasteward repair {self.cluster.flags}")
+
+    def check_still_replica(self, context: EngineContext, member: str) -> None:
+        """Raises Overtaken if the member is the current or the next primary."""
+        facts = read_cluster(context, self.cluster)
+        if member in {facts.current_primary, facts.target_primary}:
+            raise self.overtaken(f"{member} has become the primary")
+
+    def check_still_primary(self, context: EngineContext, member: str) -> None:
+        """Raises Overtaken if the member is not the primary, or about to be replaced."""
+        facts = read_cluster(context, self.cluster)
+        if {facts.current_primary, facts.target_primary} != {member}:
+            raise self.overtaken(f"{member} is no longer the primary")
 
     def pod(self, context: EngineContext, name: str) -> Json | None:
         """The pod; None if it does not exist."""
@@ -228,7 +245,7 @@ class ClusterClient:
             raise Refused(text, hint=OPERATOR_PODS, code="heal.no_operator") from error
 
     def not_streaming(self, context: EngineContext, member: str) -> str:
-        """Why a member does not stream from the primary; "" if it does."""
+        """Why a member does not stream from the primary; "" if it does, or has become the primary."""
         near = short(context)
         try:
             if self.pod(near, member) is None:
@@ -243,7 +260,7 @@ class ClusterClient:
         if primary.in_recovery or primary.system_id != server.system_id:
             return f"{facts.current_primary} is not a primary with the same system identifier"
         if not server.in_recovery:
-            return f"{member} accepts writes"
+            return "" if member == facts.current_primary else f"{member} accepts writes"
         return not_following(server, primary)
 
     def blocked(self, context: EngineContext, member: str) -> bool:

@@ -50,7 +50,10 @@ class Restart:
         del memo
         if self.client.uid(context, act.member) != record.preconditions["pod"]:
             return
+        self.client.check_still_replica(context, act.member)
         self.client.check_not_primary(context, act.member)
+        if self.client.streams(context, act.member):
+            raise self.client.overtaken(f"{act.member} streams again")
         context.check_lease()
         self.client.delete(context, act.member)
 
@@ -67,16 +70,23 @@ class MarkUnrecoverable:
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """The member is read again: the operator deletes it without a check."""
         self.client.planned_donor(context, record)
-        evidence = collect(context, self.client.cluster)
-        member = evidence.member(act.member)
-        lost = member is not None and is_lost(member.claim)
-        if not lost and analyse(evidence).standing.get(act.member) is not Standing.NOTHING:
+        if not self._is_empty(context, act.member):
             raise self.client.refused("holds_data", f"{act.member} may have data now, so it is not deleted")
-        return {}
+        return {"run": context.run.id}
+
+    def _is_empty(self, context: EngineContext, name: str) -> bool:
+        evidence = collect(context, self.client.cluster)
+        member = evidence.member(name)
+        lost = member is not None and is_lost(member.claim)
+        return lost or analyse(evidence).standing.get(name) is Standing.NOTHING
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Marks only the pod that the plan is about; another one is already the operator's replacement."""
-        del memo
+        resumed = memo.get("run") != context.run.id
+        if resumed and self.client.uid(context, act.member) == record.preconditions["pod"]:
+            self.client.check_still_replica(context, act.member)
+            if not self._is_empty(context, act.member):
+                raise self.client.overtaken(f"{act.member} may have data now")
         body = self.client.pod(context, act.member)
         metadata = mapping(mapping(body).get("metadata"))
         if metadata.get("uid") != record.preconditions["pod"]:
@@ -153,7 +163,7 @@ class Rejoin:
         started = reported = context.clock.monotonic()
         while True:
             why = self._missing(context, act)
-            if not why:
+            if not why or self._scaled_away(context, act):
                 return None
             waited = context.clock.monotonic() - started
             if context.clock.monotonic() - reported > _REPORT_SECONDS:
@@ -174,6 +184,13 @@ class Rejoin:
                 context.reporter.emit(Warned("heal.not_streaming", text))
                 return None
             context.clock.sleep(POLL_SECONDS)
+
+    def _scaled_away(self, context: EngineContext, act: Act) -> bool:
+        """Whether the cluster is complete without the member, and without a replacement for it."""
+        facts = read_cluster(context, self.client.cluster)
+        names = set(facts.instance_names)
+        replaced = "members" in act.args and names - set(json.loads(act.args["members"]))
+        return act.member not in names and len(names) == facts.instances and not replaced
 
     def _restarted_in_vain(self, context: EngineContext, record: Record) -> str:
         """Triage advises the next stronger repair by the same evidence, so more waiting only delays that."""

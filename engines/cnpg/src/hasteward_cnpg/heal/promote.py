@@ -21,12 +21,12 @@ from hasteward import (
     StepHandler,
     short,
 )
-from hasteward_cnpg.collect import cluster_body
+from hasteward_cnpg.collect import cluster_body, read_cluster
 from hasteward_cnpg.collect.files import Place, read_files
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell
-from hasteward_cnpg.facts.objects import mapping, parse_fences
+from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.facts.scratch import RUN
 from hasteward_cnpg.facts.timeline import BRANCH, READ_WAL_FILE, history_name, settings
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
@@ -38,6 +38,7 @@ from hasteward_cnpg.heal.data import (
     run_script,
 )
 from hasteward_cnpg.heal.pods import Rejoin
+from hasteward_cnpg.heal.recheck import Rechecked
 from hasteward_cnpg.heal.stopped import (
     CaptureStopped,
     Client,
@@ -51,13 +52,13 @@ from hasteward_cnpg.heal.stopped import (
 )
 from hasteward_cnpg.heal.switches import (
     Pause,
-    update_annotation,
+    Remove,
     update_cluster,
 )
+from hasteward_cnpg.heal.unfence import lift_fence
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.resources import (
     CLUSTER_STATUS,
-    FENCED_INSTANCES,
     LABEL_INSTANCE_ROLE,
     pod_of,
 )
@@ -72,6 +73,7 @@ class Branch:
     """Starts a new timeline at the end of the member's WAL, in its helper pod."""
 
     volumes: VolumeMaintenance
+    client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Records where its WAL ends."""
@@ -105,7 +107,8 @@ class Branch:
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The timeline stays, because it has no commits; the data is marked as a standby's again."""
         del act, memo
-        self.volumes.isolate(context, record)
+        if not self.client.left_alone(context, record):
+            self.volumes.isolate(context, record)
 
 
 def _pairs(files: Mapping[str, str]) -> list[str]:
@@ -113,26 +116,38 @@ def _pairs(files: Mapping[str, str]) -> list[str]:
     return [str(len(files)), *(part for pair in sorted(files.items()) for part in pair)]
 
 
+def _remove_pods(context: EngineContext, client: Client, record: Record) -> None:
+    """Delete the fenced pods that a late pass of the operator has created. It would wait for them to become
+    ready before it creates that of the new primary.
+    """
+    facts = read_cluster(context, client.cluster)
+    for entry in record.entries:
+        if entry.act.kind == Kind.REMOVE and facts.is_fenced(entry.act.member):
+            Remove(client).do(context, entry.act, record, entry.memo)
+
+
 class Name(ClusterStep):
     """Names the member as the primary. No instance manager runs that could react to it."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Records the status."""
-        del act
+        super().prepare(context, act, record)
         self.client.promoted(context, record)
         status = mapping(cluster_body(context, self.client.cluster).get("status"))
         return {name: str(status[name]) for name in _STATUS if status.get(name)}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Both fields at once, so that no switchover begins."""
-        del record, memo
+        del memo
+        _remove_pods(context, self.client, record)
         now = context.clock.now().astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         wanted = dict(zip(_STATUS, (act.member, act.member, now, now), strict=True))
         self._write(context, lambda status: None if status.get(_STATUS[0]) == act.member else wanted)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the status, unless another member has become the primary."""
-        del record
+        """Restore the status, unless another member has become the primary, or this one has started."""
+        if self.client.left_alone(context, record):
+            return
         wanted = {name: memo.get(name) for name in _STATUS}
         self._write(context, lambda status: wanted if status.get(_STATUS[0]) == act.member else None)
 
@@ -155,7 +170,8 @@ class Start:
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Refused without an operator: nothing would start the new primary."""
-        del act, record
+        del act
+        self.client.check_fences(context, record)
         self.client.check_operator(context)
         return {}
 
@@ -164,12 +180,10 @@ class Start:
         del memo
         entry = next(entry for entry in record.entries if entry.act.kind == Kind.PAUSE)
         if self._why_not(context, act, record):
-
-            def unfenced(text: str | None) -> str | None:
-                left = parse_fences(text or "")[0] - {act.member}
-                return json.dumps(sorted(left)) if left else None
-
-            update_annotation(context, self.client, FENCED_INSTANCES, unfenced)
+            if self.client.pod(context, act.member) is None:
+                self.pause.do(context, entry.act, record, entry.memo)
+                _remove_pods(context, self.client, record)
+            lift_fence(context, self.client, act.member)
             self.pause.undo(context, entry.act, record, entry.memo)
             self._wait(context, f"the operator creates pod {act.member}", lambda: self._no_pod(context, act))
         self.pause.do(context, entry.act, record, entry.memo)
@@ -177,15 +191,17 @@ class Start:
 
     def _no_pod(self, context: EngineContext, act: Act) -> str:
         """The label routes clients to it; the operator adds it after it has created the pod."""
+        self.client.check_still_primary(context, act.member)
         labels = mapping(mapping(mapping(self.client.pod(context, act.member)).get("metadata")).get("labels"))
         return "" if labels.get(LABEL_INSTANCE_ROLE) == "primary" else "it is not there yet"
 
     def _why_not(self, context: EngineContext, act: Act, record: Record) -> str:
+        self.client.check_still_primary(context, act.member)
         try:
             server = read_server(short(context), pod_of(self.client.cluster, act.member))
         except (HastewardError, ValueError) as error:
             return str(error)
-        if server.in_recovery or str(server.timeline) != record.preconditions["timeline"]:
+        if server.in_recovery or server.timeline < int(record.preconditions["timeline"]):
             return f"it is {'a standby' if server.in_recovery else 'a primary'} on timeline {server.timeline}"
         return ""
 
@@ -234,10 +250,11 @@ def promotion_steps(found: ClusterClient, captures: Captures) -> dict[Kind, Step
     volumes = VolumeMaintenance(client, isolation)
     members: dict[Kind, StepHandler] = {
         **isolation,
+        Kind.HELPER: Rechecked(helper, volumes),
         Kind.CAPTURE: CaptureStopped(volumes, captures),
-        Kind.BRANCH: Branch(volumes),
-        Kind.REWIND: Follow(volumes),
-        Kind.ADOPT: Adopt(volumes),
+        Kind.BRANCH: Branch(volumes, client),
+        Kind.REWIND: Rechecked(Follow(volumes), volumes),
+        Kind.ADOPT: Rechecked(Adopt(volumes), volumes),
         Kind.REJOIN: Rejoin(client),
     }
     whole: dict[Kind, StepHandler] = {
@@ -245,4 +262,4 @@ def promotion_steps(found: ClusterClient, captures: Captures) -> dict[Kind, Step
         Kind.NAME: Name(client),
         Kind.START: Start(client, pause),
     }
-    return {kind: OneMember(step) for kind, step in members.items()} | whole
+    return {kind: OneMember(step, client) for kind, step in members.items()} | whole

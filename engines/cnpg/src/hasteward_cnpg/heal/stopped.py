@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from hasteward import (
     Act,
+    ActState,
     EngineContext,
     HastewardError,
     Memo,
@@ -39,6 +40,7 @@ from hasteward_cnpg.heal.switches import (
     Pause,
     Remove,
     annotation,
+    fenced_by,
     remove_fence,
 )
 from hasteward_cnpg.plan.acts import Kind
@@ -87,13 +89,43 @@ class Client(ClusterClient):
             raise self.refused("primary_changed", f"{named} has become the primary since the plan was made")
         return named != record.preconditions["old"]
 
+    def check_fences(self, context: EngineContext, record: Record) -> None:
+        """Refused if a member that we have stopped may run: what was read and captured is outdated then."""
+        facts = read_cluster(context, self.cluster)
+        for entry in record.entries:
+            if entry.act.kind == Kind.FENCE and entry.over and not facts.is_fenced(entry.act.member):
+                raise self.refused("fence_lifted", f"our fence of {entry.act.member} was lifted")
+
+    def left_alone(self, context: EngineContext, record: Record) -> bool:
+        """Whether a rollback must not touch the member to promote: it is gone, or may have clients."""
+        name, facts = record.preconditions["primary"], read_cluster(context, self.cluster)
+        if _was_started(record) or self.claim(context, name) != record.preconditions[f"claim {name}"]:
+            return True
+        if name == facts.target_primary and not facts.is_fenced(name):
+            return self.pod(context, name) is not None
+        return self.in_service(context, name)
+
+
+def _was_started(record: Record) -> bool:
+    return entry_of(record, Kind.START).state is not ActState.PENDING
+
+
+def stays_fenced(facts: ClusterFacts, record: Record, member: str) -> bool:
+    """Whether it is a former primary whose promotion is undone: it would lose its commits by following."""
+    known = record.preconditions
+    if known.get("own") != "yes" or member != known["primary"] or not facts.is_fenced(member):
+        return False
+    return member == known["old"] or member != facts.target_primary
+
 
 def of_member(record: Record, member: str) -> Record:
     """The part of the treatment that is about one member."""
     known = record.preconditions
     mine = {"pod": known[f"pod {member}"], "claim": known[f"claim {member}"], "follows": "yes"}
     entries = tuple(
-        entry for entry in record.entries if entry.act.member == member or entry.act.kind == Kind.PAUSE
+        entry
+        for entry in record.entries
+        if entry.act.member == member or entry.act.kind in {Kind.PAUSE, Kind.START}
     )
     target = replace(record.target, member=member, ordinal=ordinal_of(member) or 0)
     return replace(record, target=target, preconditions={**known, **mine}, entries=entries)
@@ -104,9 +136,12 @@ class OneMember:
     """Performs a step with the part of the record that is about its member."""
 
     step: StepHandler
+    client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Prepare the step."""
+        """Until the new primary starts, all our fences must hold."""
+        if not _was_started(record):
+            self.client.check_fences(context, record)
         return self.step.prepare(context, act, of_member(record, act.member))
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
@@ -143,7 +178,8 @@ class StopServer(Fence):
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
         text = annotation(context, self.client, FENCED_INSTANCES)
         names, note = parse_fences(text or "")
-        if note or "*" in names or (act.member in names and not is_new(record)):
+        fenced = "*" in names or (act.member in names and not is_new(record))
+        if note or (fenced and "theirs" not in act.args):
             raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
         return {} if text is None else {"was": text}
 
@@ -152,17 +188,17 @@ class StopServer(Fence):
 
         The current primary starts only in its pod: while there is none, the operator would choose another.
         """
-        known = record.preconditions
-        if self.client.promoted(context, record):
-            remove_fence(context, self.client, act.member, memo.get("was"))
-            return
-        if is_new(record) and known["own"] == "yes":
+        known, facts = record.preconditions, read_cluster(context, self.client.cluster)
+        if stays_fenced(facts, record, act.member):
             text = f"{act.member} stays fenced, because its server would follow the primary and lose data"
             text += "; meanwhile the operator may create no pod for the other replicas"
             hint = promote(self.client.cluster, record.target.ordinal, force=bool(record.target.captures))
             context.reporter.emit(Warned("undo.fenced", f"{text}; promote it with: {hint}"))
             return
-        if act.member != known["old"] or not known["pod"]:
+        if facts.target_primary != known["old"] or not facts.is_fenced(act.member):
+            remove_fence(context, self.client, act.member, memo.get("was"))
+            return
+        if act.member != known["old"] or not known["pod"] or fenced_by(memo.get("was"), act.member):
             if self.client.pod(context, act.member) is None:
                 record = replace(record, preconditions={**known, "pod": ""})
             super().undo(context, act, record, memo)
@@ -235,7 +271,11 @@ class RemovePod(Remove):
         An instance manager that found the data of a primary waits for the current one, and rewinds the data
         then, be it fenced or marked meanwhile. So its pod is deleted too, before the data is marked.
         """
-        if not is_new(record) or record.preconditions["own"] != "yes":
+        if (
+            not is_new(record)
+            or record.preconditions["own"] != "yes"
+            or self.client.left_alone(context, record)
+        ):
             return
         helper = entry_of(record, Kind.HELPER).act
         try:
@@ -265,8 +305,9 @@ class ClusterStep:
     client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
+        """All our fences must hold."""
+        del act
+        self.client.check_fences(context, record)
         return {}
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:

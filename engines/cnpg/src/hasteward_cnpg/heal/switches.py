@@ -33,6 +33,7 @@ from hasteward_cnpg.resources import (
     CLUSTERS,
     DATA_DIRECTORY,
     FENCED_INSTANCES,
+    HELD_BY,
     RECONCILIATION,
     pod_of,
 )
@@ -97,12 +98,17 @@ def _value(body: Json, name: str) -> str | None:
     return None if found is None else str(found)
 
 
+def fenced_by(text: str | None, member: str) -> bool:
+    """Whether this value of the annotation fences the member."""
+    return not parse_fences(text or "")[0].isdisjoint({member, "*"})
+
+
 def remove_fence(context: EngineContext, client: ClusterClient, member: str, was: str | None) -> None:
     """Remove the member's own fence. `was` is the annotation before ours was added."""
 
     def removed(text: str | None) -> str | None:
         names = parse_fences(text or "")[0]
-        if member not in names:
+        if member not in names or fenced_by(was, member):
             return text
         left = names - {member}
         if left == parse_fences(was or "")[0]:
@@ -119,7 +125,7 @@ class Fence:
     client: ClusterClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the member has changed since the plan, or is fenced already. Records the annotation."""
+        """Refused if the member was changed or fenced since the plan. Records the annotation."""
         self.client.planned_donor(context, record)
         if self.client.uid(context, act.member) != record.preconditions["pod"]:
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
@@ -127,7 +133,7 @@ class Fence:
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
         text = annotation(context, self.client, FENCED_INSTANCES)
         names, note = parse_fences(text or "")
-        if note or names & {act.member, "*"}:
+        if note or (names & {act.member, "*"} and "theirs" not in act.args):
             raise self.client.refused(
                 "fenced",
                 f"{act.member} was fenced since the plan was made, or {note or 'all members were'}",
@@ -136,14 +142,17 @@ class Fence:
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Adds our fence and keeps those of others."""
-        del record, memo
+        del record
 
         def added(text: str | None) -> str | None:
+            if fenced_by(memo.get("was"), act.member) and fenced_by(text, act.member):
+                return text
             names = parse_fences(text or "")[0]
             return text if act.member in names else json.dumps(sorted({*names, act.member}))
 
         update_annotation(context, self.client, FENCED_INSTANCES, added)
-        self._await_stop(context, act.member)
+        if "ignored" not in act.args:
+            self._await_stop(context, act.member)
 
     def _await_stop(self, context: EngineContext, member: str) -> None:
         """Wait a limited time while the server is seen running. Later steps verify that it is stopped."""
@@ -165,7 +174,7 @@ class Fence:
         """Remove only our fence, and give the member time to start again."""
         remove_fence(context, self.client, act.member, memo.get("was"))
         if record.preconditions["pod"]:
-            self._await_return(context, act.member)
+            self._await_return(context, act.member, fenced=fenced_by(memo.get("was"), act.member))
             self._warn_if_missing(context, act.member)
 
     def _warn_if_missing(self, context: EngineContext, member: str) -> None:
@@ -176,7 +185,7 @@ class Fence:
         hint = f"hasteward repair {self.client.cluster.flags}"
         context.reporter.emit(Warned("undo.pod_waits", f"{text}: {hint}"))
 
-    def _await_return(self, context: EngineContext, member: str) -> None:
+    def _await_return(self, context: EngineContext, member: str, *, fenced: bool) -> None:
         """Wait for a limited time. If something else keeps the member down, the next triage reports it."""
         deadline = context.clock.monotonic() + _RETURN_SECONDS
         while context.clock.monotonic() < deadline:
@@ -184,7 +193,8 @@ class Fence:
                 body = self.client.pod(context, member)
                 if body is not None:
                     pod = parse_pod(body)
-                    if pod.serving or pod.container is ContainerState.WAITING:
+                    back = pod.container is ContainerState.RUNNING if fenced else pod.serving
+                    if back or pod.container is ContainerState.WAITING:
                         return
             context.clock.sleep(POLL_SECONDS)
 
@@ -214,11 +224,13 @@ class Pause:
         return self.current(context)
 
     def current(self, context: EngineContext) -> Memo:
-        """The annotation. Refused if reconciliation is already paused: then nothing would start the member
+        """The annotation. Refused if others have paused reconciliation: then nothing would start the member
         afterwards.
         """
         text = annotation(context, self.client, RECONCILIATION)
         if text is not None and text.lower() == _DISABLED:
+            if annotation(context, self.client, HELD_BY):
+                return {}
             raise self.client.refused(
                 "reconciliation_off", f"{RECONCILIATION} was disabled since the plan was made"
             )
@@ -232,10 +244,14 @@ class Pause:
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Restore the previous value, unless someone else has changed it."""
         del act, record
-        was = memo.get("was")
-        update_annotation(
-            context, self.client, RECONCILIATION, lambda text: was if text == _DISABLED else text
-        )
+
+        def change(body: Json) -> Json | None:
+            ours = {RECONCILIATION: memo.get("was")} if _value(body, RECONCILIATION) == _DISABLED else {}
+            if _value(body, HELD_BY):
+                ours[HELD_BY] = None
+            return {"metadata": {"annotations": ours}} if ours else None
+
+        update_cluster(context, self.client, change)
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,6 +25,7 @@ from hasteward import (
     Scratch,
     Target,
     Treatment,
+    Unread,
     why_not,
 )
 from hasteward_cnpg.analyse import analyse
@@ -49,7 +50,9 @@ def promotion_plan(
     """The plan for `target`, which starts `timeline`. Refused if it is not possible, with the reason."""
     promotion = _Promotion(cluster, evidence, inputs, target, timeline)
     note = f"{cluster} is down until {target.member} accepts writes; the others follow later"
-    return RepairPlan((Treatment(target, promotion.acts(), promotion.preconditions()),), notes=(note,))
+    lifted = promotion.lifted_fences(one.name for one in evidence.members if one.name != target.member)
+    treatment = Treatment(target, promotion.acts(), promotion.preconditions())
+    return RepairPlan((treatment,), notes=(note,), gives_up=lifted)
 
 
 class _Promotion(Checked):
@@ -95,8 +98,8 @@ class _Promotion(Checked):
     def _place(self, member: MemberEvidence) -> Place:
         name = member.name
         inputs = self._inputs.members.get(name)
-        if name != self._target.member:
-            self._check_fence(name)
+        if isinstance(member.claim, Unread):
+            raise self._refuse("no_claim", f"the claim of {name} could not be read ({member.claim.reason})")
         bound = isinstance(member.claim, Known) and member.claim.value is ClaimState.BOUND
         if inputs is None or not bound or member.seeding:
             text = f"{name} has no data yet, so the members cannot be compared" if member.seeding else ""
@@ -105,7 +108,14 @@ class _Promotion(Checked):
             raise self._refuse("no_claim", text, "" if member.seeding else command)
         scratch = (_SCRATCH,) if name == self._target.member else ()
         return Place(
-            self._cluster, self._inputs, name, self._target.member, self._helper(inputs, name), scratch
+            self._cluster,
+            self._inputs,
+            name,
+            self._target.member,
+            self._helper(inputs, name),
+            scratch,
+            fenced=self._facts.is_fenced(name),
+            ignores_fence=Trouble.NO_LOGIN in member.troubles,
         )
 
     def _helper(self, inputs: MemberInputs, name: str) -> HelperFacts:
@@ -119,7 +129,9 @@ class _Promotion(Checked):
     def acts(self) -> tuple[Act, ...]:
         """All steps, in their order."""
         new, others = self._target.member, self._others
-        stopped = [name for name in others if not self._has_container(name)]
+        stopped = [
+            name for name in others if not self._has_container(name) or self._places[name].ignores_fence
+        ]
         running = [name for name in others if name not in stopped]
         acts = [self._of(others[0], Kind.FENCE)] if others else []
         acts.append(self._pause())

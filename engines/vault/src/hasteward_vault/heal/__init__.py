@@ -18,6 +18,7 @@ from hasteward import (
     EngineContext,
     HealRequest,
     Memo,
+    Overtaken,
     Record,
     Refused,
     RunFailed,
@@ -53,7 +54,22 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
         Kind.LEAD: Lead(cluster),
         Kind.FOLLOW: Follow(cluster),
     }
-    walk(context, order, {kind.value: handler for kind, handler in handlers.items()})
+    try:
+        walk(context, order, {kind.value: handler for kind, handler in handlers.items()})
+    except Refused as error:
+        # The next run would be refused too. No step leaves data half written, so it can plan anew.
+        if order.journal.record.point_of_no_return and error.code.startswith(("heal.", "plan.")):
+            raise Overtaken(error.message, hint=error.hint) from error
+        raise
+
+
+def _require_unwell(cluster: ClusterRef, analysis: Analysis, member: str) -> None:
+    if member == analysis.leader or member in analysis.following:
+        raise Refused(
+            f"{member} leads or follows again, so it is left alone",
+            hint=f"hasteward triage {cluster.flags}",
+            code="heal.member_well",
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,11 +138,13 @@ class _RemovePeer(Base):
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Does nothing if the peer was removed already, or answers again since an interrupted run."""
-        del record, memo
+        del memo
         evidence, analysis = self.read_led(context)
         peer = act.args["peer"]
         if peer not in {match.peer.id for match in analysis.peers} or self._alive(analysis, peer):
             return
+        if act.member == analysis.leader or record.preconditions.get("follows") == "no":
+            _require_unwell(self.cluster, analysis, act.member)
         if act.member in analysis.reached:
             check_majority(self.cluster, analysis, act.member)
         context.check_lease()
@@ -145,9 +163,11 @@ class _Restart(Base):
     """Deletes a pod; its StatefulSet recreates it on the same volume."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Delete the pod, unless it was replaced since the plan was made."""
+        """Delete the pod, unless it was replaced since the plan was made. Refused if it has recovered."""
         del memo
-        self.read_led(context)
+        _, analysis = self.read_led(context)
+        if uid_of(context, PODS, self.cluster, act.member) == record.preconditions["pod"]:
+            _require_unwell(self.cluster, analysis, act.member)
         delete(context, PODS, self.cluster, act.member, record.preconditions["pod"])
 
 
@@ -157,35 +177,32 @@ class _Wipe(Base):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record the uids of the claim and the pod, so that new ones are never deleted."""
         _, analysis = self.read_led(context)
-        if self._recovered(analysis, act.member):
-            raise Refused(
-                f"{act.member} leads or follows again; its data is not deleted",
-                hint=f"hasteward triage {self.cluster.flags}",
-                code="heal.member_well",
-            )
+        _require_unwell(self.cluster, analysis, act.member)
         pod = uid_of(context, PODS, self.cluster, act.member)
         if pod != record.preconditions["pod"]:
-            raise Refused(
-                f"pod {act.member} was replaced since the plan was made",
-                hint=f"hasteward repair {self.cluster.flags}",
-                code="heal.pod_changed",
-            )
+            raise self._replaced(act.member)
         return {
             "claim": uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, act.args["claim"]),
             "pod": pod,
         }
 
-    @staticmethod
-    def _recovered(analysis: Analysis, member: str) -> bool:
-        return member == analysis.leader or member in analysis.following
+    def _replaced(self, member: str) -> Refused:
+        return Refused(
+            f"pod {member} was replaced since the plan was made",
+            hint=f"hasteward repair {self.cluster.flags}",
+            code="heal.pod_changed",
+        )
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Delete the claim first: it is removed once its pod is gone, and the new pod gets a new claim."""
         del record
         _, analysis = self.read_led(context)
-        if self._recovered(analysis, act.member):
+        if act.member == analysis.leader or act.member in analysis.following:
             return  # it has recovered since an interrupted run, or that run had finished this step
         claim = act.args["claim"]
+        replaced = uid_of(context, PODS, self.cluster, act.member) not in {"", memo["pod"]}
+        if replaced and uid_of(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim) == memo["claim"]:
+            raise self._replaced(act.member)  # the new pod would keep the claim from being deleted
         delete(context, PERSISTENT_VOLUME_CLAIMS, self.cluster, claim, memo["claim"])
         delete(context, PODS, self.cluster, act.member, memo["pod"])
         deadline = context.clock.monotonic() + context.tuning.delete_seconds
@@ -217,8 +234,8 @@ class _Rejoin(Wait):
             )
 
     def holds(self, analysis: Analysis, member: str) -> bool:
-        """Whether it is proven to follow."""
-        return member in analysis.following
+        """Whether it is proven to follow, or has been elected meanwhile."""
+        return member == analysis.leader or member in analysis.following
 
     def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
         """Whether there is a leader to follow."""
@@ -226,7 +243,8 @@ class _Rejoin(Wait):
         return bool(analysis.leader)
 
     def failure(self, analysis: Analysis, member: str) -> RunFailed:
-        """Names the member's state."""
+        """Names the member's state. Raises Refused if there is no leader to follow."""
+        self.require_leader(analysis)
         return RunFailed(
             f"{member} has not joined: {state_of(analysis, member)}",
             hint=f"hasteward triage {self.cluster.flags}",

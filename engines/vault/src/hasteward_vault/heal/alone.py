@@ -95,10 +95,13 @@ class StartAlone(_MajorityLost):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Delete the pod, unless it was replaced since the plan was made, or a member leads."""
         del memo
-        leader, planned = self.read(context)[1].leader, record.preconditions["pod"]
-        if not leader:
+        analysis, planned = self.read(context)[1], record.preconditions["pod"]
+        if uid_of(context, PODS, self.cluster, act.member) != planned:
+            return
+        if not (leader := analysis.leader):
+            self.require_majority_lost(context, record, analysis)
             delete(context, PODS, self.cluster, act.member, planned)
-        elif uid_of(context, PODS, self.cluster, act.member) == planned:
+        else:
             # the majority has returned since an interrupted run, and the file would split the cluster
             written = next(entry for entry in record.entries if entry.act.kind == Kind.ALONE)
             Alone(self.cluster).undo(context, written.act, record, written.memo)

@@ -12,6 +12,7 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     Memo,
+    Overtaken,
     Record,
     Refused,
     Resource,
@@ -91,6 +92,10 @@ class Wait(Base):
         if last is None:
             return
         evidence, analysis = last
+        if evidence.member(act.member) is None:
+            raise Overtaken(
+                f"{act.member} is no longer a member", hint=f"hasteward triage {self.cluster.flags}"
+            )
         status = status_of(evidence.member(act.member))
         if status is None or not status.sealed or not self.lacks_only_keys(status, analysis):
             raise self.failure(analysis, act.member)

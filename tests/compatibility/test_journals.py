@@ -1,9 +1,8 @@
-"""Repairs that 0.1.0 (c10b297) died in: today's code goes by the journal that it had written.
+"""Repairs that a release died in: today's code goes by the journal that it had written.
 
-`journals/*.jsonl.xz` were written by that commit: `World.repair` of its `hasteward.testing` was killed in
-every act of several repairs, on the clusters in memory of `heal_kit` and `vault_kit`. Each line is what there
-was then: the API server's objects, the journal among them, and what the members held. "before" is from before
-the repair.
+The files were written by 0.1.0 (c10b297, in `journals`) and by 4866807c, in every act of several repairs of
+clusters in memory. Each line is what a kill leaves there: the API server's objects, the journal among them,
+and what the members held. "before" is from before the repair.
 """
 
 from __future__ import annotations
@@ -15,7 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import heal_kit
+import promote_kit
 import pytest
+import space_kit
 import vault_kit
 from pydantic import TypeAdapter
 
@@ -28,11 +29,24 @@ from hasteward_vault.plugin import plugin as vault
 FORCED = {
     "diverged": RepairRequest(instance=3, force=True),
     "majority lost": RepairRequest(instance=0, force=True),
+    "ahead": RepairRequest(promote=3),
 }
+FILES = [
+    ("cnpg", "journals/cnpg"),
+    ("vault", "journals/vault"),
+    pytest.param("cnpg", "4866807c/cnpg-journals", marks=pytest.mark.wide),
+    ("vault", "4866807c/vault-journals"),
+]
 
 
 def _cnpg(held: Mapping[str, Any]) -> World:
     truth, world = heal_kit.make()
+    if "waiting" in held:
+        truth, world = promote_kit.make()
+        truth.waiting = set(held["waiting"])
+    elif "moved" in held:
+        full = space_kit.FullTruth(segments=held["segments"], moved=held["moved"], slots=held["slots"])
+        truth, world = space_kit.make(full)
     truth.volumes = TypeAdapter(dict[str, dict[str, heal_kit.Data]]).validate_python(held["volumes"])
     truth.crashing, truth.hanging = set(held["crashing"]), set(held["hanging"])
     truth.free, truth.rewinds = held["free"], held["rewinds"]
@@ -48,8 +62,8 @@ def _vault(held: Mapping[str, Any]) -> World:
 ENGINES = {"cnpg": (heal_kit.WithADump(), _cnpg), "vault": (vault, _vault)}
 
 
-def _lines(name: str) -> Iterator[dict[str, Any]]:
-    packed = Path(__file__).parent / "journals" / f"{name}.jsonl.xz"
+def _lines(file: str) -> Iterator[dict[str, Any]]:
+    packed = Path(__file__).parent / f"{file}.jsonl.xz"
     yield from map(json.loads, lzma.decompress(packed.read_bytes()).splitlines())
 
 
@@ -71,10 +85,10 @@ def _essence(world: World) -> Picture:
     return world.picture(lease=False, versions=False, helpers=False)
 
 
-@pytest.mark.parametrize("name", ENGINES)
-def test_the_next_repair_ends_it(name: str) -> None:
+@pytest.mark.parametrize(("name", "file"), FILES)
+def test_the_next_repair_ends_it(name: str, file: str) -> None:
     engine, died = _engine(name), 0
-    for line in _lines(name):
+    for line in _lines(file):
         world, what = _world(name, line), (line["state"], line["at"])
         content = world.content()
         died += world.unfinished
@@ -88,10 +102,10 @@ def test_the_next_repair_ends_it(name: str) -> None:
     assert died > 10
 
 
-@pytest.mark.parametrize("name", ENGINES)
-def test_undo_takes_it_back_or_names_the_repair_that_ends_it(name: str) -> None:
+@pytest.mark.parametrize(("name", "file"), FILES)
+def test_undo_takes_it_back_or_names_the_repair_that_ends_it(name: str, file: str) -> None:
     engine, before, taken, refused = _engine(name), {}, 0, 0
-    for line in _lines(name):
+    for line in _lines(file):
         world, what = _world(name, line), (line["state"], line["at"])
         if line["at"] == "before":
             before[line["state"]] = _essence(world)
@@ -100,7 +114,8 @@ def test_undo_takes_it_back_or_names_the_repair_that_ends_it(name: str) -> None:
         try:
             taken += bool(world.undo(engine).undone)
         except Refused as refusal:
-            ends = refusal.code == "undo.forward_only" and "hasteward repair" in refusal.hint
+            held = refusal.code == "undo.held" and line["state"] == "diverged"
+            ends = (held or refusal.code == "undo.forward_only") and "hasteward repair" in refusal.hint
             refused += ends
         else:
             ends = _essence(world) == before[line["state"]] or world.triage(engine).healthy

@@ -1,0 +1,105 @@
+"""Checks before a step that others have not changed the cluster since the last one.
+
+Past the point of no return a refusal would be repeated for ever. So the step goes on with the cluster as it
+is now, or the repair is given up, and the next one plans anew.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import dataclass
+
+from hasteward import (
+    Act,
+    EngineContext,
+    HastewardError,
+    Memo,
+    Record,
+    Remediation,
+    Reversal,
+    StepDone,
+    StepHandler,
+)
+from hasteward_cnpg.analyse.authority import CONTAINED, judge
+from hasteward_cnpg.collect import read_cluster, reread
+from hasteward_cnpg.collect.files import Place
+from hasteward_cnpg.facts.objects import parse_pod
+from hasteward_cnpg.heal.client import POLL_SECONDS
+from hasteward_cnpg.heal.data import VolumeMaintenance, entry_of
+from hasteward_cnpg.plan.acts import Kind
+
+
+@dataclass(frozen=True, slots=True)
+class Rechecked:
+    """A step that stops a member again, or overwrites its data."""
+
+    step: StepHandler
+    volumes: VolumeMaintenance
+
+    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
+        """Once data is overwritten, any primary will do."""
+        return {} if record.point_of_no_return else self.step.prepare(context, act, record)
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
+        """Raises Overtaken if the member serves, or has other data than the plan gives up."""
+        if first := record.point_of_no_return:
+            self._check_member(context, act.member, record)
+            if act.reversal is Reversal.FORWARD_ONLY and act.kind != Kind.ADOPT:
+                self._await_primary(context, act, record)
+            if act == first.act:
+                self._check_data(context, act, record)
+        return self.step.do(context, act, record, memo)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Undo the step."""
+        self.step.undo(context, act, record, memo)
+
+    def _check_member(self, context: EngineContext, member: str, record: Record) -> None:
+        client = self.volumes.client
+        client.check_still_replica(context, member)
+        if client.claim(context, member) != record.preconditions["claim"]:
+            raise client.overtaken(f"the volume of {member} was removed or replaced")
+        if client.in_service(context, member):
+            raise client.overtaken(f"the fence of {member} was lifted, and its server runs")
+        if record.target.remediation is Remediation.PROMOTE:
+            client.check_still_primary(context, record.preconditions["primary"])
+
+    def _await_primary(self, context: EngineContext, act: Act, record: Record) -> None:
+        """If the primary was lost, our pause is what keeps the cluster down. The step pauses again."""
+        client = self.volumes.client
+        if self._has_primary(context):
+            return
+        text = "the cluster has lost its primary: resuming reconciliation until it has one"
+        context.reporter.emit(StepDone("heal", text))
+        for kind in (Kind.HELPER, Kind.PAUSE):
+            entry = entry_of(record, kind)
+            self.volumes.isolation[kind].undo(context, entry.act, record, entry.memo)
+        deadline = context.clock.monotonic() + context.tuning.heal_seconds
+        while not self._has_primary(context):
+            if context.clock.monotonic() > deadline:
+                left = f"{act.args['data']}.hasteward-*-{act.args['run']}"
+                raise client.overtaken(f"no primary has returned ({left} may remain on {act.member})")
+            context.clock.sleep(POLL_SECONDS)
+        self._check_member(context, act.member, record)
+
+    def _has_primary(self, context: EngineContext) -> bool:
+        client = self.volumes.client
+        facts = read_cluster(context, client.cluster)
+        body = client.pod(context, facts.current_primary)
+        if facts.switching or body is None or "deletionTimestamp" in body["metadata"]:
+            return False
+        return parse_pod(body).serving or client.in_service(context, facts.current_primary)
+
+    def _check_data(self, context: EngineContext, act: Act, record: Record) -> None:
+        """Its comparison and its capture are outdated if it had a pod since, or the primary has changed."""
+        client = self.volumes.client
+        with contextlib.suppress(HastewardError):
+            client.planned_donor(context, record)
+            if client.pod(context, act.member) is None:
+                return
+        place = Place(self.volumes.isolate(context, record), act.args["data"])
+        standing = judge(reread(context, client.cluster, act.member, place)).standing
+        if standing.get(act.member) not in CONTAINED:
+            raise client.overtaken(
+                f"the cluster has changed, and {act.member} may have commits that the primary lacks"
+            )

@@ -1,0 +1,32 @@
+"""Plans a repair behind the pause that a rollback has kept. The new repair takes it over. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward import ClusterRef, Known, Refused, Remediation, Target
+from hasteward_cnpg.analyse.rewinds import endangered
+from hasteward_cnpg.diagnose import commands
+from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.facts.names import ordinal_of
+
+
+def without_pause(cluster: ClusterRef, evidence: Evidence, target: Target) -> Evidence:
+    """The evidence to plan with. Refused if the end of the pause would cost another member its commits."""
+    facts = evidence.cluster
+    if not isinstance(facts, Known) or not (facts.value.reconciliation_off and facts.value.held):
+        return evidence
+    stopped = [member.name for member in evidence.members if not isinstance(member.pod, Known)]
+    at_risk = endangered(evidence, stopped, suspects=())
+    others = [name for name in at_risk if name != target.member]
+    if others and target.remediation is not Remediation.PROMOTE:
+        saves = [commands.save(cluster, ordinal_of(name)) for name in at_risk]
+        raise Refused(
+            f"the repair of {target.member} would resume reconciliation, and the operator would rewind"
+            f" {' and '.join(others)}, which may have commits that the primary lacks",
+            hint="\n".join((*saves, f"hasteward undo {cluster.flags} --force")),
+            code="plan.held",
+        )
+    # a paused operator does not update the status, which must not be taken for a dead one
+    resumed = replace(facts.value, reconciliation_off=False, reported_ready=frozenset())
+    return replace(evidence, cluster=replace(facts, value=resumed))
