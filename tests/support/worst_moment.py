@@ -136,7 +136,7 @@ class _Disturbed(Hasteward):
         self.moments: list[str] = []
         self.rollback: list[tuple[str, str]] = []
         self.harm: list[str] = []
-        self.moved = self.killed = False
+        self.moved = self.dead = False
         self._case, self._point = case, point
         self._ids: dict[str, str] = {}
         self._serving: AbstractSet[str] = set()
@@ -154,7 +154,7 @@ class _Disturbed(Hasteward):
         ):
             status = main(argv, replace(own, kubernetes=api))
         gc.unfreeze()  # `main` expects its process to end
-        self.killed = False
+        self.dead = False
         if self._broken_move:
             raise self._broken_move
         self._check_serving()
@@ -188,7 +188,7 @@ class _Disturbed(Hasteward):
     def _printed(self, line: str) -> None:
         if line.startswith(_UNDOING):
             self._reach(f"undo {self._ids.get(line.removeprefix(_UNDOING))}")
-            self._serving = set() if self.killed else self._case.serving()
+            self._serving = set() if self.dead else self._case.serving()
 
     def _reach(self, moment: str) -> None:
         if moment in self.moments:
@@ -199,7 +199,7 @@ class _Disturbed(Hasteward):
                 self.moved = self._case.moves[self._point.move]() is not False
             except Exception as error:  # noqa: BLE001  `main` would report it as its own
                 self._broken_move = error
-            self.killed = not self.moved or moment.startswith("in ")
+            self.dead = not self.moved or moment.startswith("in ")
 
     def interrupt(self) -> None:
         """Press Ctrl-C, once, if its moment has come."""
@@ -225,7 +225,7 @@ class _Api:
 
         def call(*args: Any, **kwargs: Any) -> Any:
             if LEASES not in args:
-                if self.run.killed:
+                if self.run.dead:
                     raise Killed
                 self.run.interrupt()
             answer = method(*args, **kwargs)
