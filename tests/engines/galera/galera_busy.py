@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import copy
+import json
 import re
+import shlex
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -221,8 +223,22 @@ def broken(repair: str) -> Iterator[Case]:
         name: partial(move, act, destroys=name in of_people)
         for name, act in (of_operator | of_people).items()
     }
+
+    def kubectl(command: str) -> None:
+        resource = MARIADBS if " mariadb " in command else STATEFUL_SETS
+        truth.api.patch(resource, "db", "db", json.loads(shlex.split(command)[-1]))
+
     where = ("-e", "galera", "-c", "db", "-n", "db")
-    patient = Patient(tool, where, acknowledged, lambda: truth.rows, captured, patience=6, clock=world.clock)
+    patient = Patient(
+        tool,
+        where,
+        acknowledged,
+        lambda: truth.rows,
+        captured,
+        {"kubectl patch": kubectl},
+        patience=6,
+        clock=world.clock,
+    )
     yield Case(
         patient,
         ("--yes", *REPAIRS[repair][1]),

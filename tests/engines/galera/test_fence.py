@@ -14,7 +14,7 @@ import sweeps
 from galera_busy import REPAIRS, SET, Busy
 from galera_heal import SHOP, WithADump
 from galera_kit import OTHER, found
-from worst_moment import points, sweep
+from worst_moment import Point, play, points, sweep
 
 from hasteward import Depth, Held, Overtaken, PhaseStarted, Refused, RepairRequest, testing
 from hasteward.pipelines.repair.undo import undo
@@ -89,7 +89,7 @@ def test_files_on_which_a_server_was_started_meanwhile_are_no_capture() -> None:
     truth, world = galera_busy.make("job fails")
     at(world, "capturing the files", partial(truth.start_by_hand, "db-0"))
 
-    with pytest.raises(Overtaken, match="db-0 got a pod .* stays suspended"):
+    with pytest.raises(Overtaken, match=r"db-0 got a pod .* stays suspended"):
         world.repair(ENGINE, PROMOTE)
 
     assert captures(world) == b""
@@ -156,6 +156,29 @@ def test_a_gate_that_no_journal_names_is_found_and_removed_only_after_a_look() -
 
     assert found(world.triage(ENGINE), "galera-gated").remedy.endswith(" --deep")
     assert found(world.triage(ENGINE, Depth.DEEP), "galera-gated").remedy.endswith("delete pod db-2 -n db")
+
+
+def test_among_equals_the_most_advanced_member_is_the_one_that_is_offered() -> None:
+    truth, world = galera_busy.make("job fails")
+    truth.servers["db-0"].recovered = truth.servers["db-1"].recovered
+    truth.fail_over()
+
+    with pytest.raises(Refused, match="db-0 is the most advanced") as caught:
+        world.repair(ENGINE, RepairRequest())
+
+    assert "--promote 0" in caught.value.hint
+
+
+@pytest.mark.parametrize(
+    ("repair", "point"),
+    [
+        ("waiting", Point("start db-0", "in start")),
+        ("split", Point("resume", "in hold")),
+        ("split", Point("crash", "before clear")),
+    ],
+)
+def test_a_step_past_the_point_of_no_return_looks_again(repair: str, point: Point) -> None:
+    assert play(partial(galera_busy.broken, repair), point)
 
 
 def test_a_rolling_update_pauses_for_the_gate_and_the_gates_of_others_stay() -> None:

@@ -1,4 +1,4 @@
-"""A fence that protects data stays until a repair has made it needless, and an overtaken repair is given up."""
+"""A fence that protects data stays until it is repaired, and an overtaken repair is given up."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_undo_refuses_unless_it_is_forced(held: ToyWorld) -> None:
 
 
 def test_a_refusal_names_its_choices_and_the_fence(held: ToyWorld) -> None:
-    with pytest.raises(Refused, match="have diverged.*; box-3 stays fenced") as caught:
+    with pytest.raises(Refused, match=r"have diverged.*; box-3 stays fenced") as caught:
         held.repair(held.engine, RepairRequest())
 
     assert caught.value.hint.endswith("--force")

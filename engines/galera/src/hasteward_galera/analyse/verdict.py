@@ -67,7 +67,8 @@ def judge(evidence: Evidence) -> Verdict:
     if verdict.leader:
         at = _at(verdict.holdings[verdict.leader])
         # among equals, the first is the one that is offered as a choice
-        reason += f"; of the others, {verdict.newest[0]} is the most advanced, at {at}"
+        first = next(member.name for member in evidence.members if member.name in verdict.newest)
+        reason += f"; of the others, {first} is the most advanced, at {at}"
     return replace(verdict, illegible=illegible, reason=reason)
 
 

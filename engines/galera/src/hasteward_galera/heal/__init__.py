@@ -31,8 +31,6 @@ def handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandle
     """The handler of each kind of step."""
     stop = Stop(client)
     isolation: dict[Kind, StepHandler] = {
-        Kind.SUSPEND: Suspend(client),
-        Kind.ORPHAN: Orphan(client),
         Kind.STOP: stop,
         Kind.HOLD: stop,
         Kind.HELPER: HelperPod(client),
@@ -40,6 +38,8 @@ def handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandle
     volumes = Volumes(client, isolation)
     return {
         **isolation,
+        Kind.SUSPEND: Suspend(client),
+        Kind.ORPHAN: Orphan(client),
         Kind.SWITCH_PRIMARY: SwitchPrimary(client),
         Kind.RECOVER: Recover(client, volumes),
         Kind.CAPTURE: Capture(client, volumes, captures),

@@ -21,6 +21,7 @@ from hasteward import (
     Refused,
     Resource,
     RunFailed,
+    Warned,
     end_helper,
     is_helper,
 )
@@ -79,15 +80,13 @@ class ClusterClient:
                 break
         return True
 
-    def suspend(self, context: EngineContext, run: str) -> bool:
-        """Suspend the MariaDB for `run`; False if that was done before.
+    def suspend(self, context: EngineContext, run: str) -> None:
+        """Suspend the MariaDB for `run`.
 
         Refused if somebody else has suspended it: only they know when it may be resumed.
         """
-        changed = self.suspend_again(context, run)
-        if not changed and _suspended_by(self.mariadb(context)) != run:
+        if not self.suspend_again(context, run) and _suspended_by(self.mariadb(context)) != run:
             raise self.refused("suspended", f"MariaDB {self.cluster} was suspended since the plan was made")
-        return changed
 
     def suspend_again(self, context: EngineContext, run: str) -> bool:
         """Suspend the MariaDB for `run` if somebody has resumed it, and return whether that was so."""
@@ -98,6 +97,15 @@ class ClusterClient:
             return {"metadata": {"annotations": {SUSPENDED_BY: run}}, "spec": {"suspend": True}}
 
         return self._change(context, change)
+
+    def keep_suspended(self, context: EngineContext, run: str) -> None:
+        """If somebody has resumed the MariaDB: say so, suspend it, and wait until the operator is idle."""
+        if self.suspend_again(context, run):
+            text = (
+                f"somebody has resumed MariaDB {self.cluster} (a GitOps controller?); it is suspended again"
+            )
+            context.reporter.emit(Warned("heal.fence_broken", text))
+            self.await_idle(context, lambda: None)
 
     def await_idle(self, context: EngineContext, meanwhile: Callable[[], None]) -> None:
         """Wait until the operator confirms the suspension anew, and call `meanwhile` as long as it has not.
@@ -144,8 +152,7 @@ class ClusterClient:
 
         What the operator noted in an earlier recovery is forgotten, as the operator itself does then.
         """
-        if self.suspend_again(context, run):  # a resumed operator would stop all members for it
-            self.await_idle(context, lambda: None)
+        self.keep_suspended(context, run)  # a resumed operator would stop all members for it
         self._set_ready(
             context, {"status": "False", "reason": "GaleraNotReady", "message": "Galera not ready"}
         )

@@ -14,7 +14,6 @@ from hasteward import (
     Json,
     Known,
     Memo,
-    Overtaken,
     PodRef,
     Record,
     RunFailed,
@@ -24,7 +23,7 @@ from hasteward import (
     end_helper,
     start_helper,
 )
-from hasteward_galera.analyse import Standing, analyse, server_of
+from hasteward_galera.analyse import Standing, analyse
 from hasteward_galera.capture import Stopped, save_datadir
 from hasteward_galera.collect import collect
 from hasteward_galera.collect.deep import recover
@@ -40,7 +39,7 @@ from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.resources import claim_of
 
 #: the steps that keep everything else off the volumes, in their order
-_ISOLATION = (Kind.SUSPEND, Kind.ORPHAN, Kind.STOP, Kind.HOLD, Kind.HELPER)
+_ISOLATION = (Kind.STOP, Kind.HOLD, Kind.HELPER)
 #: attempts to read a position: one lost answer should not undo the whole repair
 _READS = 3
 
@@ -72,22 +71,10 @@ class Volumes:
 
     def isolate(self, context: EngineContext, record: Record, *, until: Kind = Kind.HELPER) -> None:
         """Repeat all isolation steps, because any of them may have been undone by somebody."""
-        if self.client.server_uid(context, record.target.member):
-            self._started(context, record)
         for kind in _ISOLATION[: _ISOLATION.index(until) + 1]:
             for entry in record.entries:
                 if entry.act.kind == kind and entry.act.member == record.target.member:
                     self.isolation[kind].do(context, entry.act, record, entry.memo)
-
-    def _started(self, context: EngineContext, record: Record) -> None:
-        """The member has got a pod. If it serves, its data is no longer what the plan was about."""
-        member = record.target.member
-        server = server_of(read_now(context, self.client.cluster).member(member))
-        text = f"the fence around {member} is broken: somebody has created its pod"
-        if server is not None and server.primary and not server.empty:
-            hint = f"hasteward repair {self.client.cluster.flags}"
-            raise Overtaken(f"{text}, and its server accepts writes", hint=hint, code="heal.fence_broken")
-        context.reporter.emit(Warned("heal.fence_broken", f"{text}; it is stopped again"))
 
     def open(self, context: EngineContext, record: Record) -> PodRef:
         """The helper pod in the journal, once nothing else uses the volumes."""

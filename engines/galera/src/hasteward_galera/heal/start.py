@@ -17,6 +17,7 @@ from hasteward import (
     Known,
     Memo,
     Mount,
+    Overtaken,
     PodRef,
     Record,
     RunFailed,
@@ -262,6 +263,12 @@ class Start(Step):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """As long as GaleraReady is False, no probe kills a member that receives its data."""
         del memo
+        if not self.client.server_uid(context, act.member) and not _down_again(context, self.client):
+            raise Overtaken(
+                f"somebody has started the cluster without {act.member}, which would start a second one",
+                hint=f"hasteward repair {self.client.cluster.flags}",
+                code="heal.running",
+            )
         self.client.latch(context, record.run)
         Gate(self.client).lift(context)
         self.client.scale(context, int(act.args["replicas"]))

@@ -12,7 +12,9 @@ from hasteward import (
     Memo,
     Overtaken,
     Record,
+    Warned,
 )
+from hasteward_galera.analyse import server_of
 from hasteward_galera.analyse.release import is_down
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping
@@ -80,10 +82,9 @@ class Suspend(Step):
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Wait until the operator is idle: a recovery that is under way goes on until then."""
-        del memo
-        confirmed = any(entry.act == act and entry.over for entry in record.entries)
-        if self.client.suspend(context, record.run) or not confirmed:
-            self.client.await_idle(context, partial(self._watch, context, record))
+        del act, memo
+        self.client.suspend(context, record.run)
+        self.client.await_idle(context, partial(self._watch, context, record))
 
     def _watch(self, context: EngineContext, record: Record) -> None:
         """If that recovery stops all members, the rollback keeps it from starting the wrong one."""
@@ -110,7 +111,8 @@ class Orphan(Step):
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The pods keep running."""
-        del act, record, memo
+        del act, memo
+        self.client.keep_suspended(context, record.run)
         self.client.orphan(context)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -141,9 +143,26 @@ class Stop(Step):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until it is gone, with its server."""
-        del record, memo
+        """Wait until it is gone, with its server. Later steps repeat this, in case it has come back."""
+        del memo
+        if uid := self.client.server_uid(context, act.member):
+            again = any(entry.act == act and entry.over for entry in record.entries)
+            if again or uid != record.preconditions["pod"]:
+                self._came_back(context, act.member)
+            elif record.run != context.run.id:
+                self.check_others(context, record)
+        self.client.keep_suspended(context, record.run)
+        self.client.orphan(context)
         self.client.delete(context, act.member, self.client.uid(context, act.member))
+
+    def _came_back(self, context: EngineContext, member: str) -> None:
+        """If it serves, its data is no longer what the plan was about."""
+        server = server_of(read_now(context, self.client.cluster).member(member))
+        text = f"the fence around {member} is broken: somebody has created its pod"
+        if server is not None and server.primary and not server.empty:
+            hint = f"hasteward repair {self.client.cluster.flags}"
+            raise Overtaken(f"{text}, and its server accepts writes", hint=hint, code="heal.fence_broken")
+        context.reporter.emit(Warned("heal.fence_broken", f"{text}; it is stopped again"))
 
 
 class Unlatch(Step):
