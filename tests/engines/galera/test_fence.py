@@ -76,6 +76,17 @@ def test_a_pass_that_times_out_starts_no_server_and_an_old_suspended_is_no_proof
     assert truth.mariadb["spec"]["suspend"] is by_a_person
 
 
+def test_a_donor_stays_in_service_until_all_have_joined() -> None:
+    truth, world = galera_busy.make("job fails")
+    seen = []
+    at(world, "wait until db-2", lambda: seen.append(truth.mariadb["spec"]["galera"]["availableWhenDonor"]))
+
+    world.repair(ENGINE, PROMOTE)
+
+    assert seen == [True]
+    assert "availableWhenDonor" not in truth.mariadb["spec"]["galera"]
+
+
 def test_the_fence_outlasts_a_resume_and_the_run_says_so() -> None:
     truth, world = galera_busy.make("job fails")
     at(world, "capture the files", lambda: (truth.resume(), truth.tick()))

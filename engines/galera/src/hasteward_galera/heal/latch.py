@@ -1,4 +1,4 @@
-"""The step that keeps probes from ending a state transfer."""
+"""Steps that keep probes from ending a state transfer, and from taking its donor out of service."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from hasteward_galera.heal.members import read_now
 from hasteward_galera.heal.switches import Step
 
 
-class Latch(Step):
-    """Sets GaleraReady to False while a member receives its data; the MariaDB is suspended meanwhile."""
+class KeepDonors(Step):
+    """Keeps a member ready while it sends a state transfer, if the argument `serves` is set."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record whether donors stay in service."""
@@ -23,10 +23,24 @@ class Latch(Step):
         return mapping(mapping(self.client.mariadb(context)["spec"]).get("galera")).get("availableWhenDonor")
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Also keeps a sole donor in service, or no member would serve during the transfer."""
-        del memo
+        """A suspended operator would not direct the clients to another member."""
+        del record, memo
         if act.args["serves"]:
             self.client.serve_as_donor(context, value=True)
+
+    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """A value that somebody has set since stays."""
+        del record
+        if act.args["serves"] and self._donors_serve(context) is True:
+            self.client.serve_as_donor(context, value=json.loads(memo.get("was", "null")))
+
+
+class Latch(KeepDonors):
+    """Sets GaleraReady to False while a member receives its data; the MariaDB is suspended meanwhile."""
+
+    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Also keeps a sole donor in service, or no member would serve during the transfer."""
+        super().do(context, act, record, memo)
         self.client.latch(context, record.run)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -36,6 +50,4 @@ class Latch(Step):
         elif record.point_of_no_return and self.client.is_latched(context):
             self.check_others(context, record)
             self.client.unlatch(context)
-        # a value that somebody has set since stays
-        if act.args["serves"] and self._donors_serve(context) is True:
-            self.client.serve_as_donor(context, value=json.loads(memo.get("was", "null")))
+        super().undo(context, act, record, memo)

@@ -40,6 +40,7 @@ from hasteward_galera.heal.data import run_script
 from hasteward_galera.heal.fence import Fence, Idle, SetGate, StopAll, SuspendAtOnce
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.joining import Rejoin
+from hasteward_galera.heal.latch import KeepDonors
 from hasteward_galera.heal.members import not_joined, read_now
 from hasteward_galera.heal.reject import Reject
 from hasteward_galera.heal.switches import Step
@@ -74,6 +75,7 @@ def start_handlers(client: ClusterClient, captures: Captures) -> dict[Kind, Step
         Kind.JOIN: Prepare(client, offline),
         Kind.FIRST: Prepare(client, offline),
         Kind.START: Start(client),
+        Kind.DONORS: KeepDonors(client),
         Kind.LEAD: Lead(client),
         Kind.REJOIN: JoinFirst(client),
         Kind.SETTLE: Settle(client),

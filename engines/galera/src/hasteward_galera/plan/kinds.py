@@ -37,5 +37,6 @@ class Kind(StrEnum):
     JOIN = "join"
     FIRST = "first"
     START = "start"
+    DONORS = "donors"
     LEAD = "lead"
     SETTLE = "settle"

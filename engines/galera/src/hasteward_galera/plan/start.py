@@ -231,12 +231,26 @@ class _StartPlan:
         # with the file, a restart of that member would fail, and the others would wait for it
         text = f"remove 1-bootstrap.cnf from {name}, so that it only joins after its next restart"
         acts.append(Act("settle", Kind.SETTLE, name, text, _FORWARD))
-        acts += [_rejoin(other.name, name) for other in self._others]
+        acts += self._rejoin()
         text = "remove the copies of the files that were changed"
         acts += [Act("tidy", Kind.TIDY, name, text, _FORWARD), _unlatch(name)]
         if not facts.suspended:
             acts.append(Act("resume", Kind.RELEASE, name, "resume the MariaDB", _FORWARD, {"of": "suspend"}))
         return tuple(acts)
+
+    def _rejoin(self) -> list[Act]:
+        """Galera chooses the donors. One that is not ready would be a second outage for its clients."""
+        name = self.target.member
+        waits = [_rejoin(other.name, name) for other in self._others]
+        whole = self._captured or Standing.EMPTY in self.analysis.verdict.standings.values()
+        if not whole or self.evidence.cluster.sst != "mariabackup":  # with rsync, a donor is blocked anyway
+            return waits
+        text = "keep members in service while they send their data (availableWhenDonor)"
+        return [
+            Act("donors", Kind.DONORS, name, text, _BACK, {"serves": name}),
+            *waits,
+            Act("release-donors", Kind.RELEASE, name, "set availableWhenDonor back", _READ, {"of": "donors"}),
+        ]
 
     def _stop(self) -> list[Act]:
         """Servers that accept writes cannot be started again as they were: one side would overwrite the
