@@ -11,7 +11,7 @@ import pytest
 import space_kit
 import sweeps
 from evidence_kit import UP
-from heal_kit import CLUSTER, REPLICA
+from heal_kit import CLUSTER, DIVERGED, REPLICA
 from space_kit import SEGMENT, FullTruth
 
 from hasteward import testing
@@ -130,6 +130,12 @@ def test_a_volume_that_may_grow_is_the_first_choice() -> None:
     ]
 
 
+def test_a_slot_that_points_to_removed_wal_retains_no_more_than_there_is() -> None:
+    primary = make(segments=[3, 4, 5], size=3)[1].triage(ENGINE, Depth.DEEP).assessments[0]
+
+    assert primary.reason.endswith("; replication slot _cnpg_pg_3 retains 48 MiB of WAL")
+
+
 def test_no_replica_is_given_up_if_the_slot_of_a_user_retains_the_same_wal() -> None:
     truth, world = make(slots={"_cnpg_pg_2": 1, "_cnpg_pg_3": 1, "mine": 1})
 
@@ -167,6 +173,8 @@ def test_a_replica_that_cannot_be_read_is_given_up_only_if_nothing_else_is_in_do
     assert isinstance(away.cluster, Known)
     assert isinstance(standby, Known)
     doubts = [
+        changed(away, "pg-1", full=("tablespaces fast",)),
+        changed(away, "pg-1", files=Unread("a time-out")),
         changed(away, "pg-3", files=Unread(BY_HELPER)),
         changed(away, "pg-3", pod=Known(UP, "pods")),
         changed(away, "pg-2", server=Unread("a time-out")),
@@ -180,6 +188,21 @@ def test_a_replica_that_cannot_be_read_is_given_up_only_if_nothing_else_is_in_do
     assert forced is not None
     assert forced.replicas == ("pg-3",)
     assert [report(CLUSTER, one).forced_relief for one in doubts] == [None] * len(doubts)
+
+
+def test_a_replica_with_commits_of_its_own_is_not_given_up_for_space() -> None:
+    truth, world = make()
+    truth.volumes["pg-3"]["pgdata"] = DIVERGED
+
+    assert world.triage(ENGINE, Depth.DEEP).forced_relief is None
+
+
+def test_a_primary_that_does_not_start_afterwards_leaves_no_paused_operator() -> None:
+    truth, world = make(hanging={"pg-1"})
+
+    assert not world.repair(ENGINE, CHOSEN).well
+
+    assert (truth.annotations(world.kubernetes), world.unfinished) == ({FENCED_INSTANCES: '["pg-9"]'}, False)
 
 
 def test_triage_leads_a_standby_out_that_has_kept_its_copy() -> None:

@@ -99,7 +99,7 @@ def test_without_exec_the_condition_is_believed() -> None:
     ],
 )
 def test_a_slot_counts_by_its_share_of_the_volume(retained: Slot, severity: Severity | None) -> None:
-    found = triage(holding(FIRST, retained))
+    found = triage(holding(replace(FIRST, volumes=(replace(ROOMY[0], free=320 * MIB),)), retained))
 
     assert findings(found) == ({} if severity is None else {"cnpg-slot-fills-volume": severity})
 

@@ -255,8 +255,10 @@ def _held(wal: _Wal, retention: Retention) -> str:
     at, slot = min(_restarts(wal, retention), default=(wal.end, ""))
     numbers = [segment_number(name, wal.segment_bytes) for name in wal.facts.segments]
     kept = wal.segment_bytes * sum(wal.last - retention.keep <= number < wal.last for number in numbers)
-    if kept > max(wal.end - at, wal.segment_bytes):
+    # a replica that connects after its WAL was removed sets its slot back to there
+    retained = min(wal.end - at, wal.segment_bytes * len(numbers))
+    if kept > max(retained, wal.segment_bytes):
         return f"{human(kept)} of WAL is kept for {retention.keep_for}"
-    if wal.end - at >= wal.segment_bytes:
-        return f"replication slot {slot} retains {human(wal.end - at)} of WAL"
+    if retained >= wal.segment_bytes:
+        return f"replication slot {slot} retains {human(retained)} of WAL"
     return ""

@@ -146,6 +146,8 @@ def _slots(
             continue
         for slot in server.slots:
             size = 0 if slot.restart is None else max(0, server.reached - slot.restart)
+            if volume := _wal_volume(member):  # a slot may point to WAL that has been removed
+                size = min(size, volume.size - volume.free)
             by_name.setdefault(slot.name, []).append(_Retained(member, slot, size, server.segment_bytes))
     for original, *copies in by_name.values():
         if stale := _stale_copies(cluster, facts, original, copies):
