@@ -156,7 +156,9 @@ def mention(held: Held, error: BaseException) -> None:
     """Let the error that ends the run say that a fence stays, and name a command that goes on."""
     if isinstance(error, HastewardError):
         error.message = f"{error.message}; {held.message}"
-        if "hasteward repair " not in error.hint:
+        if error.hint.startswith("hasteward triage "):  # the rollback has just done that
+            error.hint = held.hint
+        elif "hasteward repair " not in error.hint:
             error.hint = f"{error.hint}\n{held.hint}".lstrip()
 
 

@@ -12,12 +12,15 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from hasteward import PODS, ApiNotFound, EngineContext, Json, RunFailed
+from hasteward import PODS, ApiNotFound, EngineContext, Json, Refused, RunFailed
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of, pod_spec_of, recovers
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.waiting import wait_until_nothing
 from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
+
+#: twice the grace period of a pod that is deleted
+_JOB_SECONDS = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,13 +49,19 @@ class Gate:
         self._delete(context, self.passed, "not all servers are stopped")
 
     def await_jobs(self, context: EngineContext) -> None:
-        """The pod of a recovery Job outlives the recovery for a moment."""
+        """The pod of a recovery Job outlives the recovery for a moment. A restarted operator forgets it."""
 
-        def left() -> str:
-            jobs = [pod for pod in self._pods(context) if mounts(pod) and self._is_member(recovers(pod))]
-            return _exist(jobs)
+        def jobs() -> list[Json]:
+            return [pod for pod in self._pods(context) if mounts(pod) and self._is_member(recovers(pod))]
 
-        self._await(context, left, "not all servers are stopped")
+        cluster, what = self.client.cluster, "the operator has left a recovery Job"
+        if wait_until_nothing(context, lambda: _exist(jobs()), _JOB_SECONDS, what=what) and (left := jobs()):
+            names = " ".join(sorted({f"{recovers(pod)}-recovery" for pod in left}))
+            raise Refused(
+                f"{what}, which uses the volume of a member: {_exist(left)}",
+                hint=f"kubectl delete job {names} -n {cluster.namespace}\nhasteward repair {cluster.flags}",
+                code="heal.job_left",
+            )
 
     def waiting(self, context: EngineContext) -> list[Json]:
         """The members' pods that have the gate."""
@@ -88,9 +97,6 @@ class Gate:
                         context.kubernetes.delete(PODS, self.client.cluster.namespace, name_of(pod))
             return _exist(pods)
 
-        self._await(context, left, what)
-
-    def _await(self, context: EngineContext, left: Callable[[], str], what: str) -> None:
         seconds = context.tuning.delete_seconds
         if why := wait_until_nothing(context, left, seconds, what=what):
             raise RunFailed(
