@@ -36,6 +36,8 @@ CHANNEL = {
 DETACHED = {"Master_Host": ""}
 PURGED = {"Slave_IO_Running": "No", "Last_IO_Errno": 1236, "Seconds_Behind_Master": "NULL"}
 ERROR_1236 = "error 1236 (the primary's binary log does not have the replica's position)"
+SAVE, FAIL, PATCH = "hasteward backup -e", "kubectl exec db-2", "kubectl patch mariadb"
+UNREADY, READY = "kubectl wait pod", "kubectl wait mariadb"
 RECOVERY = {"recovery": {"enabled": True}, "bootstrapFrom": {"physicalBackupTemplateRef": {"name": "t"}}}
 
 
@@ -203,19 +205,11 @@ def test_gtids_show_what_the_primary_lacks_unless_a_failover_has_erased_them(
 @pytest.mark.parametrize(
     ("replica", "world", "wanted"),
     [
-        (PURGED, {}, ["kubectl apply -n", "kubectl patch mariadb", "kubectl wait mariadb"]),
-        (PURGED, {"replica": RECOVERY | {"recovery": {}}}, ["kubectl patch mariadb", "kubectl wait mariadb"]),
-        (PURGED, {"replica": RECOVERY, "spec": {"suspend": True}}, ["kubectl patch mariadb"]),
-        (
-            PURGED | {"logged": "0-12-5"},
-            {"replica": RECOVERY},
-            ["hasteward backup -e", "kubectl wait mariadb"],
-        ),
-        (
-            {"logged": "0-12-5"},
-            {"replica": RECOVERY},
-            ["hasteward backup -e", "kubectl exec db-2", "kubectl wait mariadb"],
-        ),
+        (PURGED, {}, [UNREADY, "kubectl apply -n", PATCH, READY]),
+        (PURGED, {"replica": RECOVERY | {"recovery": {}}}, [UNREADY, PATCH, READY]),
+        (PURGED, {"replica": RECOVERY, "spec": {"suspend": True}}, [UNREADY, PATCH]),
+        (PURGED | {"logged": "0-12-5"}, {"replica": RECOVERY}, [PATCH, SAVE, UNREADY, PATCH, READY]),
+        ({"logged": "0-12-5"}, {"replica": RECOVERY}, [PATCH, SAVE, FAIL, UNREADY, PATCH, READY]),
     ],
 )
 def test_the_operators_rebuild_is_named_step_by_step_and_own_data_is_saved_first(

@@ -26,15 +26,23 @@ def about_login(
     if secret:
         summary = f"root's password in Secret {secret} (key {key}) is refused by {listed(names)}"
         words.append("the operator carries a change of the Secret to the servers only while they are Ready")
-        remedy = (
-            "if ALTER USER has changed the password, change it back, for root@localhost and root@'%'\n"
-            "if the Secret was changed, put the former password back:"
-            f" kubectl edit secret {secret} -n {cluster.namespace}"
-        )
     else:
         summary = f"root has a password on {listed(names)}, although spec.rootEmptyPassword is set"
-        remedy = "remove it with ALTER USER, for root@localhost and root@'%'"
-    return [Diagnosis("galera-login-refused", Severity.CRITICAL, summary, tuple(words), remedy)]
+    return [
+        Diagnosis(
+            "galera-login-refused", Severity.CRITICAL, summary, tuple(words), _way_back(cluster, secret)
+        )
+    ]
+
+
+def _way_back(cluster: ClusterRef, secret: str) -> str:
+    if not secret:
+        return "remove the password with ALTER USER, for root@localhost and root@'%'"
+    return (
+        "if ALTER USER has changed the password, change it back, for root@localhost and root@'%'\n"
+        "if the Secret was changed, put the former password back:"
+        f" kubectl edit secret {secret} -n {cluster.namespace}"
+    )
 
 
 def require_login(
@@ -45,5 +53,7 @@ def require_login(
         return
     for found in about_login(cluster, facts, members):
         raise Refused(
-            f"cannot log in to the database: {found.summary}", hint=found.remedy, code="cluster.login"
+            f"cannot log in to the database: {found.summary}",
+            hint=_way_back(cluster, facts.secret[0]),
+            code="cluster.login",
         )

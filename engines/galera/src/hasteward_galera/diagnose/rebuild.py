@@ -7,38 +7,49 @@ backup of a ready replica or of the primary. It saves nothing first.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
-from hasteward import ClusterRef
+from hasteward import ClusterRef, Known
 from hasteward_galera.analyse.replicas import compared, errant
 from hasteward_galera.diagnose.commands import patch_of, sql_on, watch
-from hasteward_galera.evidence import ClusterFacts, ReplicationEvidence
+from hasteward_galera.evidence import ClusterFacts, ReplicationEvidence, ReplicationMember
 
 #: the operator has no switch for one replica; asking for a binary log that does not exist causes error 1236
 _FAIL = "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID=no, MASTER_LOG_FILE='rebuild'; START SLAVE"
 
 
-def rebuild(cluster: ClusterRef, evidence: ReplicationEvidence, member: str, *, failed: bool) -> str:
-    """The steps, one on each line. `failed` is set if the member reports an error already."""
+def rebuild(cluster: ClusterRef, evidence: ReplicationEvidence, member: str) -> str:
+    """The steps, one on each line."""
     facts = evidence.cluster
     own = [one for one in evidence.members if one.name in errant(evidence)]
-    lines = [
-        f"save what only {one.name} has: hasteward backup {cluster.flags} -i {one.ordinal}" for one in own
-    ]
-    if own:
-        lines.append(f"go on only if the data of {facts.primary} is the one to keep")
-    for one in evidence.members:
-        if (gtids := compared(evidence, one)) is None or gtids.unknown:
-            save = f"while it runs, a backup with -i {one.ordinal} saves its data"
-            lines.append(f"{one.name} may have transactions that the primary lacks; {save}")
-    # one that stayed ready could become the source of the copy
-    running = [one.name for one in own if one.channel and not one.channel.errors]
-    for name in dict.fromkeys(running if failed else [member, *running]):
+    doomed = [one for one in evidence.members if one.name == member or (one in own and one.channel)]
+    running = [one.name for one in doomed if one.channel and not one.channel.errors]
+    # until its probe has failed, a replica could become the source of its own copy
+    ready = [one.name for one in doomed if isinstance(one.pod, Known) and one.pod.value.ready]
+    paused = facts.replica.recovery and bool(own or running)
+    pause = _patch(cluster, {"recovery": {"enabled": False}})
+    lines = [f"keep the operator from copying yet: {pause}"] if paused else []
+    lines += _save(cluster, evidence, own)
+    for name in running:
         lines.append(f"give up the data of {name}, by stopping it with error 1236 so that it is rebuilt")
         lines.append(sql_on(cluster, name, _FAIL))
-    if not (facts.replica.recovery and facts.replica.template):
+    if ready:
+        pods = f"pod {' '.join(ready)} -n {cluster.namespace}"
+        lines.append(f"kubectl wait {pods} --for=condition=Ready=false --timeout=5m")
+    if paused or not (facts.replica.recovery and facts.replica.template):
         lines += _enable(cluster, facts)
     return "\n".join([*lines, await_operator(cluster, facts)])
+
+
+def _save(cluster: ClusterRef, evidence: ReplicationEvidence, own: list[ReplicationMember]) -> Iterator[str]:
+    for one in evidence.members:
+        if one in own:
+            yield f"save what only {one.name} has: hasteward backup {cluster.flags} -i {one.ordinal}"
+        elif (gtids := compared(evidence, one)) is None or gtids.unknown:
+            save = f"while it runs, a backup with -i {one.ordinal} saves its data"
+            yield f"{one.name} may have transactions that the primary lacks; {save}"
+    if own:
+        yield f"go on only if the data of {evidence.cluster.primary} is the one to keep"
 
 
 def await_operator(cluster: ClusterRef, facts: ClusterFacts) -> str:
@@ -65,8 +76,12 @@ def _enable(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
         command = f"kubectl apply -n {cluster.namespace} -f - <<<'{_json(template)}'"
         lines.append(f"give the operator a template for the copy: {command}")
     replica = {"bootstrapFrom": {"physicalBackupTemplateRef": {"name": name}}, "recovery": {"enabled": True}}
-    command = patch_of(cluster, _json({"spec": {"replication": {"replica": replica}}}))
-    return [*lines, f"let the operator overwrite every failed replica, now and later, unsaved: {command}"]
+    command = _patch(cluster, replica)
+    return [*lines, f"let the operator overwrite failed replicas from now on, without a backup: {command}"]
+
+
+def _patch(cluster: ClusterRef, replica: Mapping[str, object]) -> str:
+    return patch_of(cluster, _json({"spec": {"replication": {"replica": replica}}}))
 
 
 def _json(body: Mapping[str, object]) -> str:

@@ -28,7 +28,6 @@ from hasteward_galera.facts.formatting import counted, human, listed
 from hasteward_galera.facts.replication import needs_rebuild
 from hasteward_galera.resources import claim_of
 
-_UNREPAIRED = "hasteward does not repair a MariaDB with replication: mariadb-operator rebuilds its replicas"
 _LIMITS = Diagnosis(
     "replication-gtid-limits",
     Severity.INFO,
@@ -68,7 +67,8 @@ def replication_report(cluster: ClusterRef, evidence: ReplicationEvidence) -> Tr
         newest=(facts.primary,) if authority is Authority.PROVABLE else (),
         primaries=(facts.primary,) if facts.primary else (),
         maintenance="the MariaDB is suspended (spec.suspend)" if facts.suspended else "",
-        unrepaired=_UNREPAIRED,
+        unrepaired="hasteward does not repair a MariaDB with replication: mariadb-operator rebuilds"
+        f" the replicas of {cluster.name}",
     )
 
 
@@ -146,7 +146,7 @@ def _about_gtids(
     if not (last := errant(evidence).get(name)):
         return
     if member.channel:
-        remedy = rebuild(cluster, evidence, name, failed=bool(member.channel.errors))
+        remedy = rebuild(cluster, evidence, name)
     else:
         remedy = f"save them now: hasteward backup {cluster.flags} -i {member.ordinal}"
     yield Diagnosis(
@@ -172,7 +172,7 @@ def _about_state(
     remedy = _remedy(cluster, evidence, member, state)
     if operator_work(evidence.cluster) and not needs_rebuild(state.errors):
         severity, remedy = Severity.WARNING, ""
-    words = ("the text of an error can contain rows, so it is only in the server's log",) * bool(state.errors)
+    words = ("the server's log has the error's text, which can contain rows",) if state.errors else ()
     yield Diagnosis(finding, severity, f"{name} {state.text}", words, remedy, name)
 
 
@@ -184,7 +184,7 @@ def _remedy(
     if primary_doubt(evidence):
         return _inspect(cluster, member)
     if needs_rebuild(state.errors) or state.fault is Fault.OTHER_SOURCE:
-        return "" if name in errant(evidence) else rebuild(cluster, evidence, name, failed=bool(state.errors))
+        return "" if name in errant(evidence) else rebuild(cluster, evidence, name)
     match state.fault:
         case Fault.STOPPED if member.channel:
             return sql_on(cluster, name, "START SLAVE")
