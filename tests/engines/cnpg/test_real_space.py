@@ -119,3 +119,22 @@ def test_the_slot_of_an_absent_replica_is_given_up_by_a_run_that_is_killed_and_f
         treated = [(one["member"], one["remediation"]) for one in answer["data"]["treated"]]
         assert treated == [("pg-3", "reseed")]
         everything_is_well(lab, [1])
+
+
+def test_a_replica_without_a_node_is_given_up_unread_but_not_overwritten(tmp_path: Path) -> None:
+    scenario = next(one for one in load.all_scenarios() if one.name == "primary-stopped-by-slot")
+    with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
+        run.reach(lab, scenario)
+        for name in ("pg-3", "hasteward-pg-3"):
+            lab.add_fault("unschedulable", name=name)
+        lab.client.call("DELETE", "/api/v1/namespaces/db/pods/pg-3")
+        lab.operator_up()
+        hasteward, chosen = tool(lab, tmp_path), ("repair", *CLUSTER, "-i", "3", "--force", "--yes")
+
+        code, answer = hasteward(*chosen)
+
+        assert code == 20, answer["said"]
+        assert answer["data"]["before"]["authority"] == "undeterminable"
+        assert lab.psql("pg-1", "INSERT INTO acknowledged VALUES (2) RETURNING n").startswith("2")
+        lab.wait(lambda: lab.psql("pg-2", "SELECT sum(n) FROM acknowledged") == "3", 60)
+        assert hasteward(*chosen)[1]["errors"][0]["code"] == "gate.undeterminable"
