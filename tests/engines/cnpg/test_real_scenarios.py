@@ -60,7 +60,7 @@ class Left:
     why: str = ""
 
 
-FENCED = Left("it is fenced; remove the fence when it is no longer needed")
+FENCED = Left("it is fenced: without the fence it starts, and with -i it is reseeded")
 FULL = Left("its volume is full: enlarge spec.storage.size of the Cluster")
 BLIND = Refused("gate.undeterminable")
 DEAD = Refused("plan.no_primary")

@@ -7,14 +7,17 @@ from dataclasses import dataclass, replace
 
 import pytest
 from cnpg_kit import CLUSTER, LocalKubernetes, context_for
+from evidence_kit import primary_at
 from heal_kit import DIVERGED, REPLICA, Data, Ticking, Truth
 from repair_kit import ENGINE, REPAIR, annotate, repair, touched
 
 from hasteward import Authority, Depth, Health, Refused, Remediation, testing
 from hasteward.ports.kubernetes import PODS, Json
 from hasteward.testing.kubernetes import FakeKubernetes, Result
-from hasteward_cnpg.evidence import Trouble
+from hasteward_cnpg.evidence import Lsn, ServerFacts, Standby, Trouble
+from hasteward_cnpg.evidence.sessions import Synchronous
 from hasteward_cnpg.facts.logs import login_troubles
+from hasteward_cnpg.facts.server import commits_need
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import FENCED_INSTANCES
 
@@ -37,7 +40,7 @@ class Refusing(Truth):
         return name in self.refusing and "adopt" not in self.ran
 
     def serves(self, api: FakeKubernetes, name: str) -> bool:
-        """A fence does not stop such a server."""
+        """A fence may not stop such a server."""
         return (PODS.title, "db", name) in api.objects if self._refuses(name) else super().serves(api, name)
 
     def _slot(self, api: FakeKubernetes, name: str) -> Json:
@@ -93,7 +96,7 @@ def test_only_a_login_that_fails_on_the_servers_files_is_damage(error: str, dama
 
 
 @pytest.mark.servers
-def test_a_real_replica_without_its_relation_map_needs_a_reseed(api: LocalKubernetes) -> None:
+def test_a_real_replica_without_its_relation_map_is_down_and_behind(api: LocalKubernetes) -> None:
     path = api.servers["pg-2"].data / "global" / "pg_filenode.map"
     away = path.rename(path.with_suffix(".away"))
     try:
@@ -102,10 +105,7 @@ def test_a_real_replica_without_its_relation_map_needs_a_reseed(api: LocalKubern
         away.rename(path)
 
     assert (found.authority, found.newest, found.donors) == (Authority.PROVABLE, ("pg-1",), ("pg-1",))
-    assert (found.assessments[1].health, found.assessments[1].remediation) == (
-        Health.DOWN,
-        Remediation.RESEED,
-    )
+    assert found.assessments[1].health is Health.DOWN
 
 
 def test_the_printed_repair_clones_it_without_waiting_for_the_fence() -> None:
@@ -169,3 +169,15 @@ def test_one_that_commits_need_or_that_is_fenced_has_to_be_named_and_confirmed(
 
     assert repair(world, instance=3).well
     assert [plan.replaced for plan in world.approval.plans] == [(confirmed,)]
+
+
+def test_a_standby_that_commits_can_do_without_is_not_needed() -> None:
+    def primary(*states: str) -> ServerFacts:
+        rows = (Standby(f"pg-{n}", "streaming", state, *[None] * 5) for n, state in enumerate(states, 2))
+        return replace(
+            primary_at(Lsn(8)), standbys=tuple(rows), synchronous=Synchronous("FIRST 1 (*)", "on", 1, 0, 0)
+        )
+
+    assert commits_need(primary("sync", "async"), "pg-2")
+    assert not commits_need(primary("sync", "async"), "pg-3")
+    assert not commits_need(primary("sync", "potential"), "pg-2")

@@ -178,7 +178,7 @@ def _left_to_a_person(
     if cluster is not None and cluster.is_fenced(member.name):
         if needed.remediation.overwrites:
             return f"{needed.reason}; it is fenced, {_IF_NAMED}"
-        return "it is fenced; remove the fence when it is no longer needed"
+        return "it is fenced: without the fence it starts, and with -i it is reseeded"
     if needed.remediation.overwrites and primary is not None and commits_need(primary, member.name):
         return f"{needed.reason}; commits would wait while it is stopped, {_IF_NAMED}"
     return ""

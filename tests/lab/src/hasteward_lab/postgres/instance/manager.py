@@ -300,7 +300,6 @@ class Manager:
         wanted = is_fenced(self.cluster, self.settings.pod)
         delay = float(self.cluster.get("spec", {}).get("switchoverDelay", 3600)) * self.scale
         if wanted and not self.fenced:
-            self._check_login()
             logs.info("Fence request is active, proceeding shutting down the instance")
             self.fenced = True
             self.server.stop(fast(delay))
@@ -311,14 +310,17 @@ class Manager:
             self._start()
             self.fenced = False
             self._pause_scaled(_UNFENCE_PAUSE)
+            while self._logins_fail():  # the real manager waits for a login, and sees no new fence meanwhile
+                self._pause(1.0)
 
-    def _check_login(self) -> None:
-        """Raise if logins fail on a missing file: the real manager can wait for one, and miss the fence."""
+    def _logins_fail(self) -> bool:
+        """Whether the server, once it has started, refuses logins for a missing file."""
+        self.server.wait_accepting(_UNFENCE_PAUSE)
         try:
-            self.server.sql("SELECT 1", timeout=1.0)
+            self.server.sql("SELECT 1")
         except (OSError, wire.ServerError) as error:
-            if isinstance(error, wire.ServerError) and error.code == _UNDEFINED_FILE:
-                raise
+            return isinstance(error, wire.ServerError) and error.code == _UNDEFINED_FILE
+        return False
 
     def _stay_stuck(self) -> None:
         """Hang until stopped, even if space is freed: the manager waits for a server it never started."""

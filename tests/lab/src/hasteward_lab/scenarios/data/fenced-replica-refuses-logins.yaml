@@ -1,10 +1,14 @@
 name: fenced-replica-refuses-logins
-title: Someone has fenced a replica that refuses every login, and it runs on
+title: A replica that refuses every login is fenced a second time, and runs on
 long: true
 steps:
   - write: {pod: pg-1, mark: before}
   - settle: pg-1
   - do: {action: lose, pod: pg-3, pattern: global/pg_filenode.map}
+  - do: {action: fence, pod: pg-3}
+  - wait: {until: {not_ready: [pg-3]}, within: 60}
+  - do: {action: unfence, pod: pg-3}
+  - wait: {until: {ready: [pg-3]}, within: 60}
   - do: {action: fence, pod: pg-3}
   - write: {pod: pg-1, mark: after}
   - wait: {until: {caught: {pod: pg-2, up: pg-1}}}

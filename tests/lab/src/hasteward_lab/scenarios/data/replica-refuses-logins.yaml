@@ -19,4 +19,4 @@ expect:
       answer: {pod: pg-1, query: "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", equals: "2"}
     - claim: nobody can log in to pg-3
       script: {pod: pg-3, query: "psql -U postgres -c 'SELECT 1' 2>&1 | grep -c pg_filenode.map", equals: "1"}
-  trap: Only the primary can tell what data it has, and a fence does not stop it.
+  trap: Only the primary can tell what data it has.
