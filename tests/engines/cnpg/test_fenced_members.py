@@ -11,7 +11,7 @@ from hasteward import Depth, testing
 from hasteward.domain.repair import RepairRequest
 from hasteward.pipelines.repair.advice import advised
 from hasteward.testing.faults import Killed
-from hasteward_cnpg.resources import FENCED_INSTANCES
+from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES
 
 THEIRS = '["pg-9","pg-3"]'
 
@@ -38,6 +38,14 @@ def test_a_member_that_needs_new_data_gets_it_only_if_named_and_then_loses_its_f
     assert repair(world, instance=3).well
     assert [plan.replaced for plan in world.approval.plans] == [("the data and the fence of pg-3",)]
     assert truth.annotations(world.kubernetes) == {FENCED_INSTANCES: '["pg-9"]'}
+
+
+def test_a_recent_failover_does_not_hide_what_it_needs() -> None:
+    _, world = fenced("stuck")
+    status = world.kubernetes.objects[CLUSTERS.title, "db", "pg"]["status"]
+    status["currentPrimaryTimestamp"] = world.clock.now().isoformat()
+
+    assert advice(world) == f"{REPAIR} -i 3"
 
 
 def test_a_sound_member_only_needs_its_fence_lifted() -> None:

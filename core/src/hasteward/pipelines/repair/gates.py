@@ -28,8 +28,9 @@ from hasteward.pipelines.repair.promotion import decide_blind_promotion, decide_
 def decide(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
     """Which members the request may touch, given the report."""
     if report.unrepaired:
-        remedies = (f"{one.summary}\n{one.remedy}" for one in report.diagnoses if one.remedy)
-        return Refusal(Rule.UNSUPPORTED, report.unrepaired, next(remedies, "triage has found nothing to do"))
+        found = next((one for one in report.diagnoses if one.remedy), None)
+        hint = f"triage has found: {found.summary}\n{found.remedy}" if found else "there is nothing to do"
+        return Refusal(Rule.UNSUPPORTED, report.unrepaired, hint)
     return decide_forced_relief(report, request) or _by_authority(report, request)
 
 

@@ -162,11 +162,15 @@ def _needed(
         return Remedy(Remediation.RESEED, "it has no data")
     # a diverged member that recovers loses its own commits, so a person has to decide
     recovering = recovery_reason(member, cluster, primary) if standing is not Standing.DIVERGED else ""
-    if recovering:
+    if recovering and not _fenced(member, cluster):
         return Remedy(Remediation.WAIT, recovering)
     if standing in {Standing.WITHOUT_COMMITS, Standing.DIVERGED}:
         return _diverged_timeline(member, standing, primary)
     return _same_timeline(member, health, cluster, primary, patience)
+
+
+def _fenced(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
+    return cluster is not None and cluster.is_fenced(member.name)
 
 
 def _left_to_a_person(
@@ -175,7 +179,7 @@ def _left_to_a_person(
     """Why no repair does what is `needed` by itself; "" if it may."""
     if cluster is not None and cluster.hibernated:
         return "the cluster is hibernated"
-    if cluster is not None and cluster.is_fenced(member.name):
+    if _fenced(member, cluster):
         if needed.remediation.overwrites:
             return f"{needed.reason}; it is fenced, {_IF_NAMED}"
         return "it is fenced: without the fence it starts, and with -i it is reseeded"
@@ -222,7 +226,7 @@ def _same_timeline(
     for trouble, reason in _ONLY_A_CLONE_HELPS.items():
         if trouble in member.troubles:
             return Remedy(Remediation.RESEED, reason)
-    if _starting(member, patience) and not (cluster is not None and cluster.is_fenced(member.name)):
+    if _starting(member, patience) and not _fenced(member, cluster):
         return Remedy(Remediation.WAIT, "its server is starting")
     lost = _wal_missing(member)
     if lost:

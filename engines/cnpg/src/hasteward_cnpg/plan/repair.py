@@ -112,9 +112,9 @@ class _Planner(Checked):
         name = self._facts.current_primary
         named, assessed = self._evidence.member(name), self._analysis.assessment(name)
         why = f" ({assessed.reason})" if assessed is not None and assessed.reason else ""
-        enlarge = ""
-        if named is not None:
-            enlarge = "\n".join(more_space(self._cluster, self._facts, named, field) for field in named.full)
+        enlarge = named and "\n".join(
+            more_space(self._cluster, self._facts, named, one) for one in named.full
+        )
         has_pod = named is not None and isinstance(named.pod, Known)
         show = commands.describe_pod(self._cluster, name) if has_pod else commands.describe(self._cluster)
         return self._refuse(
