@@ -21,7 +21,6 @@ from hasteward import (
 from hasteward_galera.analyse import analyse
 from hasteward_galera.analyse.release import is_down, kept_out, stake_of, would_stop_all
 from hasteward_galera.collect import collect
-from hasteward_galera.diagnose.commands import repair_of
 from hasteward_galera.diagnose.gate import way_on
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.heal.client import ClusterClient
@@ -59,7 +58,7 @@ class Rollback:
         if is_down(evidence):
             self._stop(context, record)
             if self.order.replans:  # servers that start for a moment can lose their positions
-                raise self._held("it is not repaired yet", repair_of(cluster))
+                raise self._held("it is not repaired yet")
         elif not kept_out(evidence):
             return
         evidence = _proven(collect(replace(context, depth=Depth.DEEP), cluster))
@@ -71,8 +70,12 @@ class Rollback:
             self._fence(context, record)
             raise self._held(stake.reason, way_on(cluster, evidence, analysis, stake))
 
-    def _held(self, why: str, hint: str) -> Held:
-        return Held(f"MariaDB {self.client.cluster} stays suspended, and no new pod starts: {why}", hint=hint)
+    def _held(self, why: str, hint: str = "") -> Held:
+        return Held(
+            f"MariaDB {self.client.cluster} stays suspended, and no new pod starts: {why}",
+            hint=hint or f"hasteward repair {self.client.cluster.flags}",
+            code="undo.held",
+        )
 
     def _read(self, context: EngineContext) -> Evidence:
         return _proven(read_now(context, self.client.cluster))
