@@ -101,7 +101,7 @@ def play(broken: Broken, point: Point) -> Walk | None:
         run = _Disturbed(case, point)
         done = run.shell(run.repair)
         said = done.stdout
-        if point.moment not in run.moments and done.returncode not in _ENDED:
+        if (point.interrupt or point.moment) not in run.moments and done.returncode not in _ENDED:
             raise DeadEnd(f"{said}\nthe repair has failed before {point}")
         if not run.moved:
             return None

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 import heal_kit
 import promote_kit
+import space_kit
 from worst_moment import Case, in_memory
 
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS
+from hasteward.testing import FakeKubernetes
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, RECONCILIATION
 from hasteward_lab.walker import Patient
 
@@ -21,6 +23,8 @@ REPAIRS = {
     "clone": ("stuck", ()),
     "clone without space": ("stuck, no room", ()),
     "clone a healthy member": ("healthy", ("-i", "3", "--force")),
+    "stop to read": ("hanging", ("--deep=stop",)),
+    "free space": ("full", ()),
     "replace": ("empty", ()),
     "rewind": ("diverged", ("-i", "3", "--force")),
     "promote a standby": ("ahead", ("--promote", "3")),
@@ -32,11 +36,26 @@ def _marks(commits: Iterable[heal_kit.Point]) -> set[str]:
     return {f"{timeline}/{position:X}" for timeline, position in commits}
 
 
+@dataclass
+class _Full(space_kit.FullTruth, promote_kit.Changing):
+    """A new pod gives the full primary no space; a rewind does."""
+
+    def _pod(self, api: FakeKubernetes, name: str) -> None:
+        super()._pod(api, name)
+        if name == "pg-1" and (self.moved or not self.left):
+            self.crashing.add(name)
+
+    def _fail_over(self, api: FakeKubernetes, name: str) -> None:
+        super()._fail_over(api, name)
+        self.segments = self.segments[-1:]
+        self.waiting.add("pg-1")
+
+
 class Busy:
     """pg-3 is the member to repair. After each move, a client commits on the primary if there is one."""
 
     def __init__(self, state: str) -> None:
-        self.truth, self.world = promote_kit.make(state)
+        self.truth, self.world = space_kit.make(_Full()) if state == "full" else promote_kit.make(state)
         self.api = self.world.kubernetes
         self.acknowledged = _marks(self.truth.content())
 

@@ -93,6 +93,7 @@ class Changing(Truth):
             missing = sorted(set(self.volumes) - set(members), key=lambda name: (name != self.named(), name))
             for name in missing[:1]:
                 self.crashing.discard(name)
+                self.hanging.discard(name)
                 self._pod(api, name)
         self._label(api)
 

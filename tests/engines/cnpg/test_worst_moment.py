@@ -29,6 +29,7 @@ UNTOUCHED = {FENCED_INSTANCES: '["pg-9"]'}
     [
         ("rewind", Point("fail over", "before helper"), "the operator would rewind pg-3"),
         ("rewind", Point("fail over", "in rewind"), "has changed, and pg-3 may have commits"),
+        ("rewind", Point("revert", "before remove"), "Repaired pg-3"),
         ("clone without space", Point("evict the primary", "in clone"), "has lost its primary"),
         ("clone", Point("revert", "undo clone", "before adopt"), "undone: clone pg-1"),
         ("clone", Point("revert", "in adopt"), "the fence of pg-3 was lifted, and its server runs"),

@@ -172,7 +172,7 @@ class Walk:
         """Whether the last command is still taking effect: every unhealthy member only needs time."""
         unwell = [one for one in report["members"] if one["health"] != "healthy"]
         waits = bool(unwell) and all(one["remediation"] == "wait" for one in unwell)
-        return bool(self.commands) and waits and not self.commands[-1].startswith("hasteward triage ")
+        return bool(self.commands) and waits and not re.match("hasteward triage .*--deep", self.commands[-1])
 
     def _at_rest(self, moving: Callable[[Mapping[str, Any]], bool]) -> dict[str, Any]:
         deadline = self.patient.clock.monotonic() + self.patient.patience

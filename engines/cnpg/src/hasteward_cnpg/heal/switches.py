@@ -286,6 +286,8 @@ class Remove:
             absent = 0
             if "deletionTimestamp" not in mapping(body.get("metadata")):
                 self.client.check_not_primary(context, act.member)
+                # if others have ended our pause, the pod would return at once, and rewind a former primary
+                update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
                 context.check_lease()
                 self.client.delete(context, act.member, grace=_GRACE_SECONDS)
             if context.clock.monotonic() > deadline:
