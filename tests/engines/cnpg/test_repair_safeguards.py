@@ -219,7 +219,7 @@ def test_the_member_that_holds_the_newest_data_is_not_touched_for_its_full_disk(
         assert isinstance(decision, Refusal)
         assert decision.rule in {Rule.LEADER_NOT_PRIMARY, Rule.AUTHORITY}
     remedies = {one.id: one.remedy for one in found.diagnoses if one.member == "pg-2"}
-    assert "kubectl describe pvc pg-2" in remedies["cnpg-disk-full"]
+    assert remedies["cnpg-disk-full"] == "hasteward triage -e cnpg -c pg -n db --deep"
     assert remedies["cnpg-authority-not-primary"] == "hasteward repair -e cnpg -c pg -n db --promote 2"
 
 
