@@ -40,7 +40,7 @@ def forced_relief(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     if larger := _larger(cluster, evidence, primary):
         # a size in the Cluster cannot be taken back, so it is set only if the claim accepts it
         remedy = f"either enlarge the volume, which gives up nothing: {' && '.join(larger)}\nor {remedy}"
-    return ForcedRelief(primary.name, replicas, lost, remedy)
+    return ForcedRelief(primary.name, replicas, gives_up=lost, remedy=remedy)
 
 
 def _only_absent(evidence: Evidence, analysis: Analysis, replicas: tuple[str, ...]) -> bool:
