@@ -36,11 +36,11 @@ def forced_relief(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -
     if primary is None or not replicas or not _only_absent(evidence, analysis, replicas):
         return None
     lost = f"the WAL that {primary.name} keeps for {' and '.join(replicas)}, which must be cloned afterwards"
-    remedy = f"give up {lost}: {commands.repair(cluster, ordinal_of(replicas[0]))} --force"
+    ways = f"give up {lost}: {commands.repair(cluster, ordinal_of(replicas[0]))} --force"
     if larger := _larger(cluster, evidence, primary):
         # a size in the Cluster cannot be taken back, so it is set only if the claim accepts it
-        remedy = f"either enlarge the volume, which gives up nothing: {' && '.join(larger)}\nor {remedy}"
-    return ForcedRelief(primary.name, replicas, gives_up=lost, remedy=remedy)
+        ways = f"either enlarge the volume, which gives up nothing: {' && '.join(larger)}\nor {ways}"
+    return ForcedRelief(primary.name, replicas, gives_up=lost, remedy=ways)
 
 
 def _only_absent(evidence: Evidence, analysis: Analysis, replicas: tuple[str, ...]) -> bool:
