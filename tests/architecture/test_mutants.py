@@ -37,7 +37,7 @@ TESTS = (
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
 NEWEST = {
     "cnpg": "authority promotion",
-    "galera": "bootstrap components hazard outage standing verdict",
+    "galera": "bootstrap components gtids hazard outage release standing verdict",
     "vault": "__init__ survival verdict",
 }
 #: The tenth mutant of every function. It is the same in each run, so no run fails by chance.
@@ -136,7 +136,14 @@ def test_every_mutant_that_decides_whose_data_is_newest_is_noticed_or_justified(
 @pytest.mark.parametrize("engine", ENGINES)
 def test_most_other_mutants_of_an_engine_are_noticed(tmp_path: Path, engine: str) -> None:
     files = sorted({*ENGINES[engine]} - {*deciding(engine)})
-    workshop(tmp_path, files, [f"tests/engines/{engine}"], "not long and not wide and not servers")
+    # the other tests of standalone run restic
+    tests = ["test_files_patterns.py", "test_files_plan.py"] if engine == "standalone" else [""]
+    workshop(
+        tmp_path,
+        files,
+        [f"tests/engines/{engine}/{name}" for name in tests],
+        "not long and not wide and not servers",
+    )
 
     unnoticed, tried = survivors(tmp_path, SAMPLE)
 

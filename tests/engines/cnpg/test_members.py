@@ -10,7 +10,7 @@ from wal_evidence import FAILED, FORMER, PRIMARY, compared, down, seen, standby,
 
 from hasteward import Health, Known, Remediation
 from hasteward_cnpg.analyse import analyse
-from hasteward_cnpg.analyse.operator import rewound_at_start
+from hasteward_cnpg.analyse.operator import fences_in_the_way, rewound_at_start
 from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
 
 REPLICA = standby("pg-2", 0x80, 0x50, replayed=Lsn(0x80))
@@ -87,3 +87,13 @@ def test_only_a_replica_cluster_has_a_standby_as_its_designated_primary() -> Non
         "pg-1",
         "",
     ]
+
+
+def test_a_fence_of_all_endangers_a_former_primary_whoever_it_is_lifted_for() -> None:
+    evidence = seen(PRIMARY, FORMER, fenced=frozenset("*"))
+
+    assert rewound_at_start(evidence, analyse(evidence).standing, "pg-1") == ("pg-2",)
+
+
+def test_only_fenced_members_keep_the_operator_from_creating_a_pod() -> None:
+    assert fences_in_the_way(seen(PRIMARY, REPLICA, fenced=frozenset({"pg-2"})), "pg-3") == ("pg-2",)

@@ -217,3 +217,33 @@ def test_a_lost_volume_is_left_only_to_an_operator_that_is_known_to_replace_it()
     assert "the new member that replaces pg-2" in planned(evidence, "RESEED", 2).treatments[0].acts[-1].text
     with pytest.raises(Refused, match="version unknown"):
         planned(evidence, "RESEED", 2, given=replace(USUAL, version=None))
+
+
+def test_nothing_is_cloned_from_a_primary_that_does_not_exist() -> None:
+    with pytest.raises(Refused, match="the primary pg-1 does not accept writes, so there is nothing"):
+        planned(seen(SECOND), "RESEED", 2)
+
+
+def test_with_a_volume_for_wal_a_checkpoint_helps_only_if_that_is_the_full_one() -> None:
+    primary, sizes = bound(writer("pg-1", 0x58, segment_bytes=16), **FULL), (("walStorage", "1Gi"),)
+
+    assert kinds(planned(seen(replace(primary, full=("walStorage",)), sizes=sizes), "RELIEF", 1)) == [
+        "recycle"
+    ]
+    with pytest.raises(Refused, match="gets no free space"):
+        planned(seen(primary, sizes=sizes), "RELIEF", 1)
+
+
+@pytest.mark.parametrize(("member", "empty"), [(SECOND, "no"), (bound(down("pg-2", NOTHING)), "yes")])
+def test_a_member_that_was_found_empty_must_still_be_so_when_it_is_stopped(
+    member: MemberEvidence, empty: str
+) -> None:
+    (treatment,) = planned(seen(FIRST, member), "RESEED", 2, given=replace(USUAL, version=None)).treatments
+
+    assert [act.args["empty"] for act in treatment.acts if act.kind == "verify"] == [empty]
+
+
+def test_a_replacement_that_gets_the_same_number_is_awaited_by_its_name() -> None:
+    plan = planned(seen(FIRST, down("pg-2", NOTHING)), "RESEED", 2, given=replace(USUAL, version=(1, 30)))
+
+    assert plan.treatments[0].acts[-1].text == "wait until pg-2 streams from pg-1"

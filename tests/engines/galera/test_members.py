@@ -85,3 +85,18 @@ def test_a_split_is_ended_for_the_very_process_that_was_chosen_and_only_if_all_s
     with pytest.raises(Refused, match="db-1 did not answer and may accept writes") as refusal:
         acts(seen(PAIR[0], member(1, pod=pod()), chosen), Remediation.PROMOTE)
     assert refusal.value.code == "plan.unasked"
+
+
+def test_a_member_that_the_operator_restarts_is_left_to_it() -> None:
+    found = analyse(seen(*PAIR, stopped(2, 9), updating=True)).assessments[2]
+
+    assert (found.remediation, found.reason) == (Remediation.WAIT, Work.UPDATING)
+
+
+@pytest.mark.parametrize(("primary", "donors"), [("db-0", "db-1,db-0"), ("db-1", "db-0,db-1")])
+def test_the_primary_is_the_last_choice_as_a_donor(primary: str, donors: str) -> None:
+    evidence, target = seen(*PAIR, stopped(2, 9), primary=primary), Target("db-2", 2, Remediation.RESEED, "")
+
+    (treatment,) = repair_plan(CLUSTER, evidence, analyse(evidence), (target,), "run").treatments
+
+    assert treatment.preconditions["others"] == donors

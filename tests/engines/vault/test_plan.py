@@ -8,9 +8,9 @@ import pytest
 from vault_evidence import FAILED, claimant, member, peer, pod, seen, server
 from vault_kit import CLUSTER
 
-from hasteward import Refused, Remediation, Target
+from hasteward import Branch, Known, Refused, Remediation, Target
 from hasteward_vault.analyse import analyse
-from hasteward_vault.evidence import Evidence, MemberEvidence
+from hasteward_vault.evidence import Evidence, MemberEvidence, RaftLog
 from hasteward_vault.plan import repair_plan
 
 WELL = seen(claimant(0, peer(0, leader=True), peer(1), peer(2)), server(1), server(2))
@@ -51,3 +51,14 @@ def test_a_member_that_cannot_be_captured_is_not_wiped(third: MemberEvidence) ->
 
     with pytest.raises(Refused, match="bao-2 has to be captured before it is overwritten"):
         repair_plan(CLUSTER, evidence, analyse(evidence), (target,))
+
+
+def test_a_start_from_one_survivor_names_its_data_and_those_who_are_peers_no_longer() -> None:
+    log = Known(RaftLog(tuple(map(peer, range(4))), 3, 50), "files")
+    evidence = seen(*(replace(server(number, initialized=number < 2), log=log) for number in range(4)))
+    found = analyse(evidence)
+
+    plan = repair_plan(CLUSTER, evidence, found, (Target("bao-0", 0, Remediation.BOOTSTRAP, ""),))
+
+    assert found.assessments[0].branch == Branch("its data and its log, up to entry 50 of term 3", None)
+    assert plan.notes[-1] == "no longer peers afterwards; the next repair reseeds them: bao-1"

@@ -186,3 +186,9 @@ def test_a_member_in_an_unknown_state_is_left_alone_and_may_have_data_of_its_own
         Remediation.WAIT,
         False,
     )
+
+
+def test_an_empty_member_joins_by_itself_and_has_nothing_to_lose() -> None:
+    found = analyse(seen(LEADER, server(1), server(2, initialized=False))).assessments[2]
+
+    assert (found.health, found.remediation, found.branch) == (Health.DOWN, Remediation.WAIT, None)

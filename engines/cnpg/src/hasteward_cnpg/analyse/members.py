@@ -25,6 +25,7 @@ from hasteward_cnpg.evidence import (
     Evidence,
     MemberEvidence,
     PodFacts,
+    Receiver,
     ServerFacts,
     Trouble,
     failed,
@@ -239,7 +240,7 @@ def _designated_evidence(server: ServerFacts) -> tuple[str, ...]:
     last = f"; last replayed transaction {server.last_replay}" if server.last_replay else ""
     if server.receiver is None:
         return (f"designated primary of a replica cluster; it has no WAL receiver{last}",)
-    return (f"designated primary of a replica cluster{last}", *_standby_evidence(server))
+    return (f"designated primary of a replica cluster{last}", *_standby_evidence(server, server.receiver))
 
 
 def _standby_health(
@@ -247,13 +248,11 @@ def _standby_health(
 ) -> Judgement:
     if server.receiver is None:
         return Health.NOT_STREAMING, ("it has no WAL receiver",), ()
-    words = _standby_evidence(server)
+    words = _standby_evidence(server, server.receiver)
     lacking = _lacking(server, reference)
-    if lacking:
-        return Health.UNDETERMINABLE, words, (lacking,)
     lag = None if reference is None else _lag(name, server, reference)
-    if reference is None or lag is None:
-        return Health.UNDETERMINABLE, words, ("its position or that of the primary",)
+    if lacking or reference is None or lag is None:
+        return Health.UNDETERMINABLE, words, (lacking,)
     obstacle = not_following(server, reference)
     if obstacle:
         return Health.NOT_STREAMING, (*words, obstacle), ()
@@ -293,10 +292,7 @@ def _lacking(server: ServerFacts, reference: ServerFacts | None) -> str:
     return ""
 
 
-def _standby_evidence(server: ServerFacts) -> tuple[str, ...]:
-    receiver = server.receiver
-    if receiver is None:
-        return ()
+def _standby_evidence(server: ServerFacts, receiver: Receiver) -> tuple[str, ...]:
     return (
         f"WAL receiver {receiver.status} on timeline {receiver.timeline} from {receiver.sender}",
         f"received {server.received}, replayed {server.replayed}",

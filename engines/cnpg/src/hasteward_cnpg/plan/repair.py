@@ -254,9 +254,7 @@ class _Planner(Checked):
     def _renamed(self, name: str) -> str:
         """Why the replacement for `name` gets another name; "" if it does not."""
         version = self._grounds.version
-        if version is None:
-            return ""
-        if version < _LOWEST_SINCE:
+        if version is None or version < _LOWEST_SINCE:
             return "this operator version uses the next number"
         members = [member.name for member in self._evidence.members] + list(self._evidence.detached)
         new = next_member(members, name)

@@ -1,4 +1,4 @@
-"""Which restore of several directories an undo means, and what it exchanges."""
+"""Which restore of several directories an undo means, and what restores and undos exchange."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Refused, Restores
+from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.facts.traces import Folder, Traces
-from hasteward_standalone.plan import Scope
+from hasteward_standalone.plan import Scope, Wanted, selected, with_sidecar_names
 from hasteward_standalone.plan.undo import interrupted, last_of, put_back
 
 FIRST, SECOND = (Folder(f".hasteward-old-2026010{day}T000000Z", f"r{day}") for day in (1, 2))
@@ -74,3 +75,22 @@ def test_an_undo_takes_away_new_files_but_no_excluded_database_or_its_log() -> N
     live = dict.fromkeys(("new", "cache.db", "cache.db-wal"), False)
 
     assert put_back(Scope(("old",), ("",), ("*.db",)), live, {}, []).paths == ("new", "old")
+
+
+def test_a_selected_database_brings_its_log_and_another_file_nothing() -> None:
+    wanted = Wanted(Patterns(("a/db", "a/note")), Patterns(("*-wal",)), databases=["a/db"])
+    saved = {"a": True} | dict.fromkeys(("a/db", "a/db-wal", "a/note", "a/note-shm", "a/lone-wal"), False)
+
+    assert [*filter(wanted.extracted.matches, saved)] == ["a/db", "a/db-wal", "a/note", "a/note-shm"]
+    assert with_sidecar_names(saved) == ["a/db", "a/note"]
+    assert [*selected(wanted, saved)] == ["a", "a/db", "a/db-wal", "a/note"]
+
+
+def test_a_volume_inside_a_directory_is_swapped_by_itself() -> None:
+    scope, parts = Scope(("file", "volume/file"), complete=("volume",)), ("", "volume")
+
+    outer, inner = (scope.within(part, parts) for part in parts)
+
+    assert outer == Scope(("file",), (), Patterns.exactly(["volume"]).relative)
+    assert inner == Scope(("file",), ("",), (), "volume")
+    assert (outer.partial, inner.partial) == (True, False)

@@ -1,0 +1,49 @@
+"""A transaction is the primary's too only by its domain, its server and its number."""
+
+from __future__ import annotations
+
+import pytest
+
+from hasteward_galera.analyse.gtids import Comparison, compare, has_more
+from hasteward_galera.evidence import Gtid, ReplicationFacts
+
+MINE = (Gtid(0, 2, 5),)
+SHARED, ERRANT, UNKNOWN = Comparison(), Comparison(errant=MINE), Comparison(unknown=MINE)
+
+
+def server(logged: str, applied: str = "") -> ReplicationFacts:
+    own, others = (
+        tuple(Gtid(*map(int, one.split("-"))) for one in text.split()) for text in (logged, applied)
+    )
+    return ReplicationFacts(1, read_only=False, position=own, logged=own, applied=others, channel=None)
+
+
+@pytest.mark.parametrize(
+    ("primary", "since_its_promotion", "perhaps_older"),
+    [
+        (server("0-2-5"), SHARED, SHARED),
+        (server("0-1-9", "0-2-6"), SHARED, SHARED),
+        (server("0-1-5 1-2-9"), ERRANT, ERRANT),
+        (server("0-1-9 0-2-4"), ERRANT, ERRANT),
+        (server("0-1-9", "0-3-5"), ERRANT, ERRANT),
+        (server("0-1-9", "0-3-6"), UNKNOWN, UNKNOWN),
+        (server("0-1-9"), ERRANT, UNKNOWN),
+        (server(""), ERRANT, UNKNOWN),
+    ],
+)
+def test_a_transaction_is_errant_unless_the_primary_has_it_or_may_have_forgotten_it(
+    primary: ReplicationFacts, since_its_promotion: Comparison, perhaps_older: Comparison
+) -> None:
+    assert compare(server("0-2-5"), primary, older=False) == since_its_promotion
+    assert compare(server("", "0-2-5"), primary, older=True) == perhaps_older
+
+
+def test_what_a_replica_has_received_does_not_hide_what_was_written_on_it() -> None:
+    assert compare(server("0-2-5", "0-1-9"), server("0-1-9"), older=False) == ERRANT
+
+
+@pytest.mark.parametrize(
+    ("position", "more"), [("0-1-5", False), ("0-2-4", False), ("0-2-5", True), ("1-1-1", True)]
+)
+def test_the_same_number_from_another_server_is_another_transaction(position: str, more: bool) -> None:
+    assert has_more(server(position), server("0-1-5")) is more
