@@ -188,10 +188,11 @@ def roll_back(
                 run, HealRequest(journal.treatment(place), run.escrow, Direction.BACK, report, force, replans)
             )
         except Held as held:
-            held.hint = held.hint or f"hasteward repair {run.cluster.flags}"
+            repair = f"hasteward repair {run.cluster.flags}"
+            held.hint = held.hint or repair
             journal.set(_left(journal) or journal.records)
-            lift = f"to lift the fence all the same: hasteward undo {run.cluster.flags} --force"
-            warning = Warned("undo.held", f"{held.message}; a repair goes on from here; {lift}")
+            text = f"{held.message} (undo --force lifts the fence all the same); go on with: {repair}"
+            warning = Warned("undo.held", text)
             run.context.reporter.emit(StepDone("undo", held.message) if replans else warning)
             return held
         except (HastewardError, KeyboardInterrupt):
