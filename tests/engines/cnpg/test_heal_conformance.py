@@ -200,4 +200,4 @@ def test_a_capture_that_fails_gives_nothing_up() -> None:
 
     assert "rewind" not in truth.ran
     assert truth.volumes["pg-3"] == {"pgdata": heal_kit.DIVERGED}
-    assert (world.unfinished, world.helpers) == (False, [])
+    assert (world.unfinished, world.helpers, world.reporter.warnings()[-1]) == (True, [], "undo.held")

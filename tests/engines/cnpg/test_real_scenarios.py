@@ -146,7 +146,7 @@ def healed(lab: Lab, scenario: Scenario, end: Healed, folder: Path) -> None:
     with contextlib.nullcontext() if end.full or end.relieved else writer.at_work():
         for flags in end.asked:
             command = ("repair", *CLUSTER, "--yes", "--heal-timeout", "120", *flags)
-            with returning(lab):
+            with returning(lab, after_helper=scenario.name == "promoted-partitioned-replica"):
                 code, answer = asked(hasteward, command)
             if code == 1:
                 # On a busy machine the primary sometimes goes down; the same command resumes the repair.

@@ -28,7 +28,7 @@ UNTOUCHED = {FENCED_INSTANCES: '["pg-9"]'}
     ("repair", "point", "said"),
     [
         ("rewind", Point("fail over", "before helper"), "the operator would rewind pg-3"),
-        ("rewind", Point("fail over", "in rewind"), "has changed, and pg-3 may have commits"),
+        ("rewind", Point("fail over", "in rewind"), "has changed: pg-3 may have commits"),
         ("rewind", Point("revert", "before remove"), "Repaired pg-3"),
         ("clone without space", Point("evict the primary", "in clone"), "has lost its primary"),
         ("clone", Point("revert", "undo clone", "before adopt"), "undone: clone pg-1"),

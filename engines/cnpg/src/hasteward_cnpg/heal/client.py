@@ -85,7 +85,11 @@ class ClusterClient:
 
     def overtaken(self, text: str) -> Overtaken:
         """The repair must not be finished."""
-        return Overtaken(text, hint=f"hasteward repair {self.cluster.flags}")
+        return Overtaken(
+            f"the cluster has changed: {text}",
+            hint=f"hasteward repair {self.cluster.flags}",
+            code="heal.overtaken",
+        )
 
     def check_still_replica(self, context: EngineContext, member: str) -> None:
         """Raises Overtaken if the member is the current or the next primary."""

@@ -183,13 +183,16 @@ class Verify(_VolumeStep):
             if standing is not Standing.UNKNOWN or verdict.illegible:
                 break
             context.clock.sleep(POLL_SECONDS)
-        if standing in CONTAINED and record.preconditions.get("diverged") == "yes":
+        illegible = act.member in verdict.illegible  # also after half a rewind
+        if (standing in CONTAINED or illegible) and record.preconditions.get("diverged") == "yes":
             text = f"{act.member} has lost its own commits since the plan was made, so no capture has them"
+            if illegible:
+                text = f"the files of {act.member} no longer show its commits, so its capture may lack them"
             context.reporter.emit(
                 Warned("heal.branch_gone", f"{text}; the operator rewinds a former primary")
             )
         agreed = record.target.capture or bool(record.target.gives_up)
-        blind = record.target.capture and act.member in verdict.illegible
+        blind = record.target.capture and illegible
         if may_be_overwritten(
             standing, agreed=agreed, empty=act.args["empty"] == "yes", captured_blind=blind
         ):

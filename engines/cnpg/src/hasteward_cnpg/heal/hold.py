@@ -43,12 +43,17 @@ class Hold:
         if members:
             evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster)
             if names := " and ".join(endangered(evidence, members, suspects=self._suspects(record))):
-                why = f"the operator would rewind {names}, which may have commits that the primary lacks"
                 if entry_of(record, Kind.PAUSE).begun:
                     update_annotation(context, self.client, HELD_BY, lambda _text: record.run)
-                if act.kind == Kind.FENCE:
-                    raise Held(f"{act.member} stays fenced: {why}")
-                raise Held(f"reconciliation stays paused, so there is no failover: {why}")
+                    stays = "reconciliation stays paused, so there is no failover"
+                else:
+                    stays = f"{act.member} stays fenced"
+                raise Held(
+                    f"{stays}: the operator would rewind {names}, which may have commits that the primary"
+                    " lacks",
+                    hint=f"hasteward repair {self.client.cluster.flags}",
+                    code="undo.held",
+                )
         self.step.undo(context, act, record, memo)
 
     def _protected(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> list[str]:

@@ -100,6 +100,4 @@ class Rechecked:
         place = Place(self.volumes.isolate(context, record), act.args["data"])
         standing = judge(reread(context, client.cluster, act.member, place)).standing
         if standing.get(act.member) not in CONTAINED:
-            raise client.overtaken(
-                f"the cluster has changed, and {act.member} may have commits that the primary lacks"
-            )
+            raise client.overtaken(f"{act.member} may have commits that the primary lacks")

@@ -20,11 +20,11 @@ def without_pause(cluster: ClusterRef, evidence: Evidence, target: Target) -> Ev
     at_risk = endangered(evidence, stopped, suspects=())
     others = [name for name in at_risk if name != target.member]
     if others and target.remediation is not Remediation.PROMOTE:
-        saves = [commands.save(cluster, ordinal_of(name)) for name in at_risk]
+        saves = "\n".join(commands.save(cluster, ordinal_of(name)) for name in at_risk)
         raise Refused(
             f"the repair of {target.member} would resume reconciliation, and the operator would rewind"
             f" {' and '.join(others)}, which may have commits that the primary lacks",
-            hint="\n".join((*saves, f"hasteward undo {cluster.flags} --force")),
+            hint=f"{saves}\nhasteward undo {cluster.flags} --force",
             code="plan.held",
         )
     # a paused operator does not update the status, which must not be taken for a dead one
