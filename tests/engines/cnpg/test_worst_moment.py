@@ -15,6 +15,7 @@ from hasteward import Depth, Held, Known, Refused, RepairRequest, Unread
 from hasteward.pipelines.repair.run import undo
 from hasteward.plugins import Engine
 from hasteward.testing.faults import Killed
+from hasteward.testing.kubernetes import Result
 from hasteward_cnpg.analyse.rewinds import endangered
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.resources import FENCED_INSTANCES, HELD_BY, RECONCILIATION
@@ -109,6 +110,17 @@ def test_a_person_may_end_the_pause_all_the_same(held: Busy) -> None:
     undo(ENGINE, held.world.context(), CLUSTER, force=True)
 
     assert (held.truth.annotations(held.api), held.world.unfinished) == (UNTOUCHED, False)
+
+
+def test_it_is_said_if_half_a_rewind_precedes_the_capture() -> None:
+    busy = Busy("diverged")
+    look = busy.truth._look
+    halved = Result(b"@@presence\npartial\n@@server\ngone\n@@end\n")
+    busy.truth._look = lambda api, pod, words: halved if "-heal-" in pod.name else look(api, pod, words)
+
+    busy.world.repair(ENGINE, REWIND)
+
+    assert "heal.branch_gone" in busy.world.reporter.warnings()
 
 
 def test_only_a_former_primary_with_commits_of_its_own_is_endangered(held: Busy) -> None:

@@ -12,7 +12,7 @@ from types import MappingProxyType
 import pytest
 
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import Refused
+from hasteward.domain.errors import Held, Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
@@ -126,7 +126,8 @@ class HealConformance(Conformance):
                 try:
                     world.undo(engine)
                 except Refused as refusal:
-                    if refusal.code != "undo.forward_only" or "hasteward repair" not in refusal.hint:
+                    goes_on = isinstance(refusal, Held) or refusal.code == "undo.forward_only"
+                    if not goes_on or "hasteward repair" not in refusal.hint:
                         wrong.append(f"{what}: undo refused with {refusal.code}")
                     continue
                 if world.essence() != before and not _healed(engine, world):
