@@ -20,7 +20,7 @@ from hasteward import Depth, Held, Overtaken, PhaseStarted, Refused, RepairReque
 from hasteward.pipelines.repair.undo import undo
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.gate import Gate
+from hasteward_galera.heal.gate import Gate, ungated
 
 
 class _Addressed(HealConformance):
@@ -94,6 +94,28 @@ def test_the_fence_outlasts_a_resume_and_the_run_says_so() -> None:
     assert world.repair(ENGINE, PROMOTE).well
     assert "heal.fence_broken" in world.reporter.warnings()
     assert b"jug" in captures(world)
+
+
+def test_a_resume_while_positions_are_read_is_named_before_the_next_member_is_read() -> None:
+    truth, world = galera_busy.make("job fails")
+
+    def recover() -> None:
+        truth.resume()
+        truth.pass_left = 40
+        truth.api.objects[SET] = ungated(truth.api.objects[SET])
+        truth.scale(0)
+        for name in truth.servers:
+            truth.evict(name)
+
+    def from_here() -> None:
+        world.reporter.events.clear()
+        at(world, "storage-db-0", recover)
+
+    at(world, "read the position", from_here)
+    with pytest.raises(Overtaken, match=r"somebody has resumed .* stays suspended"):
+        world.repair(ENGINE, PROMOTE)
+
+    assert "storage-db-1" not in str(world.reporter.events).partition("heal.overtaken")[0]
 
 
 def test_files_on_which_a_server_was_started_meanwhile_are_no_capture() -> None:
@@ -178,6 +200,7 @@ def test_among_equals_the_most_advanced_member_is_the_one_that_is_offered() -> N
         world.repair(ENGINE, RepairRequest())
 
     assert "--promote 0" in caught.value.hint
+    assert [one.role for one in world.triage(ENGINE, Depth.DEEP).assessments[:2]] == ["furthest"] * 2
 
 
 @pytest.mark.parametrize(

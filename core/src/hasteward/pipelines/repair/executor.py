@@ -267,6 +267,8 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
     if any(one.act.kind == CAPTURE for one in pending):
         run.escrow.require()
     plan = replace(plan, steps=plan.steps or (Step("remove its journal; nothing else is left of it"),))
+    if any(record.backward for record in journal.records):
+        plan = replace(plan, notes=(*plan.notes, "then the repair is planned anew, and that plan is shown"))
     with contextlib.ExitStack() as stack:
         run.under(leased_on_approval(run.context, run.cluster, stack))
         if not run.context.approve(plan):

@@ -103,7 +103,7 @@ def _role(member: MemberEvidence, verdict: Verdict) -> str:
         return "not primary"
     if serves_by_probe(member):
         return "synced"
-    if member.name == verdict.leader:
+    if verdict.leader and member.name in verdict.newest:
         return "furthest"
     return "stopped" if isinstance(member.pod, Known) and not member.pod.value.alive else "unknown"
 

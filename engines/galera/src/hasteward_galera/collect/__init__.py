@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
@@ -114,13 +114,18 @@ class _Inventory:
         )
 
 
-def collect(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts | None = None) -> Evidence:
+def collect(
+    context: EngineContext,
+    cluster: ClusterRef,
+    facts: ClusterFacts | None = None,
+    watch: Callable[[], None] = lambda: None,
+) -> Evidence:
     """Read the MariaDB, its StatefulSet, pods, claims and servers; with --deep also the files of stopped
-    members. `facts` is the MariaDB, if it was read just now.
+    members. `facts` is the MariaDB, if it was read just now. `watch` is called after each member's files.
 
     Raises InvalidInput if the cluster does not exist.
     """
-    evidence = _collect(context, cluster, facts or read_cluster(context, cluster))
+    evidence = _collect(context, cluster, facts or read_cluster(context, cluster), watch)
     if context.depth < Depth.DEEP:
         return evidence
     deadline = context.clock.monotonic() + _RESTLESS_SECONDS
@@ -135,9 +140,10 @@ def collect(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts | N
             or (tries >= _TRIES and (not started or context.clock.monotonic() > deadline))
         ):
             break
-        context.reporter.emit(StepDone("triage", f"{listed(names)} was being restarted; reading again"))
+        were = "were" if names[1:] else "was"
+        context.reporter.emit(StepDone("triage", f"{listed(names)} {were} being restarted; reading again"))
         context.clock.sleep(_RESTART_SECONDS)
-        evidence = _collect(context, cluster, read_cluster(context, cluster))
+        evidence = _collect(context, cluster, read_cluster(context, cluster), watch)
     return evidence
 
 
@@ -153,7 +159,9 @@ def _was_restarting(member: MemberEvidence) -> bool:
     return _needs_stop(member) or ending or (member.stale_bootstrap and has_no_socket(member))
 
 
-def _collect(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -> Evidence:
+def _collect(
+    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, watch: Callable[[], None]
+) -> Evidence:
     if not facts.galera:
         raise InvalidInput(
             f"MariaDB {cluster.namespace}/{cluster.name}: {SINGLE_SERVER}",
@@ -182,7 +190,7 @@ def _collect(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts) -
     evidence = Evidence(facts, stateful_set, inventory.reading, members)
     evidence = _with_servers(context, cluster, evidence, secret)
     evidence = _with_stalls(context, cluster, evidence, secret)
-    return with_space(context, cluster, deepen(context, cluster, evidence))
+    return with_space(context, cluster, deepen(context, cluster, evidence, watch))
 
 
 def _may_not_exec(context: EngineContext, cluster: ClusterRef) -> bool:

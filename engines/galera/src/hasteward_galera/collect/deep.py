@@ -8,7 +8,7 @@ volume. The files are read beside them; a repair reads them again once they are 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
 from hasteward import (
@@ -58,8 +58,10 @@ class _Files:
     volume: Reading[Volume]
 
 
-def deepen(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
-    """Add the files of stopped members, as far as the depth allows.
+def deepen(
+    context: EngineContext, cluster: ClusterRef, evidence: Evidence, watch: Callable[[], None]
+) -> Evidence:
+    """Add the files of stopped members, as far as the depth allows, and call `watch` after each.
 
     Where servers wait for a Primary component, the kubelet starts them again and again. Then no files are
     read: that takes longer than a server stays down, and the waiting servers could not be read anyway.
@@ -72,6 +74,7 @@ def deepen(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> E
             members.append(_unreadable(member, BY_STOP))
             continue
         found = _with_files(context, cluster, evidence.cluster, member)
+        watch()
         started = isinstance(found.files, Unread) and BY_STOP in found.files.reason
         restless = restless or (started and not served)
         members.append(found)

@@ -39,18 +39,19 @@ class Fence:
         removed = expected and not gate.is_set(context)
         if passed := [name_of(pod) for pod in gate.passed(context)]:
             gate.set(context)
-            raise self._broken(f"{listed(passed)} got a pod in which a server starts")
+            raise self._broken(f"{listed(passed)} got a pod in which a server starts", resumed=resumed)
         if removed and len(gate.waiting(context)) < self.client.mariadb(context)["spec"].get("replicas", 1):
-            raise self._broken("its scheduling gate was removed, so servers may have run")
+            raise self._broken("its scheduling gate was removed, so servers may have run", resumed=resumed)
         gate.set(context)
         if resumed or removed:
             what = f"resumed MariaDB {cluster}" if resumed else f"removed the scheduling gate of {cluster}"
             text = f"somebody has {what} (a GitOps controller?); no server has started; fenced again"
             context.reporter.emit(Warned("heal.fence_broken", text))
 
-    def _broken(self, why: str) -> Overtaken:
+    def _broken(self, why: str, *, resumed: bool) -> Overtaken:
+        cause = "somebody has resumed the MariaDB (pause a GitOps controller first), and " if resumed else ""
         return Overtaken(
-            f"the fence around {self.client.cluster} is broken: {why}",
+            f"the fence around {self.client.cluster} is broken: {cause}{why}",
             hint=f"hasteward repair {self.client.cluster.flags}",
             code="heal.fence_broken",
         )

@@ -1,8 +1,8 @@
 """The scheduling gate that keeps servers from starting.
 
 A recovery of the operator goes on when it is suspended: it scales the StatefulSet and deletes pods. But it
-leaves the template alone, and a pod with a gate gets no node. A resumed operator restores the template, but
-does not touch pods without a node, so these hold their members' places even then.
+leaves the template alone, and a pod with a gate gets no node. A resumed operator restores the template. The
+pods that wait keep their gate only until its recovery or a rolling update replaces them.
 """
 
 from __future__ import annotations

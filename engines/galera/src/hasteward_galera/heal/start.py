@@ -161,8 +161,9 @@ class Positions(OfflineStep):
         del act
         Fence(self.client).secure(context, record)
         why, held = "", any(entry.act.kind == Kind.HOLD for entry in record.entries)
+        watch = partial(Fence(self.client).check, context, record)
         for _ in range(_READS):
-            evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster)
+            evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster, watch=watch)
             verdict = analyse(evidence).verdict
             start = (confirm_chosen if held else confirm)(evidence, verdict, record.target)
             if isinstance(start, Choice):
