@@ -118,6 +118,22 @@ def test_a_resume_while_positions_are_read_is_named_before_the_next_member_is_re
     assert "storage-db-1" not in str(world.reporter.events).partition("heal.overtaken")[0]
 
 
+def test_a_resume_is_named_as_the_cause_of_an_outage_while_a_member_joins() -> None:
+    truth, world = galera_busy.make("healthy primary")
+
+    def recover() -> None:
+        truth.resume()
+        truth.pass_left = 1000
+        truth.scale(0)
+        truth.tick()
+
+    at(world, "wait until db-0 is Synced", recover)
+    with pytest.raises(Overtaken):
+        world.repair(ENGINE, RepairRequest(instance=0, force=True))
+
+    assert "any more; somebody has resumed the MariaDB" in str(world.reporter.events)
+
+
 def test_files_on_which_a_server_was_started_meanwhile_are_no_capture() -> None:
     truth, world = galera_busy.make("job fails")
     at(world, "capturing the files", partial(truth.start_by_hand, "db-0"))

@@ -126,7 +126,7 @@ def _undo(context: EngineContext, order: HealRequest, handlers: StepHandlers) ->
     barrier = journal.record.point_of_no_return
     if barrier is not None:
         raise Refused(
-            f"cannot undo any more: {barrier.act.text} has begun, and it is forward-only",
+            f"cannot undo any more: a forward-only step has begun ({barrier.act.text})",
             hint="finish it with the same -e, -c and -n: hasteward repair",
             code="undo.forward_only",
         )

@@ -458,7 +458,7 @@ def undo(
     barrier = journal.point_of_no_return
     if barrier is not None:
         raise Refused(
-            f"cannot undo any more: {barrier.act.text} has begun, and it is forward-only",
+            f"cannot undo any more: a forward-only step has begun ({barrier.act.text})",
             hint=f"hasteward repair {cluster.flags}",
             code="undo.forward_only",
         )

@@ -12,6 +12,7 @@ from hasteward_galera.collect.login import require_password
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.volumes import DONOR_FILE, FORGET_DONOR, TIDY, script
 from hasteward_galera.heal.data import run_script
+from hasteward_galera.heal.fence import begun
 from hasteward_galera.heal.members import not_joined, others_of, read_now
 from hasteward_galera.heal.switches import Step
 from hasteward_galera.heal.waiting import wait_until_nothing
@@ -57,6 +58,8 @@ class Rejoin(Step):
                 served = context.clock.monotonic()
             elif context.clock.monotonic() - served > _PATIENCE_SECONDS:
                 text = f"{act.member} cannot join: no server is Primary any more"
+                if begun(record, Kind.START, Kind.LATCH) and not seen[0].cluster.suspended:
+                    text += "; somebody has resumed the MariaDB, so its operator restarts all members"
                 context.reporter.emit(Warned("heal.not_synced", text))
                 return ""
             if not restarted and (uid := _given_up(seen[0], act.member)):
