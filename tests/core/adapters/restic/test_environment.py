@@ -133,7 +133,7 @@ def test_a_full_repository_names_what_makes_room() -> None:
     error = failure(Outcome(1, b"", stderr), doing="saving x", location="/my backups", redact=Redactor([]))
 
     assert error.code == "restic.full"
-    assert error.hint.splitlines()[0].endswith(": hasteward prune --backups-path '/my backups'")
+    assert error.hint.splitlines()[0].endswith(": hasteward prune --backups-path '/my backups' --dry-run")
 
 
 def test_no_prune_is_suggested_for_a_full_temporary_directory() -> None:

@@ -83,9 +83,12 @@ def test_a_repair_is_led_out_by_the_printed_commands(tool: Hasteward) -> None:
     assert re.search("problem +space +0 B of 16.0 MiB", tool.said("doctor", status=4))
 
     # the defaults keep all backups
-    said = tool.said(*first_command(tool.said(*repair, status=1)), status=1)
+    listed = tool.said(*first_command(tool.said(*repair, status=1)))
+    said = tool.said(*first_command(listed), status=1)
     assert "PersistentVolumeClaim local-backups" in said
-    assert "2 removed, 1 stays" in tool.said(*first_command(said))
+    listed = tool.said(*first_command(said))
+    assert "2 would be removed" in listed
+    assert "2 removed, 1 stays" in tool.said(*first_command(listed))
 
     tool.told(*repair)
 

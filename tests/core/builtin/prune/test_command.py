@@ -53,7 +53,7 @@ def test_a_dry_run_lists_what_goes_and_what_stays_with_the_reasons(days: Any) ->
         "Policy: --keep-last 2 --keep-daily 0 --keep-weekly 0 --keep-monthly 0 --keep-yearly 0"
         " --min-backups 1"
     )
-    assert said[6:] == ["Dry run: nothing was changed; 1 would be removed, 3 stay."]
+    assert said[6] == "Dry run: nothing was changed; 1 would be removed, 3 stay."
 
 
 def test_the_policy_is_printed_with_the_defaults_that_nobody_typed(days: Any) -> None:

@@ -74,6 +74,11 @@ class Host:
         assert space
         assert space.is_full
 
+    def follow(self, dry_run: list[str], status: int = 0) -> str:
+        """Run a dry run, and the first command that it prints."""
+        assert "--dry-run" in dry_run
+        return self.tool.said(*commands(self.tool.said(*dry_run))[0], status=status)
+
     def ids(self) -> list[str]:
         return [backup["id"] for backup in self.tool.backups()]
 
@@ -111,13 +116,56 @@ def test_without_a_reserve_the_printed_commands_lead_to_the_next_backup(host: Ho
     host.fill(what)
 
     (prune,) = commands(host.back_up(700_000, status=1))
+    assert "repository is full" in host.tool.said(*prune)
     # the defaults keep all of them, but the job does not
-    job, *_ = commands(host.tool.said(*prune, status=1))
-    host.tool.told(*job)
+    job, *_ = commands(host.follow(prune, status=1))
+    host.follow(job)
 
     host.tool.told(*BACKUP)
     assert host.ids()[1:] == [newest]
     host.check()
+
+
+def test_a_token_removes_only_the_backups_that_were_listed(host: Host) -> None:
+    dry_run = ["prune", "--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0", "--dry-run"]
+    host.back_up(10)
+    (outdated,) = commands(host.tool.said(*dry_run))
+    host.back_up(10)
+    other = ("-e", "standalone", "-n", "office", "-c", "other", "--via=", "--db-type=files")
+    host.tool.told("backup", *other, f"--path={host.papers}")
+
+    assert "nothing was removed" in host.tool.said(*outdated, status=21)
+    (confirmed,) = commands(host.tool.said(*dry_run))
+    assert "1 removed, 2 stay" in host.tool.said(*confirmed)
+    assert "0 removed, 2 stay" in host.tool.said(*confirmed)  # as after an interruption
+
+
+@pytest.mark.long
+def test_what_the_defaults_remove_of_another_cluster_is_the_first_choice(host: Host) -> None:
+    config = Path(host.tool.environment["HASTEWARD_CONFIG"])
+    config.write_text(config.read_text().partition("[jobs.prune]")[0])
+    for _ in range(10):
+        host.back_up(10)
+    host.fill(reserve=True)
+
+    _, defaults, half = commands(host.tool.said("prune", "-c", "other", "--dry-run"))
+
+    assert ("--keep-last=7" in defaults, "--keep-last=5" in half) == (True, True)
+    assert "try it again before you give up more" in host.follow(defaults)
+
+
+@pytest.mark.long
+def test_no_other_prune_is_offered_where_nothing_can_be_removed(host: Host) -> None:
+    host.back_up(10)
+    host.back_up(10)
+    host.fill()
+    append_only = ["chattr", "+a", str(host.disk.path / "snapshots")]
+    if not shutil.which("chattr") or subprocess.run(append_only, check=False).returncode:
+        pytest.skip("an append-only folder on tmpfs needs chattr, root and Linux 6")
+
+    said = host.tool.said("run", "prune", status=5)
+
+    assert ("enlarge the storage" in said, "--keep-last" in said) == (True, False)
 
 
 def test_nothing_is_removed_without_a_lock_while_another_restic_has_one(location: Path, pruning: int) -> None:
@@ -160,7 +208,7 @@ def test_if_retention_keeps_everything_the_choices_say_what_they_give_up(host: H
     assert "2 would be removed" in host.tool.said(*commands(said)[-1])
     assert host.ids() == ids
 
-    host.tool.told(*(word for word in commands(said)[-1] if word != "--dry-run"))
+    host.follow(commands(said)[-1])
     assert host.ids() == ids[:2]
     host.back_up()
 
@@ -171,7 +219,7 @@ def test_what_a_first_backup_has_left_is_freed(host: Host) -> None:
     (host.disk.path / "data/ab" / f"{'ab' * 32}-tmp-1").write_bytes(bytes(5000))
     host.fill(reserve=True)
 
-    host.tool.told(*commands(host.back_up(status=1))[0])
+    host.follow(commands(host.back_up(status=1))[0])
 
     host.back_up()
 

@@ -181,7 +181,7 @@ def failure(
 
 
 def _full(message: str, location: str, named: Sequence[str]) -> HastewardError:
-    disk, prune = disk_of(location), command_for(location, named, "prune")
+    disk, prune = disk_of(location), command_for(location, named, "prune", "--dry-run")
     otherwise = (
         "if that frees too little: enlarge the storage (gives up nothing), prune with lower --keep options"
         " (gives up old backups), or use another repository (starts without history)"
@@ -189,14 +189,11 @@ def _full(message: str, location: str, named: Sequence[str]) -> HastewardError:
     if _ELSEWHERE.search(message) and not (disk and disk.is_tight()):
         hint = "free some space at that path, which is not in the repository; TMPDIR moves temporary files"
     elif disk:
-        hint = (
-            "a prune removes what neither the default nor the configured retention keeps (if you prune with"
-            f" --keep options, add them): {prune}\n{otherwise}"
-        )
+        hint = f"see what a prune would remove (add your --keep options, if any): {prune}\n{otherwise}"
     else:
         hint = (
             "a prune needs some space on the server for its lock and a new index. To see what it would"
-            f" remove: {prune} --dry-run\n{otherwise}"
+            f" remove: {prune}\n{otherwise}"
         )
     return RunFailed(message, hint=hint, code="restic.full")
 

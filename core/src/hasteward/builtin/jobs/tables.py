@@ -26,7 +26,7 @@ from hasteward.cli.clusters import cluster_inputs, cluster_tables, cluster_value
 from hasteward.cli.command import Command
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.repositories import REPOSITORY_SETTINGS, without_access
-from hasteward.cli.shared import CLUSTER, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
+from hasteward.cli.shared import CLUSTER, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.around import BACKUP_HOOKS
 from hasteward.cli.suggested import completed
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 _JOB_KEYS = ("command", "clusters", "repositories")
 _PATH = REPOSITORY_SETTINGS["backups_path"]
 #: settings that a job cannot have: those of clusters, repositories and single runs, and --yes, which is set
-_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES)}
+_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES, CONFIRM)}
 _NOT_IN_JOBS |= {"schedule_name", "usual_size"}
 #: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
 _ANY_CLUSTER = {one.name: Resolved(one, "", Origin.TABLE) for one in (ENGINE, NAME, NAMESPACE)}

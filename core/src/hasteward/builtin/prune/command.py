@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
-from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
+from hasteward.cli.flags import flags
+from hasteward.cli.shared import CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.setting import Kind, Setting
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
 
 #: how long a prune by hand waits for the BackupPolicies
 _POLICY_SECONDS = 15.0
+_UNSET = frozenset({Origin.FILE, Origin.DEFAULT})
 
 
 def _count(name: str, text: str) -> Setting:
@@ -87,7 +90,7 @@ def _by_hand(inputs: Inputs) -> ByHand | None:
     from hasteward.builtin.prune.configured import ByHand
 
     chosen = inputs.settings
-    unset = (name for name in _KEEPING if chosen.resolved(name).origin in {Origin.FILE, Origin.DEFAULT})
+    unset = (name for name in _KEEPING if chosen.resolved(name).origin in _UNSET)
     if not (rules := tuple(name.removeprefix("keep_") for name in unset)):
         return None
     search = Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
@@ -117,6 +120,7 @@ def _of_jobs(inputs: Inputs) -> Iterator[ConfiguredRetention]:
 
 
 def _work(inputs: Inputs) -> Work:
+    from hasteward.adapters.restic.location import command_for
     from hasteward.builtin.prune.request import PruneRequest
     from hasteward.builtin.prune.text import prune
 
@@ -134,7 +138,12 @@ def _work(inputs: Inputs) -> Work:
         by_hand=None if by_policy or inputs.job else _by_hand(inputs),
         rebuild_index=chosen.flag("rebuild_index"),
     )
-    return Work(request, prune)
+    if inputs.job:
+        return Work(request, prune)
+    rules = map(chosen.resolved, (*_KEEPING, "by_policy", "type"))
+    given = (word for rule in rules if rule.origin not in _UNSET for word in flags(rule))
+    command = command_for(repository.location, repository.words, "prune", *given)
+    return Work(request, partial(prune, command=command))
 
 
 _KEEPING = tuple(one.name for one in KEEP)
@@ -146,7 +155,19 @@ COMMAND = Command(
     " newest proven and newest verified backup are always kept, and a damaged or unproven snapshot never"
     " takes the place of a sound one. A --keep option that is not given has its default, or the value of the"
     " cluster's prune job or BackupPolicy if that keeps more; 0 disables it.",
-    settings=(*KEEP, BY_POLICY, _REBUILD_INDEX, _TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, YES, *REPOSITORY),
+    settings=(
+        *KEEP,
+        BY_POLICY,
+        _REBUILD_INDEX,
+        _TYPE,
+        ENGINE,
+        NAME,
+        NAMESPACE,
+        DRY_RUN,
+        YES,
+        CONFIRM,
+        *REPOSITORY,
+    ),
     exit_codes={
         **STORE_CODES,
         ExitCode.PARTIAL: "pruned, but the object locks of the files that stay were not extended",
@@ -156,6 +177,7 @@ COMMAND = Command(
     notes={
         **SELECTING,
         "dry_run": "List the snapshots that would be removed and kept, with the reasons. Change nothing.",
+        "confirm": "Prune only if that removes the same snapshots as the dry run that printed this token.",
         "yes": "Confirm that several clusters are pruned.",
     },
     data="hasteward.builtin.prune.request:PruneData",

@@ -91,7 +91,7 @@ class PruneData(Result):
     `locked` is the number of files whose object lock was extended. `left_alone` are the clusters, as
     ``ENGINE/NAMESPACE/NAME``, that have backups but no active policy. `policies` are those in effect.
     `lockError` says why object locks were not extended (exit status 5), else it is null. `choices` are the
-    ways to more space, if there is still too little.
+    ways to more space, if there is still too little. `token` is that of a dry run, for ``--confirm``.
     """
 
     repository: str
@@ -103,6 +103,7 @@ class PruneData(Result):
     policies: tuple[RetentionInEffectData, ...] = ()
     lock_error: ErrorData | None = None
     choices: tuple[str, ...] = ()
+    token: str = ""
 
     @property
     def status(self) -> ExitCode:
@@ -158,8 +159,9 @@ class PruneRequest:
         except RunFailed as error:
             if error.code == restic.FULL:
                 left = repository.snapshots()
-                # if removing some has not helped, removing more may be a loss for nothing
-                ways = self._choices(run, [] if len(left) < len(snapshots) else left)
+                # if removing some has failed or not helped, removing more may be a loss for nothing
+                tried = len(left) < len(snapshots) or error.message.startswith(restic.FORGETTING)
+                ways = self._choices(run, [] if tried else left)
                 error.hint = "\n".join((error.hint, *ways))
             raise
         # what a removal would free is not known
@@ -167,10 +169,12 @@ class PruneRequest:
             return data
         if not (reason := shortage(space, expected_growth(snapshots, run.clock.now()))):
             return data
-        run.warn("repository.space", f"the file system of the repository will soon be full: {reason}")
+        state = "is full" if space.is_full else "will soon be full"
+        run.warn("repository.space", f"the file system of the repository {state}: {reason}")
         removed = {snapshot.id for snapshot in data.removed}
         left = [snapshot for snapshot in snapshots if snapshot.id not in removed]
-        return replace(data, choices=self._choices(run, left))
+        retry = ("if a backup has failed, try it again before you give up more",) if removed else ()
+        return replace(data, choices=(*retry, *self._choices(run, left)))
 
     def _choices(self, run: Execution, left: Sequence[Snapshot]) -> tuple[str, ...]:
         configured = self.by_hand.configured(run, left) if self.by_hand and left else ()
@@ -195,7 +199,9 @@ class PruneRequest:
             _require_unkept(gone, self._decide(run, repository, applied, listed))
 
         locked, lock_error = 0, None
-        if run.approve(_plan(decisions, by_cluster=applied is not None)):
+        plan = _plan(decisions, by_cluster=applied is not None)
+        plan = replace(plan, about=(self.command, repository.open().id, *sorted(gone)))
+        if _approved(run, plan, gone):
             self._remove(run, repository, rules, found, gone, recheck=recheck)
             locked, lock_error = keep_locked(self.repository, run)
         return PruneData(
@@ -207,6 +213,7 @@ class PruneRequest:
             left_alone=left_alone,
             policies=self._in_effect(applied, there),
             lock_error=lock_error,
+            token=plan.token if run.dry_run else "",
         )
 
     def _widened(self, run: Execution, there: Sequence[SnapshotEntry]) -> Retentions | None:
@@ -260,7 +267,8 @@ class PruneRequest:
                 hint="hasteward get backups",
                 code="snapshot.none",
             )
-        if self.by_policy is None and len(clusters) > 1 and not (run.dry_run or run.confirmation.agreed):
+        confirmed = run.confirmation.agreed or run.confirmation.token
+        if self.by_policy is None and len(clusters) > 1 and not (run.dry_run or confirmed):
             raise Refused(
                 f"this would prune {len(clusters)} clusters: {', '.join(clusters)}",
                 hint="name one with --cluster and --namespace, or add --yes",
@@ -324,6 +332,19 @@ def _rebuild_index(
         restic.prune(launcher)
     kept = Decision(tuple(entries(snapshots)), kept=True, reasons=("--rebuild-index",))
     return PruneData(repository_id, removed=(), kept=tuple(_data([kept])), locked=0, dry_run=run.dry_run)
+
+
+def _approved(run: Execution, plan: Plan, gone: Sequence[str]) -> bool:
+    if run.dry_run or run.confirmation.token in {"", plan.token}:
+        return run.approve(plan)
+    if gone:
+        raise Refused(
+            f"this would remove {some_of([snapshot[:8] for snapshot in gone])}, which is not the list of the"
+            " dry run; nothing was removed",
+            hint="replace --confirm and its token with --dry-run, and read the new list",
+            code="gate.token",
+        )
+    return True  # an interrupted run has removed them, but not their data
 
 
 def _require_unkept(gone: Sequence[str], decisions: Sequence[Decision]) -> None:

@@ -19,6 +19,8 @@ from hasteward.domain.units import counted, size
 #: the kernel limits the arguments to 2 MiB
 _IDS_AT_ONCE = 20_000
 FULL = "restic.full"
+#: begins the message of a failed `forget`
+FORGETTING = "forgetting"
 _NO_LOCK = "unable to create lock"
 _DELETING = "deleting unused data"
 #: each round of repacking reads all trees; the next prune goes on
@@ -38,7 +40,7 @@ def forget(launcher: Launcher, ids: Sequence[str], recheck: _Recheck = None) -> 
     """
     for start in range(0, len(ids), _IDS_AT_ONCE):
         some = ids[start : start + _IDS_AT_ONCE]
-        doing = f"forgetting {counted(len(some), 'snapshot')}"
+        doing = f"{FORGETTING} {counted(len(some), 'snapshot')}"
         full = _making_room(launcher, ["forget", *some], doing, recheck)
         if full and (disk := disk_of(launcher.location)):
             if recheck:

@@ -14,8 +14,10 @@ if TYPE_CHECKING:
     from hasteward.builtin.prune.request import PruneData, PrunedData, RetentionInEffectData
 
 
-def prune(data: PruneData, paint: Paint) -> Iterable[str]:
-    """The policy, and the removed snapshots with the reasons; in a dry run also those that would be kept."""
+def prune(data: PruneData, paint: Paint, *, command: str = "") -> Iterable[str]:
+    """The policy, and the removed snapshots with the reasons; in a dry run also those that would be kept.
+    `command` is this prune without ``--dry-run``.
+    """
     yield from map(_policy, data.policies)
     shown = [(one, paint.warn("remove")) for one in data.removed]
     shown += [(one, paint.good("keep")) for one in data.kept if data.dry_run]
@@ -27,6 +29,14 @@ def prune(data: PruneData, paint: Paint) -> Iterable[str]:
     stay = f"{len(data.kept)} {'stays' if len(data.kept) == 1 else 'stay'}"
     if data.dry_run:
         yield f"Dry run: nothing was changed; {len(data.removed)} would be removed, {stay}."
+        if command and data.token:
+            loss = (
+                "remove exactly these, for good"
+                if data.removed
+                else "delete only data that no snapshot needs"
+            )
+            yield f"  hint: to {loss}"
+            yield f"  next: {command} --confirm {data.token}"
     else:
         yield f"{paint.good('Pruned')}: {len(data.removed)} removed, {stay}"
     yield from (f"  {mark}: {words}" for choice in data.choices for mark, words in hint_lines(choice))
