@@ -63,11 +63,14 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: members accept writes independently of each other"
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: members have accepted writes independently of each other"
           description: "hasteward triage -e {{ $labels.engine }} -n {{ $labels.namespace }} -c {{ $labels.cluster }}"
 
       - alert: HastewardDatabaseUnhealthy
-        expr: max by (engine, namespace, cluster) (hasteward_triage_result{result="unhealthy"}) == 1
+        # A member in a crash loop makes the result alternate, which must not restart the 30 minutes.
+        expr: >-
+          max by (engine, namespace, cluster) (hasteward_triage_result{result!="healthy"}) == 1
+          and max by (engine, namespace, cluster) (max_over_time(hasteward_triage_result{result="unhealthy"}[10m])) == 1
         for: 30m
         labels: {severity: warning}
         annotations:

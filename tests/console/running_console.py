@@ -16,7 +16,8 @@ from typing import Any
 import requests
 from local_servers import free_port
 
-from hasteward_lab.conformance import cheap_repository
+from hasteward_lab.conformance import Hasteward, cheap_repository
+from hasteward_lab.lab import Lab
 
 OPERATE, VIEW = "canary-token-of-olga-5f1c07", "canary-token-of-vera-9b2e44"
 PASSWORD = "canary-password-of-the-repository"
@@ -116,6 +117,33 @@ def started(environment: Mapping[str, str], *flags: str) -> Iterator[Console]:
     assert process.returncode in {0, -9}
     assert "Traceback" not in errors
     assert not [secret for secret in (OPERATE, VIEW, PASSWORD) if secret in errors]
+
+
+def kubectl(lab: Lab, *argv: str, stdin: str = "") -> str:
+    command = ["kubectl", "--kubeconfig", str(lab.kubeconfig), *argv]
+    done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def published_page(lab: Lab, folder: Path, kind: str, key: str, state: str, finding: str) -> str:
+    """The page of a cluster, once an operator with ``mode: repair`` has published this state and finding."""
+    group, where = "clinic.hasteward.prplanit.com", ("-n", lab.namespace)
+    cluster = (kind, key.rpartition("/")[2], *where)
+    spec = {"mode": "repair", "triageSchedule": "* * * * *", "repositories": ["none"]}
+    policy = {"apiVersion": f"{group}/v1alpha1", "kind": "BackupPolicy", "metadata": {"name": "watch"}}
+    kubectl(lab, "apply", "--server-side", "-k", str(Path(__file__).parents[2] / "deploy" / "crds"))
+    kubectl(lab, "apply", "-f", "-", stdin=json.dumps(policy | {"spec": spec}))
+    kubectl(lab, "annotate", *cluster, f"{group}/policy=watch")
+    with Hasteward.on(lab, folder) as tool:
+        ports = (f"--metrics-port={free_port()}", f"--health-port={free_port()}")
+        tool.start("serve", "--inside", "--job-namespace", lab.namespace, *where, *ports)
+        with started(tool.environment, *tokens(folder), "--published", "--refresh=5", *where) as console:
+            path = f"/cluster?name={key}"
+            console.clusters(
+                lambda found: found[key]["health"]["state"] == state and finding in console.page(path)
+            )
+            return console.page(path)
 
 
 @dataclass

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 from local_servers import free_port
-from running_console import OPERATE, Console
+from running_console import OPERATE, Console, kubectl
 
 from hasteward_lab.lab import Lab
 
@@ -69,13 +69,6 @@ def test_behind_a_proxy_it_listens_only_inside_its_pod() -> None:
     console, beside = pod["containers"]
     assert {"--listen=127.0.0.1:8095", "--proxy=127.0.0.1"} < set(console["args"])
     assert ("ports" in console, beside["ports"]) == (False, proxy["ports"])
-
-
-def kubectl(lab: Lab, *argv: str, stdin: str = "") -> str:
-    command = ["kubectl", "--kubeconfig", str(lab.kubeconfig), *argv]
-    done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
 
 
 @pytest.fixture(scope="module")

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
+import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
@@ -203,9 +204,22 @@ class FastOperator:
             self.clock.sleep(60)
             self._end_jobs()
             self._step()
-            families = self._operator[2].registry.collect() if self._operator else ()
-            samples = (one for family in families for one in family.samples)
-            self.scrapes.append({_series(one.name, one.labels): one.value for one in samples})
+            self.scrapes.append(self._scrape())
+
+    def wait_for_triage(self) -> None:
+        """A minute in which a triage is due; it has a thread of its own."""
+        self.wait(1)
+        now = (f"{PREFIX}last-triage", stamp(self.clock.now()))
+        while (
+            now not in self.api.get(BOXES, CLUSTER.namespace, CLUSTER.name)["metadata"]["annotations"].items()
+        ):
+            time.sleep(0.005)
+            self._step()
+        self.scrapes[-1] = self._scrape()
+
+    def _scrape(self) -> dict[str, float]:
+        families = self._operator[2].registry.collect() if self._operator else ()
+        return {_series(one.name, one.labels): one.value for family in families for one in family.samples}
 
     def _step(self) -> None:
         """Let the operator work until it has seen all changes."""

@@ -2,46 +2,24 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
-from typing import Any
+from pathlib import Path
 
 import pytest
 from cnpg_kit import CLUSTER, LocalKubernetes, context_for, objects_for
-from evidence_kit import UP, primary_at
+from replica_cluster_kit import ARCHIVE, CUT_OFF, IDLE, STREAM, following, seen
+from running_console import kubectl, published_page
 
-from hasteward import Health, Known, Remediation, Severity
+from hasteward import Health, Remediation, Severity
 from hasteward.testing.clock import VirtualClock
 from hasteward_cnpg.analyse.grace import in_transition
 from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Receiver, ServerFacts
-from hasteward_cnpg.facts.objects import parse_cluster
+from hasteward_cnpg.evidence import Receiver
 from hasteward_cnpg.plugin import plugin
+from hasteward_lab.lab import Lab
 
-STREAM: dict[str, Any] = {"connectionParameters": {"host": "origin-rw"}}
-ARCHIVE: dict[str, Any] = {"barmanObjectStore": {"destinationPath": "s3://wal"}}
-IDLE = replace(
-    primary_at(Lsn(4096)),
-    in_recovery=True,
-    current=None,
-    replayed=Lsn(4096),
-    receiver=Receiver("streaming", 1, "origin-rw:5432"),
-    uptime=9000.0,
-    last_replay="2020-01-01T00:00:00Z",
-)
-CUT_OFF = replace(IDLE, receiver=None)
 LOST = "cnpg-source-disconnected"
-
-
-def following(source: dict[str, Any]) -> dict[str, Any]:
-    externals = [{"name": "other", **STREAM, **ARCHIVE}, {"name": "origin", **source}]
-    return {"replica": {"enabled": True, "source": "origin"}, "externalClusters": externals}
-
-
-def seen(source: dict[str, Any], server: ServerFacts, *, advancing: bool = False) -> Evidence:
-    body = objects_for(["pg-1", "pg-2"], "pg-1")["clusters", "pg"] | {"spec": following(source)}
-    second = MemberEvidence("pg-2", named=True, pod=Known(UP, "pods"), server=Known(IDLE, "psql"))
-    members = (replace(second, name="pg-1", server=Known(server, "psql"), advancing=advancing), second)
-    return Evidence(Known(parse_cluster(body), "api"), Known(2, "api"), members)
 
 
 CASES = {
@@ -93,3 +71,18 @@ def test_a_real_designated_primary_is_healthy_only_while_it_streams(api: LocalKu
         assert plugin.triage(context, CLUSTER).assessments[0].health is Health.NOT_STREAMING
     finally:
         server.psql(f"ALTER SYSTEM SET primary_conninfo = '{source}'; SELECT pg_reload_conf()")
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_the_operator_and_the_console_show_a_lost_source(tmp_path: Path) -> None:
+    with Lab.up(members=1) as lab:
+        lab.operator_idle()
+        patch = json.dumps({"spec": following(STREAM)})
+        kubectl(lab, "patch", "cluster", "pg", "-n", "db", "--type=merge", "-p", patch)
+        lab.psql("pg-1", "COPY (SELECT) TO PROGRAM 'cat >standby.signal'")
+        lab.psql("pg-1", "ALTER ROLE streaming_replica NOLOGIN")
+        lab.kill("pg-1")
+
+        published_page(lab, tmp_path, "cluster", "cnpg/db/pg", "unhealthy", LOST)

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from galera_kit import CLUSTER, Stage, World
+from running_console import published_page
 
 from hasteward import Known, Refused
 from hasteward_galera.analyse.replication import named_primary
@@ -154,6 +155,8 @@ def test_the_primary_is_backed_up_and_restored_and_the_replica_follows(pair: Lab
     assert [pair.mariadb(member, STATE) for member in ("db-0", "db-1")] == ["1", "1"]
     assert [(one.returncode, "triage" in one.stdout) for one in (restored, undone)] == [(0, True)] * 2
     assert findings(hasteward) == {}
+    (viewed,) = hasteward.answer("get", "status", "-n", "db", HASTEWARD_CONTEXT="view")["data"]["clusters"]
+    assert viewed["state"] == "untriaged"
 
     pair.mariadb("db-0", "SET GLOBAL read_only = 0; INSERT INTO shop.t VALUES (4711471)")
     pair.mariadb("db-1", "INSERT INTO shop.t VALUES (4711471)")
@@ -229,3 +232,16 @@ def test_the_backup_of_a_replica_knows_which_events_ran(pair: Lab, tmp_path: Pat
     hasteward.json("restore", *where, "--snapshot", snapshot, "-i", "0", "--yes")
 
     assert pair.mariadb("db-1", events) == "ENABLED,DISABLED"
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_the_operator_and_the_console_show_a_write_on_the_replica(pair: Lab, tmp_path: Path) -> None:
+    name_primary(pair, "db-1")
+    pair.mariadb("db-0", "INSERT INTO shop.t VALUES (3)")
+
+    page = published_page(pair, tmp_path, "mariadb", "galera/db/db", "split-brain", "replication-errant")
+
+    assert "hasteward backup -e galera -c db -n db -i 0" in page
+    assert "hasteward repair" not in page

@@ -36,7 +36,8 @@ class FoundCluster:
     follow from the object; every run on the cluster uses them. `problem` is the reason why hasteward cannot
     work on it, "" if it can. `untriaged` is the reason why the engine backs up this cluster, but does not
     triage or repair it like its others. `paused` is set if its servers were stopped on purpose; the operator
-    then treats it as suspended.
+    then treats it as suspended. With `untriaged_without_exec`, it is no failure of ``get status`` if a role
+    that may not exec cannot tell its state.
     """
 
     cluster: ClusterRef
@@ -45,6 +46,7 @@ class FoundCluster:
     problem: str = ""
     untriaged: str = ""
     paused: bool = False
+    untriaged_without_exec: bool = False
 
     @classmethod
     def of(cls, engine: str, resource: Resource, body: Json) -> FoundCluster:

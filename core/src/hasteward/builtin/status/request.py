@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
@@ -24,11 +25,12 @@ from hasteward.builtin.status.broken import BrokenData, broken_promises
 from hasteward.builtin.triage.request import data_of
 from hasteward.builtin.triage.verdict import State, verdict
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.reading import Forbidden, Unread
 from hasteward.domain.report import Health
 from hasteward.plugins import INSTALL_AN_ENGINE
+from hasteward.ports.kubernetes import PODS
 from hasteward.ports.request import Access
 
 if TYPE_CHECKING:
@@ -188,6 +190,16 @@ def _published(found: FoundCluster) -> ClusterStatusData:
 
 
 def _look(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
+    status = _triaged(run, search, engine, found)
+    if found.untriaged_without_exec and status.state in {State.UNKNOWN, State.UNREAD}:
+        with suppress(HastewardError):
+            if not run.kubernetes(search.access).may("create", PODS, found.cluster.namespace, "exec"):
+                reason = "this role may not query its servers; --published shows the operator's triage"
+                return ClusterStatusData(status.cluster, State.UNTRIAGED, reason)
+    return status
+
+
+def _triaged(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
     about = ClusterData.of(found.cluster)
     if found.problem:
         return ClusterStatusData(about, State.UNREAD, found.problem)

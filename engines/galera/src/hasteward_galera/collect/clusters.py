@@ -18,4 +18,8 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
 
 def _found(body: Json) -> FoundCluster:
     several = is_galera(body) or is_replicated(body)
-    return replace(FoundCluster.of("galera", MARIADBS, body), untriaged="" if several else SINGLE_SERVER)
+    return replace(
+        FoundCluster.of("galera", MARIADBS, body),
+        untriaged="" if several else SINGLE_SERVER,
+        untriaged_without_exec=is_replicated(body),
+    )

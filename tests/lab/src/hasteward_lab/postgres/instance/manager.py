@@ -293,7 +293,7 @@ class Manager:
                 self._restart_in_place()
             self._keep_tablespaces()
             self._tell_quorum()
-        elif target == self.settings.pod:
+        elif target == self.settings.pod and not self.cluster["spec"].get("replica", {}).get("enabled"):
             self._promote()
 
     def _follow_fence(self) -> None:
