@@ -231,6 +231,18 @@ def test_a_step_past_the_point_of_no_return_looks_again(repair: str, point: Poin
     assert play(partial(galera_busy.broken, repair), point)
 
 
+def test_the_stop_does_not_end_while_a_pod_whose_containers_have_ended_is_left() -> None:
+    truth, world = galera_heal.make()
+    client = ClusterClient(world.cluster)
+    ended = copy.deepcopy(truth.api.objects["pods", "db", "db-0"])
+    ended["metadata"]["name"], ended["status"]["phase"] = "db-3", "Failed"
+    truth.api.objects["pods", "db", "db-3"] = ended
+
+    Gate(client).stop_servers(world.context())
+
+    assert client.pod(world.context(), "db-3") is None
+
+
 def test_a_rolling_update_pauses_for_the_gate_and_the_gates_of_others_stay() -> None:
     truth, world = galera_heal.make()
     spec = truth.api.objects[SET]["spec"]

@@ -17,7 +17,7 @@ from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of, pod_spec_of, recovers
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.waiting import wait_until_nothing
-from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
+from hasteward_galera.resources import FORMER_STRATEGY, GATE
 
 #: twice the grace period of a pod that is deleted
 _JOB_SECONDS = 60.0
@@ -68,8 +68,8 @@ class Gate:
         return [pod for pod in self._members(context) if is_gated(mapping(pod.get("spec")))]
 
     def passed(self, context: EngineContext) -> list[Json]:
-        """The members' pods in which a server runs, or can start."""
-        return [pod for pod in self._members(context) if claim_of(name_of(pod)) in mounts(pod)]
+        """The members' pods without the gate. Also one that has ended: no files are read beside it."""
+        return [pod for pod in self._members(context) if not is_gated(mapping(pod.get("spec")))]
 
     def _pods(self, context: EngineContext) -> list[Json]:
         return context.kubernetes.list(PODS, self.client.cluster.namespace)
