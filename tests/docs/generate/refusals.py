@@ -251,7 +251,11 @@ def _said(call: ast.Call, reader: Reader) -> Iterator[tuple[str, str, str]]:
     if name == "Refusal":
         for code in _rules(given[0], reader):
             yield f"gate.{code.lower()}", reader.either(given[1]), reader.either(given.get(2))
-    elif name in {"Refused", "Held", "Overtaken"} and reader.function is not None and reader.function.name not in HELPERS:
+    elif (
+        name in {"Refused", "Held", "Overtaken"}
+        and reader.function is not None
+        and reader.function.name not in HELPERS
+    ):
         codes = reader.texts(named["code"]) if "code" in named else ["gate.refused"]
         for code in codes:
             yield code, reader.either(given[0]), reader.either(named.get("hint"))

@@ -16,7 +16,7 @@ from galera_heal import SHOP, WithADump
 from galera_kit import OTHER, found
 from worst_moment import Point, play, points, sweep
 
-from hasteward import Depth, Held, Overtaken, PhaseStarted, Refused, RepairRequest, testing
+from hasteward import PODS, Depth, Held, Overtaken, PhaseStarted, Refused, RepairRequest, testing
 from hasteward.pipelines.repair.undo import undo
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.heal.client import ClusterClient
@@ -74,6 +74,14 @@ def test_a_pass_that_times_out_starts_no_server_and_an_old_suspended_is_no_proof
     assert seen == [(0, 0)]
     assert b"jug" in captures(world)
     assert truth.mariadb["spec"]["suspend"] is by_a_person
+
+
+def test_a_pod_that_is_only_named_like_a_member_is_not_deleted() -> None:
+    truth, world = galera_busy.make("job fails")
+    truth.api.add(PODS, {"metadata": {"name": "db-24567", "namespace": "db"}, "spec": {}})
+
+    assert world.repair(ENGINE, PROMOTE).well
+    assert truth.has_pod("db-24567")
 
 
 def test_a_donor_stays_in_service_until_all_have_joined() -> None:

@@ -226,7 +226,12 @@ def mounts(body: Mapping[str, Any]) -> frozenset[str]:
     spec = mapping(body.get("spec"))
     if mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"} or is_gated(spec):
         return frozenset()
-    volumes = spec.get("volumes") or ()
+    return claims_of(body)
+
+
+def claims_of(pod: Mapping[str, Any]) -> frozenset[str]:
+    """The volume claims that a pod names."""
+    volumes = mapping(pod.get("spec")).get("volumes") or ()
     return frozenset(
         str(row["persistentVolumeClaim"]["claimName"]) for row in volumes if row.get("persistentVolumeClaim")
     )

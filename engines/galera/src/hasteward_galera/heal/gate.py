@@ -14,10 +14,18 @@ from dataclasses import dataclass
 
 from hasteward import PODS, ApiNotFound, EngineContext, Json, Refused, RunFailed
 from hasteward_galera.facts.formatting import listed
-from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of, pod_spec_of, recovers
+from hasteward_galera.facts.objects import (
+    claims_of,
+    is_gated,
+    mapping,
+    mounts,
+    name_of,
+    pod_spec_of,
+    recovers,
+)
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.waiting import wait_until_nothing
-from hasteward_galera.resources import FORMER_STRATEGY, GATE
+from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
 
 #: twice the grace period of a pod that is deleted
 _JOB_SECONDS = 60.0
@@ -75,7 +83,9 @@ class Gate:
         return context.kubernetes.list(PODS, self.client.cluster.namespace)
 
     def _members(self, context: EngineContext) -> list[Json]:
-        return [pod for pod in self._pods(context) if self._is_member(name_of(pod))]
+        """An application's pod may have such a name, but not the claim."""
+        named = (pod for pod in self._pods(context) if self._is_member(name_of(pod)))
+        return [pod for pod in named if claim_of(name_of(pod)) in claims_of(pod)]
 
     def _is_member(self, name: str) -> bool:
         stem, _, ordinal = name.rpartition("-")
