@@ -244,6 +244,7 @@ def test_the_stop_does_not_end_while_a_pod_whose_containers_have_ended_is_left()
     client = ClusterClient(world.cluster)
     ended = copy.deepcopy(truth.api.objects["pods", "db", "db-0"])
     ended["metadata"]["name"], ended["status"]["phase"] = "db-3", "Failed"
+    ended["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": "storage-db-3"}}]
     truth.api.objects["pods", "db", "db-3"] = ended
 
     Gate(client).stop_servers(world.context())
