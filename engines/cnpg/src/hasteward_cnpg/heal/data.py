@@ -13,6 +13,7 @@ from hasteward import (
     ActState,
     Algorithm,
     Captures,
+    ClusterRef,
     EngineContext,
     Entry,
     HastewardError,
@@ -235,6 +236,12 @@ class Capture(_VolumeStep):
         )
 
 
+def retry_command(cluster: ClusterRef, record: Record) -> str:
+    """Names a member that a person has fenced, because a plain repair leaves it alone."""
+    fenced = any(entry.act.kind == Kind.UNFENCE for entry in record.entries)
+    return f"hasteward repair {cluster.flags}" + (f" -i {record.target.ordinal}" if fenced else "")
+
+
 def _clone(context: EngineContext, volumes: VolumeMaintenance, act: Act, record: Record) -> None:
     pod = volumes.helper(record)
     conninfo, algorithm = volumes.source(context, pod, record)
@@ -244,7 +251,7 @@ def _clone(context: EngineContext, volumes: VolumeMaintenance, act: Act, record:
     if status != 0:
         raise RunFailed(
             f"cloning {act.member} failed with {status}: {message or 'no message'}",
-            hint=f"hasteward repair {volumes.client.cluster.flags}",
+            hint=retry_command(volumes.client.cluster, record),
             code="heal.clone",
         )
 
