@@ -258,7 +258,7 @@ def test_a_new_cluster_has_ten_minutes(age: int, work: str) -> None:
 def test_a_repair_is_refused_with_the_remedy_instead_of_another_triage(replica: Json, asked: Json) -> None:
     stage = staged(replica)
 
-    with pytest.raises(Refused, match="does not repair a MariaDB with replication") as refused:
+    with pytest.raises(Refused, match="is triaged, but not repaired") as refused:
         stage.plan(**asked)
 
     assert refused.value.code == "gate.unsupported"

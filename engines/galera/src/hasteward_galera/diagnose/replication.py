@@ -67,7 +67,7 @@ def replication_report(cluster: ClusterRef, evidence: ReplicationEvidence) -> Tr
         newest=(facts.primary,) if authority is Authority.PROVABLE else (),
         primaries=(facts.primary,) if facts.primary else (),
         maintenance="the MariaDB is suspended (spec.suspend)" if facts.suspended else "",
-        unrepaired="hasteward does not repair a MariaDB with replication: mariadb-operator rebuilds"
+        unrepaired="a MariaDB with replication is triaged, but not repaired: mariadb-operator rebuilds"
         f" the replicas of {cluster.name}",
     )
 
