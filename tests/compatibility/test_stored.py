@@ -19,11 +19,11 @@ import pytest
 from fast_operator import FastOperator
 from toy_cli import Cli
 
+from hasteward.builtin.operator.policies.kinds import BACKUPS, RESTORES
 from hasteward.builtin.operator.task_records import HistoryLimits, TaskRecords
-from hasteward.builtin.operator.tasks import Kind
-from hasteward.builtin.policies.kinds import BACKUPS, RESTORES
 from hasteward.cli.main import main
 from hasteward.ports.kubernetes import CONFIG_MAPS
+from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
 
 HERE = Path(__file__).parent
@@ -178,7 +178,7 @@ def test_finished_backups_and_restores_are_not_repeated_and_a_planned_one_can_be
     found = [*operator.api.list(BACKUPS, "db"), *operator.api.list(RESTORES, "db")]
     phases = {body["metadata"]["name"]: body["status"]["phase"] for body in found}
     assert phases == {"first": "Succeeded", "done": "Succeeded", "waiting": "AwaitingConfirmation"}
-    assert operator.started(Kind.BACKUP) == operator.started(Kind.RESTORE) == []
+    assert operator.started(TaskKind.BACKUP) == operator.started(TaskKind.RESTORE) == []
 
     token = operator.api.get(RESTORES, "db", "waiting")["status"]["token"]
     operator.api.patch(RESTORES, "db", "waiting", {"metadata": {"generation": 2}, "spec": {"confirm": token}})

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from hasteward.app.rights import SCRATCH, missing_rights, rights
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES, RESTORES
+from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES, RESTORES
 from hasteward.domain.capability import Capability, Right
 from hasteward.ports.kubernetes import Resource
 from hasteward.testing.kubernetes import FakeKubernetes, Result

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.builtin.policies import objects
+from hasteward.builtin.operator.policies import objects
 
 pytestmark = [
     pytest.mark.wide,

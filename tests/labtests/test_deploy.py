@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from hasteward.builtin.operator.job_body import JobSettings, job_body
-from hasteward.builtin.operator.tasks import Kind
+from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.lab import Lab
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
@@ -89,7 +89,7 @@ def shipped() -> Iterator[tuple[str, dict[str, Any]]]:
     for path in sorted(set(DEPLOY.rglob("*.yaml")) - set(DEPLOY.glob("chart/*/*.yaml"))):
         for body in yaml.safe_load_all(path.read_text()):
             yield from ((str(path.relative_to(DEPLOY)), pod) for pod in pods(body))
-    body = job_body(JobSettings("a", "b"), Kind.BACKUP, ["hasteward"], {"/srv": "claim"}, {})
+    body = job_body(JobSettings("a", "b"), TaskKind.BACKUP, ["hasteward"], {"/srv": "claim"}, {})
     yield from (("operator/jobs.py", pod) for pod in pods(body))
 
 

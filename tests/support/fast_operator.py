@@ -32,20 +32,20 @@ from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.messenger import Messenger
-from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.tasks import Kind
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
-from hasteward.builtin.policies.rules import PREFIX
 from hasteward.builtin.status.request import StatusData, StatusRequest
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Resource
 from hasteward.ports.request import Confirmation
+from hasteward.scheduling.metrics import Metrics
+from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.reporter import RecordingReporter
@@ -108,7 +108,7 @@ class FastOperator:
         self.api = self.toy.kubernetes
         self.api.clock = None
         self.entries = [FakeEntryPoint("toy", self.toy.toy)]
-        self.fate: Callable[[Kind, Json], Fate] = lambda _kind, _job: Fate()
+        self.fate: Callable[[TaskKind, Json], Fate] = lambda _kind, _job: Fate()
         self.errors: dict[str, HastewardError] = {}
         #: the Jobs that were created, and the metrics of each minute
         self.jobs: list[Json] = []
@@ -158,7 +158,7 @@ class FastOperator:
         wanted = [one for one in ours if one["reason"] == reason or (not reason and one["type"] == "Warning")]
         return [f"{one['reason']}: {one['message']}" for one in wanted]
 
-    def started(self, kind: Kind) -> list[str]:
+    def started(self, kind: TaskKind) -> list[str]:
         """When the Jobs of a kind were created."""
         return [one["status"]["startTime"][11:16] for one in self.jobs if _kind(one) is kind]
 
@@ -293,8 +293,8 @@ def _prefixed(annotations: Mapping[str, str | None]) -> dict[str, str | None]:
     return {PREFIX + name.replace("_", "-"): text for name, text in annotations.items()}
 
 
-def _kind(job: Json) -> Kind:
-    return Kind(job["metadata"]["labels"][f"{PREFIX}kind"])
+def _kind(job: Json) -> TaskKind:
+    return TaskKind(job["metadata"]["labels"][f"{PREFIX}kind"])
 
 
 def _series(name: str, labels: Mapping[str, str]) -> str:

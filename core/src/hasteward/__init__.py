@@ -13,13 +13,13 @@ import importlib
 import sys
 from typing import TYPE_CHECKING, Any
 
-from hasteward.deprecated import RENAMED, Finder
+from hasteward.deprecated import RENAMED, Finder, NameFinder
 
 if TYPE_CHECKING:
     from hasteward.app.document import Result as Result
     from hasteward.app.execution import Execution as Execution
-    from hasteward.builtin.jobs.listing import ScheduledJob as ScheduledJob
-    from hasteward.builtin.jobs.listing import scheduled_jobs as scheduled_jobs
+    from hasteward.builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
+    from hasteward.builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
     from hasteward.builtin.runs.records import RunRecord as RunRecord
     from hasteward.builtin.runs.records import Runs as Runs
     from hasteward.cli.clusters import named_clusters as named_clusters
@@ -212,7 +212,7 @@ if TYPE_CHECKING:
 
 __version__ = "0.2.0"
 
-sys.meta_path.append(Finder())
+sys.meta_path[:] = [NameFinder(), *sys.meta_path, Finder()]
 
 #: the module below this one that each name is from
 _HOMES = {
@@ -232,7 +232,7 @@ _HOMES = {
     "cli.render.prometheus": "gauge",
     "ports.request": "Access ClusterRequest RepositoryRequest",
     "domain.run": "RunInfo RunOutcome RunPart",
-    "builtin.jobs.listing": "ScheduledJob scheduled_jobs",
+    "builtin.hosts.jobs.listing": "ScheduledJob scheduled_jobs",
     "builtin.runs.records": "RunRecord Runs",
     # how an engine describes itself
     "domain.capability": "Capability DumpLayout EngineInfo Feature Right Supported Unsupported",

@@ -1,10 +1,12 @@
-"""The modules that have moved since a release. Each can still be imported under its old name."""
+"""The modules and names that have moved since a release. Each can still be imported under its old name."""
 
 from __future__ import annotations
 
 import importlib
 import sys
-from importlib.machinery import ModuleSpec
+from collections.abc import Sequence
+from functools import cache, partial
+from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 
 #: old name of a class -> the name that it has now; both in full
@@ -37,28 +39,43 @@ MOVED = {
     "app.*": "builtin.*.request",
     "app.broken": "builtin.status.broken",
     "app.check_memory": "builtin.check.memory",
-    "app.cluster_policy": "builtin.policies.cluster_policy",
+    "app.cluster_policy": "builtin.operator.policies.cluster_policy",
     "app.immutable": "builtin.s3.immutable",
     "app.lost": "builtin.s3.lost",
     "app.observers": "builtin.notices.configured",
     "app.old_names": "builtin.engines.old_names",
-    "app.promises": "builtin.policies.promises",
+    "app.promises": "builtin.operator.policies.promises",
     "app.readiness": "builtin.doctor.readiness",
     "app.recover": "builtin.s3.request",
     "app.request": "ports.request",
-    "app.resources.kinds": "builtin.policies.kinds",
-    "app.resources.models": "builtin.policies.models",
-    "app.resources.objects": "builtin.policies.objects",
-    "app.resources.policies": "builtin.policies.reading",
-    "app.resources.repository": "builtin.policies.repository",
+    "app.resources.kinds": "builtin.operator.policies.kinds",
+    "app.resources.models": "builtin.operator.policies.models",
+    "app.resources.objects": "builtin.operator.policies.objects",
+    "app.resources.policies": "builtin.operator.policies.reading",
+    "app.resources.repository": "builtin.operator.policies.repository",
     "app.retentions": "builtin.prune.retentions",
     "app.verdict": "builtin.triage.verdict",
+    "builtin.claims.*": "builtin.operator.claims.*",
+    "builtin.containers.*": "builtin.hosts.containers.*",
+    "builtin.first_config.*": "builtin.hosts.first_config.*",
+    "builtin.jobs.*": "builtin.hosts.jobs.*",
+    "builtin.operator.backoff": "scheduling.backoff",
+    "builtin.operator.http": "scheduling.http",
+    "builtin.operator.metrics": "scheduling.metrics",
+    "builtin.operator.queue": "scheduling.queue",
+    "builtin.operator.tasks": "scheduling.tasks",
+    "builtin.operator.timers": "scheduling.timers",
+    "builtin.policies.*": "builtin.operator.policies.*",
+    "builtin.policies.promise": "scheduling.promise",
+    "builtin.policies.schedule": "scheduling.schedule",
+    "builtin.serve.*": "builtin.hosts.serve.*",
+    "builtin.timer.*": "builtin.hosts.timer.*",
     "cli.answer": "cli.command",
     "cli.commands.*": "builtin.*.command",
     "cli.commands.completion": "builtin.about.completion",
     "cli.commands.config": "builtin.about.config",
     "cli.commands.get_backups": "builtin.backups.command",
-    "cli.commands.get_policies": "builtin.policies.command",
+    "cli.commands.get_policies": "builtin.operator.policies.command",
     "cli.commands.get_repositories": "builtin.repositories.command",
     "cli.commands.get_status": "builtin.status.command",
     "cli.commands.key_add": "builtin.keys.add",
@@ -66,10 +83,10 @@ MOVED = {
     "cli.commands.key_remove": "builtin.keys.remove",
     "cli.commands.key_rotate": "builtin.keys.rotate",
     "cli.commands.recover": "builtin.s3.command",
-    "cli.commands.run": "builtin.jobs.command",
+    "cli.commands.run": "builtin.hosts.jobs.command",
     "cli.commands.serve": "builtin.operator.command",
     "cli.commands.version": "builtin.about.version",
-    "cli.jobs": "builtin.jobs.tables",
+    "cli.jobs": "builtin.hosts.jobs.tables",
     "cli.render.*": "builtin.*.text",
     "cli.requests": "cli.inputs",
     "cli.settings": "cli.legacy",
@@ -81,11 +98,11 @@ MOVED = {
     "domain.damage": "builtin.check.damage",
     "domain.difference": "builtin.diff.rules",
     "domain.growth": "builtin.stats.rules",
-    "domain.policy": "builtin.policies.rules",
-    "domain.promise": "builtin.policies.promise",
+    "domain.policy": "builtin.operator.policies.rules",
+    "domain.promise": "scheduling.promise",
     "domain.retention": "builtin.prune.rules domain.retention_policy",
     "domain.rotation": "builtin.check.rotation",
-    "domain.schedule": "builtin.policies.schedule",
+    "domain.schedule": "scheduling.schedule",
     "domain.versions": "builtin.s3.rules",
     "kit.undo": "domain.restores",
     "operations.*": "pipelines.*",
@@ -93,16 +110,28 @@ MOVED = {
     "operator.*": "builtin.operator.*",
     "repair.*": "pipelines.repair.*",
 }
-#: names that have left a module which is still there -> the module that has them now
-MOVED_NAMES = {"cli.shared.OBSERVING": "cli.legacy"}
+#: a name that its module has lost since 4866807c -> what it is called now; both below ``hasteward``, and with
+#: the names that the modules have today
+MOVED_NAMES = {
+    "cli.shared.OBSERVING": "cli.legacy.OBSERVING",
+    "scheduling.http.probes": "builtin.operator.probes.probes",
+    "scheduling.promise.Kind": "scheduling.promise.TaskKind",
+    "scheduling.promise.Record": "scheduling.promise.PromiseRecord",
+    "scheduling.promise.gaps": "builtin.operator.policies.promised.gaps",
+    "scheduling.promise.promises": "builtin.operator.policies.promised.promises",
+    "scheduling.tasks.Kind": "scheduling.promise.TaskKind",
+    "scheduling.tasks.Runner": "builtin.operator.runner.Runner",
+}
+_NAMES = RENAMED | {f"hasteward.{old}": f"hasteward.{new}" for old, new in MOVED_NAMES.items()}
+_WITH_OLD_NAMES = {old.rpartition(".")[0] for old in _NAMES} - {"hasteward"}
 
 
 def moved_name(module: str, name: str) -> object:
     """The ``__getattr__`` of a module that has lost names."""
-    home = MOVED_NAMES.get(f"{module.removeprefix('hasteward.')}.{name}")
-    if home is None:
+    if (now := _NAMES.get(f"{module}.{name}")) is None:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    return getattr(importlib.import_module(f"hasteward.{home}"), name)
+    home, _, name = now.rpartition(".")
+    return getattr(importlib.import_module(home), name)
 
 
 def homes_of(old: str) -> list[str]:
@@ -112,31 +141,64 @@ def homes_of(old: str) -> list[str]:
     return [f"hasteward.{home.replace('*', module)}" for home in homes.split()]
 
 
+@cache
+def released_name(kind: type) -> str:
+    """``module:name`` of a class as 4866807c knows it, which may be at the other end of a claim's Job."""
+    top, _, path = f"{kind.__module__}.{kind.__qualname__}".partition(".")
+    if top != "hasteward":
+        return f"{kind.__module__}:{kind.__qualname__}"
+    module, _, name = next((old for old, new in MOVED_NAMES.items() if new == path), path).rpartition(".")
+    package, _, last = module.rpartition(".")
+    # these two packages came with that release, so their rows are the later moves
+    before = {new: old for old, new in MOVED.items() if old.startswith(("builtin.", "pipelines."))}
+    return f"hasteward.{before.get(module) or before.get(f'{package}.*', module).replace('*', last)}:{name}"
+
+
+class NameFinder:
+    """Gives the modules that have lost names their ``__getattr__``. It is the first of the finders."""
+
+    def find_spec(self, name: str, path: Sequence[str] | None, *_: object) -> ModuleSpec | None:
+        """The ordinary spec of such a module."""
+        spec = PathFinder.find_spec(name, path) if name in _WITH_OLD_NAMES else None
+        if spec is not None:
+            vars(spec.loader)["create_module"] = _with_old_names
+        return spec
+
+
+def _with_old_names(spec: ModuleSpec) -> ModuleType:
+    module = ModuleType(spec.name)
+    vars(module)["__getattr__"] = partial(moved_name, spec.name)
+    return module
+
+
 class Finder:
-    """Imports old names. As the last of the finders, it is asked only for modules that are gone."""
+    """Imports old modules. As the last of the finders, it is asked only for those that are gone."""
 
     def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
         """The spec of an old module or package."""
         top, _dot, old = name.partition(".")
         if top != "hasteward":
             return None
-        if any(key.startswith(f"{old}.") for key in MOVED):
-            return ModuleSpec(name, None, is_package=True)
-        homes = homes_of(old)
-        if homes and all(map(_exists, homes)):
-            return ModuleSpec(name, self, loader_state=homes)  # type: ignore[arg-type]  # no load_module
-        return None
+        if is_package := any(key.startswith(f"{old}.") for key in MOVED):
+            whole = MOVED.get(f"{old}.*", "")
+            homes = [f"hasteward.{whole.removesuffix('.*')}"] if whole.endswith(".*") else []
+        elif not ((homes := homes_of(old)) and all(map(_exists, homes))):
+            return None
+        return ModuleSpec(name, self, loader_state=homes, is_package=is_package)  # type: ignore[arg-type]  # no load_module
 
-    def create_module(self, _spec: ModuleSpec) -> None:
-        """Let Python create an empty module."""
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        """An empty module."""
+        return _with_old_names(spec)
 
     def exec_module(self, module: ModuleType) -> None:
-        """Replace it by the new module, or fill it with the names of several."""
-        first, *others = map(importlib.import_module, getattr(module.__spec__, "loader_state", ()))
-        if not others:
-            sys.modules[module.__name__] = first
+        """Replace it by the new module, or fill it with the names of several. A package is never replaced:
+        its modules would be loaded a second time, under their old names.
+        """
+        homes = [importlib.import_module(home) for home in getattr(module.__spec__, "loader_state", ())]
+        if len(homes) == 1 and not hasattr(module, "__path__"):
+            sys.modules[module.__name__] = homes[0]
             return
-        for home in (*reversed(others), first):
+        for home in reversed(homes):
             vars(module).update({key: value for key, value in vars(home).items() if not key.startswith("__")})
 
 

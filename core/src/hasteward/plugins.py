@@ -10,6 +10,7 @@ import contextlib
 import functools
 import importlib
 import inspect
+import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
 #: finds the address, the password and the credentials of a repository that has a name
 Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
 
+DISABLE_VARIABLE = "HASTEWARD_DISABLE_PLUGINS"
 #: seconds that core waits for a hook of an observer
 OBSERVER_SECONDS = 10.0
 #: names no distribution, which pip would look for in a public index
@@ -228,33 +230,36 @@ class Plugin:
         self._manager = manager
         #: the names of the hooks that it implements
         self.hooks = tuple(sorted(name for name in vars(manager.hook) if _implements(manager, name)))
-        self.commands: tuple[CommandSpec, ...] = tuple(self._call("commands") or ())
-        self.options: tuple[OptionSpec, ...] = tuple(self._call("options") or ())
+        self.commands: tuple[CommandSpec, ...] = tuple(self.call("commands") or ())
+        self.options: tuple[OptionSpec, ...] = tuple(self.call("options") or ())
 
-    def _call(self, hook: str, **kwargs: Any) -> Any:
+    def call(self, hook: str, **kwargs: Any) -> Any:
+        """Its answer to a hook; None if it does not implement it."""
         return next(iter(getattr(self._manager.hook, hook)(**kwargs)), None) if hook in self.hooks else None
 
     def observers(self, options: Mapping[str, Value], log: Callable[[str], None]) -> list[Observer]:
         """Its observers for one run."""
-        made = self._call("observers", options=options, log=log) or {}
+        made = self.call("observers", options=options, log=log) or {}
         return [observer(name, one, getattr(one, "patience", OBSERVER_SECONDS)) for name, one in made.items()]
 
     def repository(self, location: str) -> Lookup | None:
         """The function that looks the repository up, if `location` is a name of this plugin."""
-        return cast("Lookup | None", self._call("repository", location=location))
+        return cast("Lookup | None", self.call("repository", location=location))
 
     def repository_missing(self, request: RepositoryRequest) -> str:
         """How to get a deleted or replaced repository back; "" if it knows no way."""
-        return str(self._call("repository_missing", request=request) or "")
+        return str(self.call("repository_missing", request=request) or "")
 
     def worker(self, run: Any, repositories: tuple[RepositoryRequest, ...]) -> Worker | None:
         """What carries out requests where these repositories are mounted, if the plugin knows a way."""
-        return cast("Worker | None", self._call("worker", run=run, repositories=repositories))
+        return cast("Worker | None", self.call("worker", run=run, repositories=repositories))
 
 
 @dataclass(frozen=True, slots=True)
 class Plugins:
-    """All installed plugins. `clashes` are the commands that were left out, because their names are taken."""
+    """All installed plugins. `clashes` are the commands that were left out, because their names are taken.
+    Those that are switched `off` are not even imported.
+    """
 
     engines: Mapping[str, Engine]
     broken: tuple[Broken, ...]
@@ -262,6 +267,26 @@ class Plugins:
     observers: tuple[Observer, ...] = ()
     loaded: tuple[Plugin, ...] = ()
     clashes: tuple[Broken, ...] = ()
+    off: tuple[EntryPoint, ...] = ()
+
+    def collect(self, hook: str, **kwargs: Any) -> list[Any]:
+        """What the plugins answer to a hook of `PluginSpec`, in their order, without None."""
+        return [answer for plugin in self.loaded if (answer := plugin.call(hook, **kwargs)) is not None]
+
+    def is_off(self, name: str) -> bool:
+        """Whether the plugin is switched off, by its own name or by that of its group."""
+        return any(entry.name == name for entry in self.off)
+
+    def require(self, name: str, what: str) -> None:
+        """Raise InvalidInput if the plugin is switched off. `what` is the setting or guard that needs it."""
+        for entry in self.off:
+            if entry.name == name:
+                word = min(_names_of(entry) & switched_off(), default=name)
+                raise InvalidInput(
+                    f"{what} needs the plugin {word}, which is switched off",
+                    hint=f"remove {word} from {DISABLE_VARIABLE}",
+                    code="plugin.disabled",
+                )
 
     @property
     def options(self) -> dict[str, tuple[OptionSpec, ...]]:
@@ -323,12 +348,22 @@ class _BuiltIn:
 
 def built_in() -> Plugins:
     """Our own plugins. They need no search for entry points, which takes longer than a quick command."""
-    return _built_in(importlib.import_module("hasteward.builtin").DEFAULT_PLUGINS)
+    return _built_in(importlib.import_module("hasteward.builtin").DEFAULT_PLUGINS, switched_off())
 
 
 @functools.cache
-def _built_in(modules: tuple[str, ...]) -> Plugins:
-    return _load([_BuiltIn(module) for module in modules], (), NO_PLUGINS)
+def _built_in(modules: tuple[str, ...], off: frozenset[str]) -> Plugins:
+    return _load([_BuiltIn(module) for module in modules], (), NO_PLUGINS, off)
+
+
+def switched_off() -> frozenset[str]:
+    """The names of plugins and groups in ``HASTEWARD_DISABLE_PLUGINS``."""
+    return frozenset(os.environ.get(DISABLE_VARIABLE, "").lower().replace(",", " ").split())
+
+
+def _names_of(entry: EntryPoint) -> set[str]:
+    """The name of a plugin, and that of its group: the folder in ``builtin`` that it lies in."""
+    return set(entry.value.split(".")[2:]) if isinstance(entry, _BuiltIn) else {entry.name.lower()}
 
 
 def load(
@@ -339,10 +374,14 @@ def load(
 
     `reserved` are the names of core's own settings: a plugin cannot declare an option with one of them.
     """
-    return _load(sorted(entry_points, key=lambda entry: entry.name), reserved, after)
+    return _load(sorted(entry_points, key=lambda entry: entry.name), reserved, after, switched_off())
 
 
-def _load(found: Sequence[EntryPoint], reserved: Collection[str], after: Plugins) -> Plugins:
+def _load(
+    found: Sequence[EntryPoint], reserved: Collection[str], after: Plugins, unwanted: frozenset[str]
+) -> Plugins:
+    off = (*after.off, *(entry for entry in found if _names_of(entry) & unwanted))
+    found = [entry for entry in found if not _names_of(entry) & unwanted]
     taken = (*reserved, *(option.name for plugin in after.loaded for option in plugin.options))
     shapes: dict[str, tuple[Kind, str]] = dict.fromkeys(taken, (Kind.TEXT, ""))
     engines, broken = dict(after.engines), list(after.broken)
@@ -366,7 +405,7 @@ def _load(found: Sequence[EntryPoint], reserved: Collection[str], after: Plugins
         elif not plugin.is_built_in:
             observers.append(Observer(entry.name, manager))
     commands, clashes = _distinct_commands(loaded)
-    return Plugins(engines, tuple(broken), commands, tuple(observers), tuple(loaded), clashes)
+    return Plugins(engines, tuple(broken), commands, tuple(observers), tuple(loaded), clashes, off)
 
 
 def _distinct_commands(plugins: Iterable[Plugin]) -> tuple[tuple[CommandSpec, ...], tuple[Broken, ...]]:

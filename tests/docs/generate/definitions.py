@@ -21,8 +21,15 @@ from hasteward.builtin.operator.objects.models import (
     DatabaseRestoreSpec,
     DatabaseRestoreStatus,
 )
-from hasteward.builtin.policies.kinds import BACKUPS, GROUP, POLICIES, REPOSITORIES, RESTORES, VERSION
-from hasteward.builtin.policies.models import (
+from hasteward.builtin.operator.policies.kinds import (
+    BACKUPS,
+    GROUP,
+    POLICIES,
+    REPOSITORIES,
+    RESTORES,
+    VERSION,
+)
+from hasteward.builtin.operator.policies.models import (
     BackupPolicySpec,
     BackupPolicyStatus,
     BackupRepositorySpec,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import groupby
 
-from hasteward.builtin.operator.metrics import FAMILIES, PREFIX, STATUSES, Family, MetricType
+from hasteward.scheduling.metrics import FAMILIES, PREFIX, STATUSES, Family, MetricType
 
 #: section titles by the first word of a metric's name
 ABOUT = {

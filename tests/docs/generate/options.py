@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from pieces import anchor, code, table
 
-from hasteward.builtin.jobs.settings import OWN
-from hasteward.builtin.jobs.tables import job_settings
+from hasteward.builtin.hosts.jobs.settings import OWN
+from hasteward.builtin.hosts.jobs.tables import job_settings
 from hasteward.cli import help_text
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.clusters import CLUSTER_SETTINGS

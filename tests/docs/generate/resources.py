@@ -8,7 +8,7 @@ from typing import Any
 from definitions import DEFINITIONS, Definition, structural
 from pieces import code, table
 
-from hasteward.builtin.policies.rules import PREFIX, SETTINGS
+from hasteward.builtin.operator.policies.rules import PREFIX, SETTINGS
 
 INTRODUCTION = """\
 `kubectl apply --server-side -k deploy/crds` installs them. `kubectl explain backuppolicy.spec` shows the

@@ -10,8 +10,8 @@ from hasteward.builtin.check.request import CheckRequest
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.doctor.request import DoctorRequest
 from hasteward.builtin.export.request import ExportRequest
+from hasteward.builtin.hosts.jobs.request import Job, JobsRequest
 from hasteward.builtin.init.request import InitRequest
-from hasteward.builtin.jobs.request import Job, JobsRequest
 from hasteward.builtin.kept.request import DiscardRequest, KeptRequest
 from hasteward.builtin.keys.request import KeyAddRequest, KeyListRequest, KeyRemoveRequest, KeyRotateRequest
 from hasteward.builtin.prune.request import PruneRequest

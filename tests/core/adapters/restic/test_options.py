@@ -13,7 +13,7 @@ import pytest
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.program import Program
 from hasteward.adapters.restic.repository import ResticRepository
-from hasteward.builtin.policies.models import Restic
+from hasteward.builtin.operator.policies.models import Restic
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.snapshot import SnapshotTags

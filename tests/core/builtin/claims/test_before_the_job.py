@@ -14,11 +14,11 @@ import yaml
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.builtin.backup.request import BackupRequest
-from hasteward.builtin.claims.codec import decoded, encoded
-from hasteward.builtin.claims.job import DEPLOYMENTS
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.keys.request import KeyListRequest
 from hasteward.builtin.mount.request import MountRequest
+from hasteward.builtin.operator.claims.codec import decoded, encoded
+from hasteward.builtin.operator.claims.job import DEPLOYMENTS
 from hasteward.builtin.operator.jobs import JOBS
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from hasteward.builtin.operator.job_body import JobSettings, job_body
-from hasteward.builtin.operator.tasks import Kind
+from hasteward.scheduling.tasks import TaskKind
 from hasteward_lab.conformance import Hasteward
 from hasteward_lab.lab import Lab
 
@@ -72,7 +72,9 @@ def tool(lab: Lab, tmp_path: Path) -> Iterator[Hasteward]:
             tool.told("backup", *PG)
         image = kubectl(lab, "get", "deployments", "-o", "jsonpath={..containers[0].image}")
         fill = ["sh", "-c", "cd /backups && rm hasteward-reserve-* && ! cat /dev/zero >ballast"]
-        job = job_body(JobSettings("hasteward", image), Kind.CHECK, fill, {"/backups": "local-backups"}, {})
+        job = job_body(
+            JobSettings("hasteward", image), TaskKind.CHECK, fill, {"/backups": "local-backups"}, {}
+        )
         kubectl(lab, "create", "-f", "-", stdin=json.dumps(job | {"metadata": {"name": "fill"}}))
         lab.wait(lambda: has_succeeded(lab, "fill"), 60)
         yield tool

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from own_machine import NOBODY, Machine
 
-from hasteward.builtin.first_config.file import table_name
+from hasteward.builtin.hosts.first_config.file import table_name
 
 ODD = """Bob's "Ünï" 100%\n[jobs.x] \x7f"""
 MONGO = Path(__file__).parents[4] / ".tools" / "mongodb" / "bin"

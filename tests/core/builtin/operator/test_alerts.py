@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.builtin.operator.metrics import FAMILIES, PREFIX
+from hasteward.scheduling.metrics import FAMILIES, PREFIX
 
 MONITORING = Path(__file__).parents[4] / "deploy" / "monitoring"
 ALERTS = MONITORING / "alerts.yaml"

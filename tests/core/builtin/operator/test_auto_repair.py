@@ -11,11 +11,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hasteward.builtin.operator.auto_repair import Decision, History, Observation, decide_repair
-from hasteward.builtin.operator.tasks import Outcome
 from hasteward.builtin.triage.request import TriageData, data_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
+from hasteward.scheduling.tasks import Outcome
 
 NOW = datetime(2026, 3, 1, 2, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)

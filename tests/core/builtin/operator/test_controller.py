@@ -20,16 +20,14 @@ from hasteward.builtin.operator.changes import Changes
 from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
 from hasteward.builtin.operator.events import Events
-from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.operator.policies.promises import policy_in_effect
+from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy, Mode, PolicySpec
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.policies.promises import policy_in_effect
-from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, Mode, PolicySpec
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.reading import Known
@@ -38,6 +36,8 @@ from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, EVENTS, LEASES
 from hasteward.ports.request import Confirmation
+from hasteward.scheduling.metrics import Metrics
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint, load_engine
 from hasteward.testing.reporter import RecordingReporter
@@ -158,7 +158,7 @@ class Stage:
                 while self.pool._running and self.pool._ended.qsize() < len(self.pool._running):
                     time.sleep(0.001)
 
-    def begun(self, kind: Kind) -> list[str]:
+    def begun(self, kind: TaskKind) -> list[str]:
         return [f"{one.due:%d %H:%M}" for one in self.runs.begun if one.kind is kind]
 
 
@@ -168,7 +168,7 @@ def test_every_due_backup_is_made_once_and_published() -> None:
 
     stage.wait(hours=3)
 
-    assert stage.begun(Kind.BACKUP) == ["01 13:00", "01 14:00", "01 15:00"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00", "01 14:00", "01 15:00"]
     assert stage.annotations["last-backup"] == "2026-03-01T15:00:00Z"
     assert stage.annotations["next-backup"] == "2026-03-01T16:00:00Z"
     assert set(stage.events) == {"BackupSucceeded"}
@@ -186,30 +186,30 @@ def test_the_outcomes_of_several_clusters_are_published_at_the_same_time() -> No
     both, publish = threading.Barrier(2, timeout=60), stage.runs.mark_published
 
     def together(task: Task) -> None:
-        if task.kind is Kind.BACKUP:
+        if task.kind is TaskKind.BACKUP:
             both.wait()
         publish(task)
 
     stage.runs.mark_published = together  # type: ignore[method-assign]
     stage.wait(hours=1)
 
-    backups = [task.cluster for task in stage.runs.begun if task.kind is Kind.BACKUP]
+    backups = [task.cluster for task in stage.runs.begun if task.kind is TaskKind.BACKUP]
     assert sorted(one.name for one in backups if one) == [CLUSTER.name, "second"]
     assert all(outcome and outcome.published for outcome in stage.runs.found.values())
 
 
 def test_a_new_leader_continues_the_work_of_the_last_one() -> None:
     stage = Stage()
-    stage.runs.ends = lambda task: None if task.kind is Kind.BACKUP else ExitCode.OK
+    stage.runs.ends = lambda task: None if task.kind is TaskKind.BACKUP else ExitCode.OK
     stage.wait(hours=1)
     events = len(stage.events)
 
     stage.begin()
     stage.wait(minutes=5)
-    assert stage.begun(Kind.BACKUP) == ["01 13:00"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00"]
     assert len(stage.events) == events
 
-    (backup,) = [one for one in stage.runs.begun if one.kind is Kind.BACKUP]
+    (backup,) = [one for one in stage.runs.begun if one.kind is TaskKind.BACKUP]
     stage.runs.end(backup, ExitCode.OK)
     stage.begin()
     stage.begin()
@@ -219,14 +219,14 @@ def test_a_new_leader_continues_the_work_of_the_last_one() -> None:
 def test_a_new_leader_starts_no_second_task_on_a_cluster() -> None:
     stage = Stage(method="both")
     stage.wait(hours=1, minutes=30)
-    stage.runs.ends = lambda task: None if task.kind is Kind.BACKUP else ExitCode.OK
+    stage.runs.ends = lambda task: None if task.kind is TaskKind.BACKUP else ExitCode.OK
     stage.wait(minutes=30)
-    assert stage.begun(Kind.BACKUP) == ["01 13:00", "01 14:00"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00", "01 14:00"]
 
     stage.begin()
     stage.wait(minutes=5)
 
-    assert stage.begun(Kind.NATIVE) == ["01 13:00"]
+    assert stage.begun(TaskKind.NATIVE) == ["01 13:00"]
 
 
 def test_after_several_missed_backups_one_is_made() -> None:
@@ -237,7 +237,7 @@ def test_after_several_missed_backups_one_is_made() -> None:
     stage.begin()
     stage.wait(minutes=10)
 
-    assert stage.begun(Kind.BACKUP) == ["01 13:00", "01 18:00"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00", "01 18:00"]
 
 
 def test_a_replica_without_the_lease_starts_nothing() -> None:
@@ -246,17 +246,19 @@ def test_a_replica_without_the_lease_starts_nothing() -> None:
 
     stage.wait(hours=2)
 
-    assert not stage.begun(Kind.BACKUP)
+    assert not stage.begun(TaskKind.BACKUP)
 
 
 def test_a_failed_backup_is_published_and_retried() -> None:
     stage = Stage()
     stage.runs.ends = lambda task: (
-        ExitCode.FAILED if task.kind is Kind.BACKUP and len(stage.begun(Kind.BACKUP)) < 2 else ExitCode.OK
+        ExitCode.FAILED
+        if task.kind is TaskKind.BACKUP and len(stage.begun(TaskKind.BACKUP)) < 2
+        else ExitCode.OK
     )
     stage.wait(hours=1, minutes=30)
 
-    assert stage.begun(Kind.BACKUP) == ["01 13:00", "01 13:10"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00", "01 13:10"]
     assert sorted(stage.events) == ["BackupFailed", "BackupSucceeded"]
     assert stage.annotations["last-backup"] == "2026-03-01T13:10:00Z"
 
@@ -269,7 +271,7 @@ def test_a_run_that_is_dated_in_the_future_does_not_cancel_a_retry(
     stage = Stage()
     stage.wait(hours=1, minutes=59)
     ahead = START + timedelta(days=365)
-    misdated = Task(Kind.BACKUP, ahead, CLUSTER, "near")
+    misdated = Task(TaskKind.BACKUP, ahead, CLUSTER, "near")
     stage.runs.found[misdated] = Outcome(status, ahead, ahead, facts=stage.runs.facts, published=True)
     stage.runs.ends = lambda _task: ExitCode.FAILED
     stage.wait(minutes=2)
@@ -279,7 +281,7 @@ def test_a_run_that_is_dated_in_the_future_does_not_cancel_a_retry(
         stage.begin()
     stage.wait(minutes=30)
 
-    assert stage.begun(Kind.BACKUP) == ["01 13:00", "01 14:00", "01 14:10"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00", "01 14:00", "01 14:10"]
     assert stage.annotations["last-backup"] == "2026-03-01T14:10:00Z"
 
 
@@ -301,15 +303,15 @@ def test_a_repository_that_is_created_later_becomes_ready() -> None:
     stage.wait(minutes=2)
 
     assert stage.api.get(REPOSITORIES, "", "far")["status"]["ready"] is True
-    assert [task.kind for task in stats] == [Kind.STATS, Kind.STATS]
+    assert [task.kind for task in stats] == [TaskKind.STATS, TaskKind.STATS]
 
 
 def test_a_failed_copy_does_not_blame_the_repository_that_it_reads() -> None:
     stage = Stage(copyTo=["far"])
     stage.repository("far")
-    stage.runs.ends = lambda task: None if task.kind is Kind.COPY else ExitCode.OK
+    stage.runs.ends = lambda task: None if task.kind is TaskKind.COPY else ExitCode.OK
     stage.wait(hours=1, minutes=2)
-    (copy,) = [one for one in stage.runs.begun if one.kind is Kind.COPY]
+    (copy,) = [one for one in stage.runs.begun if one.kind is TaskKind.COPY]
     now = stage.clock.now()
     stage.runs.found[copy] = Outcome(ExitCode.DEPENDENCY, now, now, "repository.missing", "far is missing")
 
@@ -331,7 +333,11 @@ def test_a_new_repository_is_counted_again_after_its_first_backup() -> None:
     stage.wait(hours=3)
 
     assert stage.api.get(REPOSITORIES, "", "far")["status"]["snapshotCount"] == 1
-    assert [task.repository for task in stage.runs.begun if task.kind is Kind.STATS] == ["near", "far", "far"]
+    assert [task.repository for task in stage.runs.begun if task.kind is TaskKind.STATS] == [
+        "near",
+        "far",
+        "far",
+    ]
 
 
 def test_a_task_whose_job_was_deleted_does_not_block_its_cluster() -> None:
@@ -343,7 +349,7 @@ def test_a_task_whose_job_was_deleted_does_not_block_its_cluster() -> None:
 
     stage.wait(hours=1)
 
-    assert stage.begun(Kind.BACKUP)[-1] == "01 14:00"
+    assert stage.begun(TaskKind.BACKUP)[-1] == "01 14:00"
     assert "BackupFailed" in stage.events
 
 
@@ -351,15 +357,15 @@ def test_a_changed_policy_applies_at_once_and_a_suspended_one_stops() -> None:
     stage = Stage()
     stage.policy(backupSchedule="*/10 * * * *")
     stage.wait(minutes=20)
-    assert stage.begun(Kind.BACKUP) == ["01 12:10", "01 12:20"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 12:10", "01 12:20"]
 
     stage.annotate(suspend="true")
     stage.wait(hours=1)
-    assert len(stage.begun(Kind.BACKUP)) == 2
+    assert len(stage.begun(TaskKind.BACKUP)) == 2
 
     stage.annotate(suspend="false", mode="disabled")
     stage.wait(hours=1)
-    assert len(stage.begun(Kind.BACKUP)) == 2
+    assert len(stage.begun(TaskKind.BACKUP)) == 2
 
 
 @pytest.mark.parametrize(("mode", "repairs"), [("repair", 1), ("triage", 0)])
@@ -372,7 +378,7 @@ def test_a_member_that_stays_unhealthy_is_repaired_if_the_policy_allows_it(mode:
     stage.toy.harm("torn", "box-3")
 
     def heal(task: Task) -> ExitCode:
-        if task.kind is Kind.REPAIR:
+        if task.kind is TaskKind.REPAIR:
             stage.toy.servers.files["box-3"]["live"] = stage.toy.servers.live
         return ExitCode.OK
 
@@ -381,10 +387,10 @@ def test_a_member_that_stays_unhealthy_is_repaired_if_the_policy_allows_it(mode:
     assert stage.annotations["last-triage-result"] == "unhealthy"
     assert "box-3" in stage.annotations["last-triage-reason"]
     assert json.loads(stage.annotations["last-triage-report"])["members"][2]["health"] == "down"
-    assert not stage.begun(Kind.REPAIR)
+    assert not stage.begun(TaskKind.REPAIR)
     stage.wait(minutes=60)
 
-    assert len(stage.begun(Kind.REPAIR)) == repairs
+    assert len(stage.begun(TaskKind.REPAIR)) == repairs
     assert stage.annotations["last-triage-result"] == ("healthy" if repairs else "unhealthy")
     assert len({"last-triage-reason", "last-triage-report"} & stage.annotations.keys()) == (
         0 if repairs else 2
@@ -397,7 +403,7 @@ def test_a_member_that_stays_unhealthy_is_repaired_if_the_policy_allows_it(mode:
 def test_a_cluster_is_not_said_to_wait_for_a_repair_while_the_operators_own_runs() -> None:
     stage = Stage(backupSchedule="", triageSchedule="* * * * *", mode="repair")
     stage.toy.harm("torn", "box-3")
-    stage.runs.ends = lambda task: None if task.kind is Kind.REPAIR else ExitCode.OK
+    stage.runs.ends = lambda task: None if task.kind is TaskKind.REPAIR else ExitCode.OK
     stage.wait(minutes=10)
     before = stage.events.count("NotRepairedYet")
     spec = {"holderIdentity": "our repair", "renewTime": f"{stage.clock.now():%Y-%m-%dT%H:%M:%S.%fZ}"}
@@ -440,7 +446,7 @@ def test_frequent_backups_do_not_keep_a_member_from_being_repaired() -> None:
     """Each backup holds the Lease; a triage that sees it must not restart the five-minute wait."""
     stage = Stage(backupSchedule="*/3 * * * *", triageSchedule="* * * * *", mode="repair")
     stage.toy.harm("torn", "box-3")
-    stage.runs.ends = lambda task: None if task.kind is Kind.BACKUP else ExitCode.OK
+    stage.runs.ends = lambda task: None if task.kind is TaskKind.BACKUP else ExitCode.OK
 
     for _ in range(12):
         running = [task for task, outcome in stage.runs.found.items() if outcome is None]
@@ -454,7 +460,7 @@ def test_frequent_backups_do_not_keep_a_member_from_being_repaired() -> None:
         for task in running:
             stage.runs.end(task, ExitCode.OK)
 
-    assert len(stage.begun(Kind.REPAIR)) == 1
+    assert len(stage.begun(TaskKind.REPAIR)) == 1
 
 
 def test_without_the_capability_to_repair_the_policy_is_reported_and_nothing_started() -> None:
@@ -465,7 +471,7 @@ def test_without_the_capability_to_repair_the_policy_is_reported_and_nothing_sta
 
     stage.wait(minutes=90)
 
-    assert {task.kind for task in stage.runs.begun} == {Kind.BACKUP, Kind.STATS}
+    assert {task.kind for task in stage.runs.begun} == {TaskKind.BACKUP, TaskKind.STATS}
     messages = [one["message"] for one in stage.api.list(EVENTS, "") if one["reason"] == "PolicyProblem"]
     assert messages == ["mode: toy clusters are only triaged: not written yet"]
 
@@ -477,7 +483,7 @@ def test_an_invalid_annotation_is_published_and_stops_nothing() -> None:
     stage.wait(hours=1)
 
     assert "PolicyProblem" in stage.events
-    assert stage.begun(Kind.BACKUP) == ["01 13:00"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00"]
 
 
 def overdue(stage: Stage) -> float | None:
@@ -510,14 +516,14 @@ def test_a_cluster_whose_object_becomes_invalid_is_reported_and_its_backups_fail
     events = [(one["reason"], one["message"].partition(" [")[0]) for one in stage.api.list(EVENTS, "")]
     assert events == [("PolicyProblem", "spec.size: no number"), ("BackupFailed", "spec.size: no number")]
     assert overdue(stage) == 300
-    assert [task.kind for task in stage.runs.begun] == [Kind.STATS]
+    assert [task.kind for task in stage.runs.begun] == [TaskKind.STATS]
     assert "last-triage" not in stage.annotations
 
     stage.toy.toy.clusters = None
     stage.changes.mark(BOXES)
     stage.wait(minutes=10)
 
-    assert (stage.begun(Kind.BACKUP), overdue(stage)) == (["01 13:10"], None)
+    assert (stage.begun(TaskKind.BACKUP), overdue(stage)) == (["01 13:10"], None)
 
 
 def test_an_invalid_object_does_not_stop_the_backups_of_a_valid_one_for_the_same_cluster() -> None:
@@ -537,7 +543,7 @@ def test_without_policies_nothing_is_started() -> None:
     stage.api.remove(POLICIES, "", "default")
     stage.changes.mark(POLICIES)
     stage.wait(hours=1)
-    assert not stage.begun(Kind.BACKUP)
+    assert not stage.begun(TaskKind.BACKUP)
 
 
 def test_a_new_leader_retries_no_backup_that_was_made_since_or_has_no_policy() -> None:
@@ -545,15 +551,15 @@ def test_a_new_leader_retries_no_backup_that_was_made_since_or_has_no_policy() -
     first = START + timedelta(hours=1)
     stage.runs.ends = lambda task: ExitCode.FAILED if task.due == first else ExitCode.OK
     stage.wait(hours=1, minutes=20)
-    assert stage.begun(Kind.BACKUP) == ["01 13:00", "01 13:10"]
+    assert stage.begun(TaskKind.BACKUP) == ["01 13:00", "01 13:10"]
 
     stage.begin()
     stage.wait(minutes=30)
-    assert len(stage.begun(Kind.BACKUP)) == 2
+    assert len(stage.begun(TaskKind.BACKUP)) == 2
 
     stage.runs.ends = lambda _task: ExitCode.FAILED
     stage.wait(minutes=15)
     stage.annotate(exclude="true")
     stage.begin()
     stage.wait(hours=2)
-    assert stage.begun(Kind.BACKUP)[2:] == ["01 14:00"]
+    assert stage.begun(TaskKind.BACKUP)[2:] == ["01 14:00"]

@@ -17,9 +17,9 @@ from serving import Beside, Serving, Site, until, world_of
 
 from hasteward.app.clusters import Search
 from hasteward.app.world import World
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.policies.repository import repository_request
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.operator.policies.repository import repository_request
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.restore.request import RestoreRequest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshot import Snapshot

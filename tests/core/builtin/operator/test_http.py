@@ -11,10 +11,11 @@ from collections.abc import Iterator
 import pytest
 
 from hasteward.builtin.operator.cached_client import CachedClient
-from hasteward.builtin.operator.http import Listener, metrics, probes
-from hasteward.builtin.operator.metrics import Metrics
+from hasteward.builtin.operator.probes import probes
 from hasteward.domain.errors import DependencyError
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiUnavailable
+from hasteward.scheduling.http import Listener, metrics
+from hasteward.scheduling.metrics import Metrics
 from hasteward.testing import FakeKubernetes, VirtualClock
 
 

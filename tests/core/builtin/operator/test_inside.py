@@ -12,15 +12,15 @@ import pytest
 
 from hasteward.app.world import World
 from hasteward.builtin.operator.inside import InsideRunner
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import HistoryLimits
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.rules import ClusterPolicy
 from hasteward.domain.errors import ExitCode
 from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, SECRETS, ApiUnavailable, Json, Resource
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.kubernetes import FakeKubernetes
@@ -29,7 +29,7 @@ from hasteward.testing.toy.world import CLUSTER
 
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 FOUND, POLICY = FoundCluster(CLUSTER), ClusterPolicy("default")
-BACKUP = Task(Kind.BACKUP, NOON, CLUSTER, "near")
+BACKUP = Task(TaskKind.BACKUP, NOON, CLUSTER, "near")
 
 
 def declare_near(api: FakeKubernetes) -> None:
@@ -109,7 +109,7 @@ def test_a_backup_is_made_once_and_its_outcome_is_saved(stage: Stage) -> None:
 
 
 def test_a_task_that_cannot_start_also_has_an_outcome(stage: Stage) -> None:
-    outcome = stage.done(stage.runner(), Task(Kind.CHECK, NOON, None, "far"))
+    outcome = stage.done(stage.runner(), Task(TaskKind.CHECK, NOON, None, "far"))
 
     assert (outcome.status, outcome.message) == (ExitCode.INVALID, "there is no BackupRepository far")
 

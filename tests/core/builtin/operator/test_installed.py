@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.builtin.policies.kinds import OBJECTS
+from hasteward.builtin.operator.policies.kinds import OBJECTS
 from hasteward_lab import rights
 from hasteward_lab.lab import Lab
 from hasteward_lab.rights import Right

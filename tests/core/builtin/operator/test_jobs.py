@@ -13,13 +13,12 @@ from hasteward.app.summary import Summary, text_of
 from hasteward.app.world import World
 from hasteward.builtin.operator.job_body import JobSettings, resources_for
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.objects import policy_spec
+from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy, cluster_policy
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.serve import ServeRequest
 from hasteward.builtin.operator.task_records import HistoryLimits
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.objects import policy_spec
-from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, cluster_policy
 from hasteward.builtin.restore.owned import TAKEN
 from hasteward.cli.description import Description
 from hasteward.domain.cluster import ClusterRef
@@ -28,6 +27,7 @@ from hasteward.plugins import load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import EVENTS, PODS, Json
 from hasteward.ports.request import Confirmation
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.kubernetes import FakeKubernetes
@@ -36,7 +36,7 @@ from hasteward.testing.toy.engine import ToyEngine
 NOON = datetime(2026, 3, 1, 12, tzinfo=UTC)
 BOX = ClusterRef("toy", "db", "box")
 FOUND, POLICY = FoundCluster(BOX), ClusterPolicy("default")
-BACKUP = Task(Kind.BACKUP, NOON, BOX, "near")
+BACKUP = Task(TaskKind.BACKUP, NOON, BOX, "near")
 SETTINGS = JobSettings("steward", "hasteward:1", history=HistoryLimits(succeeded=2, failed=1))
 STARTED, ENDED = "2026-03-01T12:00:01Z", "2026-03-01T12:00:09Z"
 
@@ -93,8 +93,8 @@ def test_a_task_is_started_once_by_all_replicas(api: FakeKubernetes, runner: Job
     "task",
     [
         BACKUP,
-        Task(Kind.COPY, NOON + timedelta(seconds=3.5), BOX, "near", "far"),
-        Task(Kind.CHECK, NOON, None, "near"),
+        Task(TaskKind.COPY, NOON + timedelta(seconds=3.5), BOX, "near", "far"),
+        Task(TaskKind.CHECK, NOON, None, "near"),
     ],
 )
 def test_the_task_is_read_back_from_its_job(task: Task, api: FakeKubernetes, runner: JobRunner) -> None:
@@ -269,7 +269,7 @@ def test_an_option_with_which_every_job_would_be_refused_is_invalid(name: str, v
 
 
 def test_a_verification_gets_the_pull_secrets_of_its_policy(api: FakeKubernetes, runner: JobRunner) -> None:
-    task = Task(Kind.VERIFY, NOON, BOX, "near")
+    task = Task(TaskKind.VERIFY, NOON, BOX, "near")
     spec = policy_spec({"spec": {"verifyPullSecrets": ["registry"]}})
 
     runner.start(task, FOUND, cluster_policy({"default": spec}, {f"{PREFIX}policy": "default"}, "box"))
@@ -315,7 +315,7 @@ def test_if_a_quota_demands_limits_the_options_for_them_are_named(api: FakeKuber
 
 
 def test_arguments_are_escaped_for_the_kubelet(api: FakeKubernetes, runner: JobRunner) -> None:
-    odd = Task(Kind.CHECK, NOON, None, "$(HOME)")
+    odd = Task(TaskKind.CHECK, NOON, None, "$(HOME)")
 
     runner.start(odd, None, None)
 
@@ -328,7 +328,7 @@ def test_the_claims_of_both_repositories_are_mounted_at_their_paths(
     for name, more in {"near": {"volumeClaim": "backups"}, "far": {}}.items():
         restic = {"repository": f"/srv/{name}", "passwordSecretRef": {"name": "p", "namespace": "n"}}
         api.add(REPOSITORIES, {"metadata": {"name": name}, "spec": {"restic": {**restic, **more}}})
-    copy = Task(Kind.COPY, NOON, BOX, "near", "far")
+    copy = Task(TaskKind.COPY, NOON, BOX, "near", "far")
 
     runner.start(copy, FOUND, POLICY)
 
@@ -341,15 +341,15 @@ def test_the_claims_of_both_repositories_are_mounted_at_their_paths(
 @pytest.mark.parametrize(
     ("kind", "again"),
     [
-        (Kind.BACKUP, [1, 22, 75, 130, 137, 143]),
-        (Kind.REPAIR, [75, 130, 137, 143]),
-        (Kind.CHECK, [75, 130, 137, 143]),
+        (TaskKind.BACKUP, [1, 22, 75, 130, 137, 143]),
+        (TaskKind.REPAIR, [75, 130, 137, 143]),
+        (TaskKind.CHECK, [75, 130, 137, 143]),
     ],
 )
 def test_a_job_is_only_retried_after_errors_that_may_be_temporary(
-    kind: Kind, again: list[int], api: FakeKubernetes, runner: JobRunner
+    kind: TaskKind, again: list[int], api: FakeKubernetes, runner: JobRunner
 ) -> None:
-    task = Task(kind, NOON, None if kind is Kind.CHECK else BOX, "near")
+    task = Task(kind, NOON, None if kind is TaskKind.CHECK else BOX, "near")
     runner.start(task, FOUND, POLICY)
 
     spec = job(api, task)["spec"]
@@ -435,8 +435,8 @@ def test_a_published_outcome_is_known_without_the_pod_and_after_a_restart(
 
 
 def test_the_history_keeps_the_newest_of_each_schedule(api: FakeKubernetes, runner: JobRunner) -> None:
-    days = [Task(Kind.BACKUP, NOON + timedelta(days=day), BOX, "near") for day in range(7)]
-    other = Task(Kind.BACKUP, NOON, BOX, "far")
+    days = [Task(TaskKind.BACKUP, NOON + timedelta(days=day), BOX, "near") for day in range(7)]
+    other = Task(TaskKind.BACKUP, NOON, BOX, "far")
     for task in (*days, other):
         runner.start(task, FOUND, POLICY)
         if task is not days[6]:
@@ -450,7 +450,7 @@ def test_the_history_keeps_the_newest_of_each_schedule(api: FakeKubernetes, runn
 
 def test_the_last_job_stays_after_the_clock_was_set_back(api: FakeKubernetes) -> None:
     runner = runner_of(api, JobSettings("steward", "hasteward:1", history=HistoryLimits(1, 1)))
-    tasks = [Task(Kind.BACKUP, NOON + timedelta(hours=hours), BOX, "near") for hours in (24, 0, 1)]
+    tasks = [Task(TaskKind.BACKUP, NOON + timedelta(hours=hours), BOX, "near") for hours in (24, 0, 1)]
     for task in tasks:
         runner.start(task, FOUND, POLICY)
         end(api, task, exitCode=0)
@@ -463,7 +463,7 @@ def test_the_last_job_stays_after_the_clock_was_set_back(api: FakeKubernetes) ->
 def test_the_newest_job_is_never_removed(api: FakeKubernetes) -> None:
     runner = runner_of(api, JobSettings("steward", "hasteward:1", history=HistoryLimits(0, 0)))
     for day in range(3):
-        task = Task(Kind.BACKUP, NOON + timedelta(days=day), BOX, "near")
+        task = Task(TaskKind.BACKUP, NOON + timedelta(days=day), BOX, "near")
         runner.start(task, FOUND, POLICY)
         end(api, task, exitCode=0)
         runner.tasks()

@@ -14,13 +14,13 @@ from hasteward.app.world import World
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.pending import pods_of
+from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.policies.rules import ClusterPolicy
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.testing.clock import VirtualClock
 from hasteward_lab.lab import Lab
 
@@ -61,8 +61,8 @@ def test_a_job_backs_a_real_database_up_into_a_named_repository(lab: Lab) -> Non
     api = world.kubernetes(Access(lab.kubeconfig))
     runner = JobRunner(api, Requests(world.plugins()), SETTINGS)
     cluster = ClusterRef("cnpg", lab.namespace, lab.cluster)
-    backup = Task(Kind.BACKUP, NOON, cluster, "local-backups")
-    check = Task(Kind.CHECK, NOON, None, "local-backups")
+    backup = Task(TaskKind.BACKUP, NOON, cluster, "local-backups")
+    check = Task(TaskKind.CHECK, NOON, None, "local-backups")
     created = partial(api.get, JOBS, "hasteward", "init-local-backups")
     lab.wait(lambda: "conditions" in created().get("status", {}), 200)
     assert created()["status"].get("succeeded") == 1
@@ -76,13 +76,13 @@ def test_a_job_backs_a_real_database_up_into_a_named_repository(lab: Lab) -> Non
     runner.start(check, None, None)
     found = ended(lab, runner, check)
     assert (found.status, found.facts["whole"]) == (ExitCode.OK, True), found
-    prune = Task(Kind.PRUNE, NOON, None, "local-backups")
+    prune = Task(TaskKind.PRUNE, NOON, None, "local-backups")
     runner.start(prune, None, None)
     pruned = ended(lab, runner, prune)
     # no cluster has a policy
     assert (pruned.status, pruned.facts["removed"]) == (ExitCode.OK, 0), pruned
     # a refused run also has an outcome, and is not retried
-    lost = Task(Kind.BACKUP, NOON, ClusterRef("cnpg", lab.namespace, "nobody"), "local-backups")
+    lost = Task(TaskKind.BACKUP, NOON, ClusterRef("cnpg", lab.namespace, "nobody"), "local-backups")
     runner.start(lost, FoundCluster(lost.cluster or cluster), ClusterPolicy("default"))
     assert ended(lab, runner, lost).status is ExitCode.INVALID
 
@@ -93,7 +93,7 @@ def test_a_job_whose_claim_is_missing_is_ended_with_the_reason(lab: Lab) -> None
     runner = JobRunner(api, Requests(world.plugins()), SETTINGS, clock)
     text = (DEPLOY / "repository/repository.yaml").read_text().replace("local-backups", "nowhere")
     kubectl(lab, "apply", "--server-side", "-f", "-", stdin=text)
-    check = Task(Kind.CHECK, NOON, None, "nowhere")
+    check = Task(TaskKind.CHECK, NOON, None, "nowhere")
     runner.start(check, None, None)
     lab.wait(lambda: "not found" in str(pods_of(api, "hasteward", check.name)), 60)
     assert runner.tasks([check.name]) == {check: None}

@@ -8,7 +8,7 @@ from pathlib import Path
 from fast_operator import FastOperator, Fate
 from receivers import Inbox, Mailbox
 
-from hasteward.builtin.policies.kinds import POLICIES
+from hasteward.builtin.operator.policies.kinds import POLICIES
 from hasteward.domain.errors import ExitCode
 
 HOURLY = "5 * * * *"

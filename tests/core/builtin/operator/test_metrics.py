@@ -6,10 +6,10 @@ from datetime import timedelta
 
 from prometheus_client import generate_latest
 
-from hasteward.builtin.operator.metrics import FAMILIES, PREFIX, Metrics
-from hasteward.builtin.operator.tasks import Kind
-from hasteward.builtin.policies.promise import Breach
 from hasteward.domain.cluster import ClusterRef
+from hasteward.scheduling.metrics import FAMILIES, PREFIX, Metrics
+from hasteward.scheduling.promise import Breach
+from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
 
 PG = ClusterRef("cnpg", "db", "pg")
@@ -42,8 +42,8 @@ def everything() -> tuple[Metrics, VirtualClock]:
     metrics.check_ended("s3", succeeded=True, at=now)
     metrics.managed("cnpg", 1)
     metrics.reconciled("cnpg", succeeded=True)
-    metrics.task_ended(Kind.PRUNE, succeeded=True)
-    metrics.queue({Kind.BACKUP: 3}, {Kind.VERIFY: 1}, since=now - timedelta(seconds=40))
+    metrics.task_ended(TaskKind.PRUNE, succeeded=True)
+    metrics.queue({TaskKind.BACKUP: 3}, {TaskKind.VERIFY: 1}, since=now - timedelta(seconds=40))
     metrics.judged("s3", [Breach("prune", "s3", now, "prune.locks", "")])
     metrics.stepped()
     clock.sleep(10)

@@ -21,13 +21,13 @@ from hasteward.app.summary import parse
 from hasteward.app.world import World
 from hasteward.builtin.operator.jobs import JOBS
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec
-from hasteward.builtin.operator.tasks import Kind
-from hasteward.builtin.policies.kinds import BACKUPS, REPOSITORIES, RESTORES, status_of
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.kinds import BACKUPS, REPOSITORIES, RESTORES, status_of
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.kubernetes import EVENTS, SECRETS, ApiNotFound, Json, Resource
+from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
 from hasteward.testing.faults import Killed
 from hasteward.testing.toy.engine import BOXES
@@ -121,8 +121,8 @@ class Site(FastOperator):
         finally:
             self._where = before
 
-    def _run(self, kind: Kind, job: Json) -> Fate:
-        if kind is Kind.STATS or kind is Kind.COPY:
+    def _run(self, kind: TaskKind, job: Json) -> Fate:
+        if kind is TaskKind.STATS or kind is TaskKind.COPY:
             return Fate(minutes=1)
         retried = job["spec"]["podFailurePolicy"]["rules"][1]["onExitCodes"]["values"]
         for attempt in range(job["spec"]["backoffLimit"] + 1):
@@ -184,7 +184,7 @@ def test_a_backup_shows_its_snapshot_and_counts_as_the_last_one_of_its_cluster(s
     assert (status["snapshot"], status["size"]) == (stored.id[:16], stored.size)
     assert site.story("first") == ["Queued", "Running", "Succeeded"]
     assert annotations[f"{PREFIX}last-backup"] == status["completionTime"]
-    assert len(site.started(Kind.COPY)) == 1
+    assert len(site.started(TaskKind.COPY)) == 1
 
 
 def test_the_last_backups_are_on_the_cluster_and_finished_objects_are_limited(site: Site) -> None:
@@ -224,7 +224,7 @@ def test_a_failed_backup_is_not_repeated_and_its_job_stays_as_long_as_its_object
     site.wait(30)
 
     assert (true(status), status["message"]) == (["Failed"], "the store is away")
-    assert (len(site.started(Kind.BACKUP)), site.events("BackupOverdue")) == (2, [])
+    assert (len(site.started(TaskKind.BACKUP)), site.events("BackupOverdue")) == (2, [])
     site.api.get(JOBS, NAMESPACE, status["job"])
     site.api.remove(BACKUPS, "db", "second")
     site.wait(1)
@@ -342,7 +342,7 @@ def test_deleting_the_object_stops_a_restore_that_is_still_loading(site: Site) -
     with pytest.raises(ApiNotFound):
         site.confirm("back")
 
-    assert (len(site.started(Kind.RESTORE)), site.servers.live) == (1, BAD)
+    assert (len(site.started(TaskKind.RESTORE)), site.servers.live) == (1, BAD)
 
 
 # -- exactly once ----------------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.policies.kinds import GROUP, VERSION
+from hasteward.builtin.operator.policies.kinds import GROUP, VERSION
 from hasteward_lab.lab import Lab
 from hasteward_lab.state import LabError
 

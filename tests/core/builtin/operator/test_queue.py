@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.operator.queue import MAX_WAIT, Queue
-from hasteward.builtin.operator.tasks import Kind, Outcome, Series, Task
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
+from hasteward.scheduling.queue import MAX_WAIT, Queue
+from hasteward.scheduling.tasks import Outcome, Series, Task, TaskKind
 
 NOW = datetime(2026, 3, 1, 2, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)
@@ -20,13 +20,13 @@ PG, DB, KV = (ClusterRef("cnpg", "shop", name) for name in ("pg", "db", "kv"))
 
 
 def task(
-    kind: Kind, cluster: ClusterRef | None = PG, repository: str = "local", due: int = 0, target: str = ""
+    kind: TaskKind, cluster: ClusterRef | None = PG, repository: str = "local", due: int = 0, target: str = ""
 ) -> Task:
     return Task(kind, NOW + due * MINUTE, cluster, repository, target)
 
 
 def check(repository: str = "local", due: int = 0) -> Task:
-    return task(Kind.CHECK, None, repository, due)
+    return task(TaskKind.CHECK, None, repository, due)
 
 
 def ended(now: datetime = NOW, status: ExitCode | None = ExitCode.OK) -> Outcome:
@@ -41,7 +41,7 @@ def queue(*tasks: Task, limit: int = 10) -> Queue:
 
 
 def test_the_most_urgent_kind_starts_first() -> None:
-    tasks = [Task(kind, NOW, ClusterRef("cnpg", "shop", f"pg-{kind}"), kind) for kind in Kind]
+    tasks = [Task(kind, NOW, ClusterRef("cnpg", "shop", f"pg-{kind}"), kind) for kind in TaskKind]
     waiting = queue(*reversed(tasks), limit=1)
 
     started = []
@@ -49,18 +49,18 @@ def test_the_most_urgent_kind_starts_first() -> None:
         started += found
         waiting.ended(found[0], ended())
 
-    assert [one.kind for one in started] == list(Kind)
+    assert [one.kind for one in started] == list(TaskKind)
     assert (list(waiting.waiting), list(waiting.running)) == ([], [])
 
 
 def test_of_a_kind_the_one_that_has_been_due_for_longest_starts_first() -> None:
-    late, early, middle = (task(Kind.BACKUP, who, due=due) for who, due in ((PG, 3), (DB, 1), (KV, 2)))
+    late, early, middle = (task(TaskKind.BACKUP, who, due=due) for who, due in ((PG, 3), (DB, 1), (KV, 2)))
 
     assert queue(late, early, middle, limit=2).start(NOW) == [early, middle]
 
 
 def test_the_number_of_running_tasks_is_limited() -> None:
-    waiting = queue(*(task(Kind.BACKUP, who) for who in (PG, DB, KV)), limit=2)
+    waiting = queue(*(task(TaskKind.BACKUP, who) for who in (PG, DB, KV)), limit=2)
 
     first = waiting.start(NOW)
     assert (len(first), waiting.start(NOW), len(waiting.running), len(waiting.waiting)) == (2, [], 2, 1)
@@ -71,7 +71,11 @@ def test_the_number_of_running_tasks_is_limited() -> None:
 
 
 def test_a_cluster_has_one_task_at_a_time() -> None:
-    backup, native, other = task(Kind.BACKUP), task(Kind.NATIVE, repository=""), task(Kind.NATIVE, DB)
+    backup, native, other = (
+        task(TaskKind.BACKUP),
+        task(TaskKind.NATIVE, repository=""),
+        task(TaskKind.NATIVE, DB),
+    )
     waiting = queue(native, backup, other)
 
     assert waiting.start(NOW) == [backup, other]
@@ -80,7 +84,7 @@ def test_a_cluster_has_one_task_at_a_time() -> None:
 
 
 def test_a_repair_does_not_wait_for_a_long_verify_or_copy() -> None:
-    verify, copy, repair = task(Kind.VERIFY), task(Kind.COPY, target="nas"), task(Kind.REPAIR)
+    verify, copy, repair = task(TaskKind.VERIFY), task(TaskKind.COPY, target="nas"), task(TaskKind.REPAIR)
     waiting = queue(verify, copy)
     assert waiting.start(NOW) == [copy, verify]
     waiting.put(repair)
@@ -88,17 +92,17 @@ def test_a_repair_does_not_wait_for_a_long_verify_or_copy() -> None:
     assert waiting.start(NOW) == [repair]
 
 
-@pytest.mark.parametrize("alone", [Kind.PRUNE, Kind.CHECK])
-def test_a_prune_or_check_uses_its_repository_exclusively(alone: Kind) -> None:
+@pytest.mark.parametrize("alone", [TaskKind.PRUNE, TaskKind.CHECK])
+def test_a_prune_or_check_uses_its_repository_exclusively(alone: TaskKind) -> None:
     upkeep = task(alone, None)
-    copy, elsewhere = task(Kind.COPY, PG, "nas", target="local"), task(Kind.BACKUP, DB, "nas")
-    native = task(Kind.NATIVE, KV, "")
+    copy, elsewhere = task(TaskKind.COPY, PG, "nas", target="local"), task(TaskKind.BACKUP, DB, "nas")
+    native = task(TaskKind.NATIVE, KV, "")
     waiting = queue(upkeep, copy, elsewhere, native)
 
     assert waiting.start(NOW) == [elsewhere, native, copy]
     waiting.ended(copy, ended())
     assert waiting.start(NOW) == [upkeep]
-    backup = task(Kind.BACKUP)
+    backup = task(TaskKind.BACKUP)
     waiting.put(backup)
     assert waiting.start(NOW) == []
     waiting.ended(upkeep, ended())
@@ -107,7 +111,7 @@ def test_a_prune_or_check_uses_its_repository_exclusively(alone: Kind) -> None:
 
 def test_no_later_task_uses_what_an_earlier_one_waits_for() -> None:
     """Otherwise the prune might starve."""
-    running, prune, behind = task(Kind.VERIFY), task(Kind.PRUNE, None), check()
+    running, prune, behind = task(TaskKind.VERIFY), task(TaskKind.PRUNE, None), check()
     waiting = queue(running)
     waiting.start(NOW)
     waiting.put(prune)
@@ -123,7 +127,7 @@ def test_a_check_starts_at_last_although_backups_have_priority() -> None:
     waiting, started = queue(check()), dict[Task, datetime]()
     names, now = (PG, DB, KV), NOW
     while check() not in started:
-        waiting.put(task(Kind.BACKUP, names[(now - NOW) // MINUTE % 3], due=(now - NOW) // MINUTE))
+        waiting.put(task(TaskKind.BACKUP, names[(now - NOW) // MINUTE % 3], due=(now - NOW) // MINUTE))
         for one in [one for one in waiting.running if started[one] + 2 * MINUTE <= now]:
             waiting.ended(one, ended(now))
         started |= dict.fromkeys(waiting.start(now), now)
@@ -133,13 +137,13 @@ def test_a_check_starts_at_last_although_backups_have_priority() -> None:
 
 
 def test_repairs_start_before_tasks_that_have_waited_long() -> None:
-    old, repair = check(due=-600), task(Kind.REPAIR)
+    old, repair = check(due=-600), task(TaskKind.REPAIR)
 
     assert queue(old, repair, limit=1).start(NOW) == [repair]
 
 
 def test_a_later_task_of_a_series_replaces_the_waiting_one_and_takes_its_position() -> None:
-    old, other, new = task(Kind.BACKUP), task(Kind.BACKUP, DB, due=1), task(Kind.BACKUP, due=60)
+    old, other, new = task(TaskKind.BACKUP), task(TaskKind.BACKUP, DB, due=1), task(TaskKind.BACKUP, due=60)
     waiting = queue(old, other, new, limit=1)
 
     assert waiting.start(NOW + 60 * MINUTE) == [new]
@@ -148,7 +152,7 @@ def test_a_later_task_of_a_series_replaces_the_waiting_one_and_takes_its_positio
 
 
 def test_tasks_that_another_process_has_started_count_as_running() -> None:
-    backup, later = task(Kind.BACKUP), task(Kind.BACKUP, due=60)
+    backup, later = task(TaskKind.BACKUP), task(TaskKind.BACKUP, due=60)
     waiting = queue(backup)
 
     waiting.add_running(backup)
@@ -160,7 +164,7 @@ def test_tasks_that_another_process_has_started_count_as_running() -> None:
 
 
 def test_a_failed_backup_is_retried_after_growing_delays() -> None:
-    waiting, now, started = queue(task(Kind.BACKUP)), NOW, []
+    waiting, now, started = queue(task(TaskKind.BACKUP)), NOW, []
     for _ in range(5):
         while not (found := waiting.start(now)):
             now += MINUTE
@@ -170,25 +174,25 @@ def test_a_failed_backup_is_retried_after_growing_delays() -> None:
 
     assert started == [0, 10, 30, 70, 150]
     assert list(waiting.waiting) == []
-    waiting.put(task(Kind.BACKUP, due=9999))
+    waiting.put(task(TaskKind.BACKUP, due=9999))
     assert len(waiting.start(now)) == 1
 
 
 @pytest.mark.parametrize(
     ("kind", "status", "again"),
     [
-        (Kind.COPY, ExitCode.PARTIAL, 1),
-        (Kind.NATIVE, ExitCode.REFUSED, 1),
-        (Kind.VERIFY, ExitCode.UNPROVEN, 0),
-        (Kind.CHECK, ExitCode.FAILED, 0),
-        (Kind.VERIFY, None, 1),
-        (Kind.PRUNE, ExitCode.REPOSITORY_LOCKED, 1),
-        (Kind.CHECK, ExitCode.DEPENDENCY, 1),
-        (Kind.REPAIR, ExitCode.DEPENDENCY, 0),
+        (TaskKind.COPY, ExitCode.PARTIAL, 1),
+        (TaskKind.NATIVE, ExitCode.REFUSED, 1),
+        (TaskKind.VERIFY, ExitCode.UNPROVEN, 0),
+        (TaskKind.CHECK, ExitCode.FAILED, 0),
+        (TaskKind.VERIFY, None, 1),
+        (TaskKind.PRUNE, ExitCode.REPOSITORY_LOCKED, 1),
+        (TaskKind.CHECK, ExitCode.DEPENDENCY, 1),
+        (TaskKind.REPAIR, ExitCode.DEPENDENCY, 0),
     ],
 )
 def test_other_tasks_are_only_retried_if_the_error_may_be_temporary(
-    kind: Kind, status: ExitCode | None, again: int
+    kind: TaskKind, status: ExitCode | None, again: int
 ) -> None:
     failed = task(kind)
     waiting = queue(failed)
@@ -202,7 +206,7 @@ def test_other_tasks_are_only_retried_if_the_error_may_be_temporary(
 
 def test_after_a_restart_only_the_last_outcome_of_a_series_counts() -> None:
     """`ended` is called again for all known tasks, the oldest first."""
-    failed, again, later = (task(Kind.BACKUP, due=due) for due in (0, 10, 9999))
+    failed, again, later = (task(TaskKind.BACKUP, due=due) for due in (0, 10, 9999))
     waiting = queue()
 
     waiting.ended(failed, ended(NOW, ExitCode.FAILED))
@@ -214,18 +218,18 @@ def test_after_a_restart_only_the_last_outcome_of_a_series_counts() -> None:
 
 def test_a_success_ends_the_delay_of_a_waiting_task() -> None:
     """Another process may have made the backup."""
-    failed, later = task(Kind.BACKUP), task(Kind.BACKUP, due=30)
+    failed, later = task(TaskKind.BACKUP), task(TaskKind.BACKUP, due=30)
     waiting = queue()
     waiting.ended(failed, ended(NOW, ExitCode.FAILED))
     waiting.put(later)
 
-    waiting.ended(task(Kind.BACKUP, due=1), ended(NOW + MINUTE))
+    waiting.ended(task(TaskKind.BACKUP, due=1), ended(NOW + MINUTE))
 
     assert waiting.start(NOW + 2 * MINUTE) == [later]
 
 
 def test_backups_start_soon_after_their_repository_was_created() -> None:
-    backup, other, stats = task(Kind.BACKUP), task(Kind.BACKUP, DB), task(Kind.STATS, None)
+    backup, other, stats = task(TaskKind.BACKUP), task(TaskKind.BACKUP, DB), task(TaskKind.STATS, None)
     waiting, now = queue(backup, other, stats), NOW
     waiting.start(now)
     missing = Outcome(ExitCode.NO_REPOSITORY, now, now, "repository.missing")
@@ -244,7 +248,7 @@ def test_backups_start_soon_after_their_repository_was_created() -> None:
 
 
 def test_a_missing_repository_is_looked_for_every_ten_minutes() -> None:
-    waiting, now, started = queue(task(Kind.STATS, None)), NOW, []
+    waiting, now, started = queue(task(TaskKind.STATS, None)), NOW, []
     while now < NOW + 40 * MINUTE:
         for one in waiting.start(now):
             started.append((now - NOW) // MINUTE)
@@ -255,7 +259,7 @@ def test_a_missing_repository_is_looked_for_every_ten_minutes() -> None:
 
 
 def test_a_task_that_becomes_due_during_the_delay_waits_for_its_end() -> None:
-    failed, next_one = task(Kind.VERIFY), task(Kind.VERIFY, due=5)
+    failed, next_one = task(TaskKind.VERIFY), task(TaskKind.VERIFY, due=5)
     for early in (True, False):
         waiting = queue(failed)
         waiting.start(NOW)
@@ -269,7 +273,7 @@ def test_a_task_that_becomes_due_during_the_delay_waits_for_its_end() -> None:
 
 
 def test_repairs_are_not_delayed_because_auto_repair_does_that() -> None:
-    failed, again = task(Kind.REPAIR), task(Kind.REPAIR, due=1)
+    failed, again = task(TaskKind.REPAIR), task(TaskKind.REPAIR, due=1)
     waiting = queue(failed)
     waiting.start(NOW)
     waiting.ended(failed, ended(NOW, ExitCode.FAILED))
@@ -279,7 +283,7 @@ def test_repairs_are_not_delayed_because_auto_repair_does_that() -> None:
 
 
 def test_dropped_tasks_are_neither_started_nor_retried() -> None:
-    backup, verify, failing = task(Kind.BACKUP), task(Kind.VERIFY, DB), task(Kind.BACKUP, KV)
+    backup, verify, failing = task(TaskKind.BACKUP), task(TaskKind.VERIFY, DB), task(TaskKind.BACKUP, KV)
     waiting = queue(backup, verify, failing, limit=1)
     waiting.start(NOW)
     for one in (backup, verify):
@@ -296,7 +300,7 @@ def test_dropped_tasks_are_neither_started_nor_retried() -> None:
 
 def test_ten_thousand_tasks_start_by_priority() -> None:
     clusters = [ClusterRef("cnpg", "shop", f"pg-{number}") for number in range(10_000)]
-    kinds = (Kind.VERIFY, Kind.BACKUP)
+    kinds = (TaskKind.VERIFY, TaskKind.BACKUP)
     waiting = queue(
         *(Task(kind, NOW, one, f"store-{n % 7}") for kind in kinds for n, one in enumerate(clusters)),
         limit=50,
@@ -308,7 +312,7 @@ def test_ten_thousand_tasks_start_by_priority() -> None:
         for one in found:
             waiting.ended(one, ended())
 
-    assert [one.kind for one in order] == [Kind.BACKUP] * 10_000 + [Kind.VERIFY] * 10_000
+    assert [one.kind for one in order] == [TaskKind.BACKUP] * 10_000 + [TaskKind.VERIFY] * 10_000
     assert len(set(order)) == 20_000
 
 
@@ -318,14 +322,14 @@ stores = st.sampled_from(["local", "nas"])
 some = st.one_of(
     st.builds(
         task,
-        st.sampled_from([Kind.REPAIR, Kind.BACKUP, Kind.VERIFY]),
+        st.sampled_from([TaskKind.REPAIR, TaskKind.BACKUP, TaskKind.VERIFY]),
         st.sampled_from([PG, DB, KV]),
         stores,
     ),
     st.builds(
-        task, st.just(Kind.COPY), st.sampled_from([PG, DB, KV]), st.just("local"), target=st.just("nas")
+        task, st.just(TaskKind.COPY), st.sampled_from([PG, DB, KV]), st.just("local"), target=st.just("nas")
     ),
-    st.builds(task, st.sampled_from([Kind.PRUNE, Kind.CHECK]), st.none(), stores),
+    st.builds(task, st.sampled_from([TaskKind.PRUNE, TaskKind.CHECK]), st.none(), stores),
 )
 results = st.sampled_from([ExitCode.OK, ExitCode.OK, ExitCode.FAILED, None])
 steps = st.tuples(st.sampled_from(["put", "put", "end"]), some, results, st.integers(0, 90))
@@ -368,9 +372,11 @@ def test_every_task_runs_once_and_none_is_lost(
 def assert_compatible(running: list[Task], limit: int) -> None:
     """No task uses the cluster or the repository of another one, unless both may."""
     assert len(running) <= limit
-    clusters = [one.cluster for one in running if one.cluster and one.kind not in {Kind.COPY, Kind.VERIFY}]
+    clusters = [
+        one.cluster for one in running if one.cluster and one.kind not in {TaskKind.COPY, TaskKind.VERIFY}
+    ]
     assert len(set(clusters)) == len(clusters)
     for alone in running:
-        if alone.kind in {Kind.PRUNE, Kind.CHECK}:
+        if alone.kind in {TaskKind.PRUNE, TaskKind.CHECK}:
             others = [one for one in running if one != alone]
             assert all(alone.repository not in {one.repository, one.target} for one in others)

@@ -25,18 +25,18 @@ from hasteward.builtin.operator.controller import Controller
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
-from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.policies.kinds import BACKUPS, POLICIES, REPOSITORIES
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.kinds import BACKUPS, POLICIES, REPOSITORIES
-from hasteward.builtin.policies.rules import PREFIX
 from hasteward.domain.errors import HastewardError
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
 from hasteward.ports.request import Confirmation
+from hasteward.scheduling.metrics import Metrics
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.reporter import RecordingReporter

@@ -9,11 +9,9 @@ from typing import Any
 import pytest
 
 from hasteward.app.world import World
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.operator.requests import Requests
-from hasteward.builtin.operator.tasks import Kind, Task
-from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.rules import ClusterPolicy
-from hasteward.builtin.policies.schedule import Schedule
 from hasteward.cli import parser
 from hasteward.cli.session import Session
 from hasteward.config.resolve import resolve
@@ -26,6 +24,8 @@ from hasteward.hookspecs import hookimpl
 from hasteward.plugins import Plugins, load
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import ClusterRequest
+from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.tasks import Task, TaskKind
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.toy.engine import ToyEngine
@@ -96,15 +96,15 @@ def _comparable(request: Any) -> Any:
 @pytest.mark.parametrize(
     "task",
     [
-        Task(Kind.BACKUP, NOON, BOX, "near"),
-        Task(Kind.NATIVE, NOON, BOX),
-        Task(Kind.REPAIR, NOON, BOX, "near"),
-        Task(Kind.REPAIR, NOON, BOX),
-        Task(Kind.VERIFY, NOON, BOX, "near"),
-        Task(Kind.COPY, NOON, BOX, "near", "far"),
-        Task(Kind.COPY, NOON, None, "near", "far"),
-        Task(Kind.CHECK, NOON, None, "near"),
-        Task(Kind.PRUNE, NOON, None, "near"),
+        Task(TaskKind.BACKUP, NOON, BOX, "near"),
+        Task(TaskKind.NATIVE, NOON, BOX),
+        Task(TaskKind.REPAIR, NOON, BOX, "near"),
+        Task(TaskKind.REPAIR, NOON, BOX),
+        Task(TaskKind.VERIFY, NOON, BOX, "near"),
+        Task(TaskKind.COPY, NOON, BOX, "near", "far"),
+        Task(TaskKind.COPY, NOON, None, "near", "far"),
+        Task(TaskKind.CHECK, NOON, None, "near"),
+        Task(TaskKind.PRUNE, NOON, None, "near"),
     ],
     ids=lambda task: task.name,
 )
@@ -117,19 +117,19 @@ def test_the_command_and_the_task_have_the_same_request(task: Task, plugins: Plu
     session, typed = session_of(requests.command(task, found, policy), plugins)
 
     asked: Any = requests.describe(task, found, policy).work(session.execution).request
-    if policy and task.kind is not Kind.COPY:
+    if policy and task.kind is not TaskKind.COPY:
         # a Job gets the time zone by TZ, not by a flag
         assert asked.cluster.time_zone == policy.time_zone
         asked = replace(asked, cluster=replace(asked.cluster, time_zone=""))
     assert _comparable(asked) == _comparable(typed)
-    assert session.execution.confirmation.agreed is (task.kind is Kind.PRUNE)
+    assert session.execution.confirmation.agreed is (task.kind is TaskKind.PRUNE)
 
 
 def test_a_command_has_no_default_values_and_no_secrets(plugins: Plugins) -> None:
     requests = Requests(plugins, {"toy": {"box_key": "sesame"}})
     found = FoundCluster(BOX, options={"box_color": "red", "box_things": ("a",)})
 
-    command = requests.command(Task(Kind.BACKUP, NOON, BOX, "near"), found, POLICY)
+    command = requests.command(Task(TaskKind.BACKUP, NOON, BOX, "near"), found, POLICY)
 
     assert command == (
         "hasteward",
@@ -142,12 +142,13 @@ def test_a_command_has_no_default_values_and_no_secrets(plugins: Plugins) -> Non
         "--backups-path=kubernetes:near",
     )
     assert (
-        requests.describe(Task(Kind.BACKUP, NOON, BOX, "near"), found, POLICY).values["box_key"] == "sesame"
+        requests.describe(Task(TaskKind.BACKUP, NOON, BOX, "near"), found, POLICY).values["box_key"]
+        == "sesame"
     )
 
 
-@pytest.mark.parametrize("kind", [Kind.BACKUP, Kind.VERIFY])
-def test_the_selection_of_a_policy_reaches_the_request(kind: Kind, plugins: Plugins) -> None:
+@pytest.mark.parametrize("kind", [TaskKind.BACKUP, TaskKind.VERIFY])
+def test_the_selection_of_a_policy_reaches_the_request(kind: TaskKind, plugins: Plugins) -> None:
     selection = Selection(("a,b", "c"), ("logs",), (ODD,))
     task = Task(kind, NOON, BOX, "near")
 
@@ -159,7 +160,7 @@ def test_the_selection_of_a_policy_reaches_the_request(kind: Kind, plugins: Plug
 def test_a_backup_records_the_schedule_of_its_policy(plugins: Plugins) -> None:
     policy = replace(POLICY, backup=Schedule.parse("H(7-7) 2 * * *"), repositories=("near",))
 
-    command = Requests(plugins).command(Task(Kind.BACKUP, NOON, BOX, "near"), None, policy)
+    command = Requests(plugins).command(Task(TaskKind.BACKUP, NOON, BOX, "near"), None, policy)
 
     _, request = session_of(command, plugins)
     assert (request.schedule, request.schedule_name) == ("7 2 * * *", "policy")

@@ -13,13 +13,13 @@ import pytest
 from fast_operator import NAMESPACE, START, FastOperator, Fate, alerts, promtool
 
 from hasteward.builtin.operator.jobs import JOBS
-from hasteward.builtin.operator.tasks import Kind
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.reading import Known
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, ApiUnavailable
+from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing.toy.engine import BOXES
 from hasteward.testing.toy.world import CLUSTER
 
@@ -27,13 +27,13 @@ pytestmark = pytest.mark.wide
 
 OFTEN = "*/30 * * * *"
 #: for each kind, a policy that promises it and as little else as possible
-POLICY: dict[Kind, dict[str, Any]] = {
-    Kind.BACKUP: {"backupSchedule": OFTEN},
-    Kind.NATIVE: {"backupSchedule": OFTEN, "method": "native"},
-    Kind.COPY: {"backupSchedule": OFTEN, "copyTo": ["far"]},
-    Kind.VERIFY: {"verifySchedule": OFTEN},
-    Kind.PRUNE: {"pruneSchedule": OFTEN},
-    Kind.CHECK: {"checkSchedule": OFTEN},
+POLICY: dict[TaskKind, dict[str, Any]] = {
+    TaskKind.BACKUP: {"backupSchedule": OFTEN},
+    TaskKind.NATIVE: {"backupSchedule": OFTEN, "method": "native"},
+    TaskKind.COPY: {"backupSchedule": OFTEN, "copyTo": ["far"]},
+    TaskKind.VERIFY: {"verifySchedule": OFTEN},
+    TaskKind.PRUNE: {"pruneSchedule": OFTEN},
+    TaskKind.CHECK: {"checkSchedule": OFTEN},
 }
 FIRING = 'ALERTS{alertstate="firing"}'
 WEBHOOK = ApiUnavailable('failed calling webhook "mcluster.cnpg.io": connection refused')
@@ -55,13 +55,13 @@ def waiting(reason: str, message: str) -> Fate:
 class Obstacle:
     """`named` is what `get status` says about it. `alert` is "" for the default alert of the task's kind."""
 
-    put: Callable[[FastOperator, Kind], object]
+    put: Callable[[FastOperator, TaskKind], object]
     named: str
     alert: str = ""
 
 
 def jobs(fate: Fate, named: str) -> Obstacle:
-    def put(site: FastOperator, hit: Kind) -> None:
+    def put(site: FastOperator, hit: TaskKind) -> None:
         site.fate = lambda kind, _job: fate if kind is hit else Fate()
 
     return Obstacle(put, named)
@@ -75,8 +75,8 @@ def refused(calls: str, error: HastewardError, named: str, alert: str = "") -> O
     )
 
 
-def while_down(act: Callable[[FastOperator], object]) -> Callable[[FastOperator, Kind], None]:
-    def put(site: FastOperator, _: Kind) -> None:
+def while_down(act: Callable[[FastOperator], object]) -> Callable[[FastOperator, TaskKind], None]:
+    def put(site: FastOperator, _: TaskKind) -> None:
         site.kill()
         act(site)
         site.restart()
@@ -84,8 +84,8 @@ def while_down(act: Callable[[FastOperator], object]) -> Callable[[FastOperator,
     return put
 
 
-def delete_repositories(site: FastOperator, kind: Kind) -> None:
-    site.api.remove(REPOSITORIES, "", "far" if kind is Kind.COPY else "near")
+def delete_repositories(site: FastOperator, kind: TaskKind) -> None:
+    site.api.remove(REPOSITORIES, "", "far" if kind is TaskKind.COPY else "near")
 
 
 LOST, UNRECORDED = "HastewardProtectionLost", "no run is recorded"
@@ -133,21 +133,21 @@ OBSTACLES = {
 }
 #: a native backup uses no repository; a restarted operator knows a cluster only by the cluster's own Jobs
 NOT_APPLICABLE = {
-    ("repository-deleted", Kind.NATIVE),
+    ("repository-deleted", TaskKind.NATIVE),
     *itertools.product(
-        ("annotations-gone-while-down", "operator-blind-to-clusters"), (Kind.PRUNE, Kind.CHECK)
+        ("annotations-gone-while-down", "operator-blind-to-clusters"), (TaskKind.PRUNE, TaskKind.CHECK)
     ),
 }
 
 
-def cell(name: str, kind: Kind) -> dict[str, Any]:
+def cell(name: str, kind: TaskKind) -> dict[str, Any]:
     """One run succeeds at 12:30. Then comes the obstacle, and the run of 13:00 should take two minutes."""
     site, obstacle = FastOperator(start=START + timedelta(minutes=29), **POLICY[kind]), OBSTACLES[name]
     site.wait(10)
     assert (site.status().status, site.events()) == (ExitCode.OK, []), kind
     obstacle.put(site, kind)
 
-    site.wait(21 + (4 if kind is Kind.COPY else 2) + 15)
+    site.wait(21 + (4 if kind is TaskKind.COPY else 2) + 15)
 
     times, status = [len(site.scrapes) - 1], site.status()
     assert status.status is ExitCode.UNHEALTHY, kind
@@ -191,12 +191,12 @@ def test_a_week_without_an_obstacle_raises_no_alarm(tmp_path: Path) -> None:
         checkSchedule="40 23 * * 3",
     )
     minutes = {
-        Kind.BACKUP: 25,
-        Kind.NATIVE: 8,
-        Kind.COPY: 15,
-        Kind.VERIFY: 45,
-        Kind.PRUNE: 20,
-        Kind.CHECK: 50,
+        TaskKind.BACKUP: 25,
+        TaskKind.NATIVE: 8,
+        TaskKind.COPY: 15,
+        TaskKind.VERIFY: 45,
+        TaskKind.PRUNE: 20,
+        TaskKind.CHECK: 50,
     }
     more = itertools.cycle((0, 7, 3, 9, 1))
     site.fate = lambda kind, _job: Fate(minutes.get(kind, 1) + next(more))
@@ -226,7 +226,7 @@ def exclude_and_clean_up(site: FastOperator) -> None:
     site.annotate(exclude=None, policy=None)
 
 
-ALL = {**POLICY[Kind.COPY], **POLICY[Kind.VERIFY], **POLICY[Kind.PRUNE], **POLICY[Kind.CHECK]}
+ALL = {**POLICY[TaskKind.COPY], **POLICY[TaskKind.VERIFY], **POLICY[TaskKind.PRUNE], **POLICY[TaskKind.CHECK]}
 ON_PURPOSE: dict[str, Callable[[FastOperator], object]] = {
     "exclude": lambda site: site.annotate(exclude="true", policy=None),
     "exclude-and-clean-up": exclude_and_clean_up,
@@ -241,7 +241,7 @@ ON_PURPOSE: dict[str, Callable[[FastOperator], object]] = {
 @pytest.mark.parametrize("name", ON_PURPOSE)
 def test_protection_that_is_ended_on_purpose_ends_its_alarms(name: str, tmp_path: Path) -> None:
     site = FastOperator(**ALL)
-    site.fate = lambda kind, _job: Fate() if kind is Kind.STATS else Fate(1, ExitCode.FAILED)
+    site.fate = lambda kind, _job: Fate() if kind is TaskKind.STATS else Fate(1, ExitCode.FAILED)
     site.wait(49)
     assert site.status().broken
 
@@ -266,7 +266,7 @@ def test_a_cluster_that_is_resumed_after_days_is_not_overdue() -> None:
     site.annotate(suspend=None)
     site.wait(20)
 
-    assert len(site.started(Kind.BACKUP)) == 2
+    assert len(site.started(TaskKind.BACKUP)) == 2
     assert site.events() == []
     assert not [one for scrape in site.scrapes for one in scrape if "overdue" in one or "broken" in one]
 
@@ -277,7 +277,7 @@ def test_backups_go_on_while_the_status_cannot_be_written_and_each_is_counted_on
 
     site.wait(3 * 60 + 5)
 
-    assert site.started(Kind.BACKUP) == ["13:00", "14:00", "15:00"]
+    assert site.started(TaskKind.BACKUP) == ["13:00", "14:00", "15:00"]
     assert sorted(site.metric("backup_total").values()) == [0, 3]
     site.errors.clear()
     site.wait(2)
@@ -309,7 +309,7 @@ def test_the_history_counts_although_the_clusters_could_not_be_listed_at_the_sta
     site.errors.clear()
     site.wait(10)
 
-    assert (site.started(Kind.BACKUP), site.events("BackupOverdue")) == (["12:10"], [])
+    assert (site.started(TaskKind.BACKUP), site.events("BackupOverdue")) == (["12:10"], [])
     assert site.status().broken == ()
 
 
@@ -412,7 +412,7 @@ def test_a_verify_waits_for_the_first_backup() -> None:
 
     site.wait(170)
 
-    assert (site.started(Kind.VERIFY), site.events()) == (["14:20"], [])
+    assert (site.started(TaskKind.VERIFY), site.events()) == (["14:20"], [])
 
 
 def test_a_verify_also_waits_for_the_first_backup_in_a_new_repository() -> None:
@@ -424,12 +424,12 @@ def test_a_verify_also_waits_for_the_first_backup_in_a_new_repository() -> None:
     site.policy(**spec, repositories=["far"])
     site.wait(60)
 
-    assert site.started(Kind.VERIFY) == ["13:16"]
+    assert site.started(TaskKind.VERIFY) == ["13:16"]
 
 
 def test_a_task_that_waits_for_its_retry_does_not_count_as_a_stuck_queue() -> None:
     site = FastOperator(pruneSchedule="1 12 * * *")
-    site.fate = lambda kind, _job: Fate(status=ExitCode.FAILED) if kind is Kind.PRUNE else Fate()
+    site.fate = lambda kind, _job: Fate(status=ExitCode.FAILED) if kind is TaskKind.PRUNE else Fate()
 
     site.wait(9)
 
@@ -443,7 +443,7 @@ def test_a_backup_that_has_shrunk_is_named_and_not_repeated() -> None:
 
     site.wait(90)
 
-    assert site.started(Kind.BACKUP) == ["12:10"]
+    assert site.started(TaskKind.BACKUP) == ["12:10"]
     assert "has 1.0 KiB instead of the usual 1.0 MiB" in site.events("BackupFailed")[0]
     assert [one.obstacle for one in site.status().broken] == ["backup.shrunk"]
 
@@ -454,7 +454,7 @@ def test_a_backup_with_an_incomplete_database_is_named_and_not_repeated() -> Non
 
     site.wait(90)
 
-    assert site.started(Kind.BACKUP) == ["12:10"]
+    assert site.started(TaskKind.BACKUP) == ["12:10"]
     assert [breach.obstacle for breach in site.status().broken] == ["backup.incomplete"]
 
 
@@ -467,9 +467,9 @@ def test_damage_is_known_until_a_check_finds_none_and_a_failed_check_is_no_damag
     results = []
 
     for fate in (unread, damaged, unread, Fate()):
-        site.fate = lambda kind, _job, fate=fate: fate if kind is Kind.CHECK else Fate()  # type: ignore[misc]
-        before = len(site.started(Kind.CHECK))
-        while len(site.started(Kind.CHECK)) == before:
+        site.fate = lambda kind, _job, fate=fate: fate if kind is TaskKind.CHECK else Fate()  # type: ignore[misc]
+        before = len(site.started(TaskKind.CHECK))
+        while len(site.started(TaskKind.CHECK)) == before:
             site.wait(1)
         site.wait(3)
         site.restart()

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.operator.backoff import backoff
-from hasteward.builtin.operator.timers import Timers
+from hasteward.scheduling.backoff import backoff
+from hasteward.scheduling.timers import Timers
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)
 MINUTE = timedelta(minutes=1)

@@ -9,15 +9,15 @@ from datetime import UTC, datetime, timedelta
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.operator.tasks import Kind, Series, Task
+from hasteward.builtin.operator.policies.rules import ClusterPolicy, Maintenance, Method, Mode
 from hasteward.builtin.operator.timetable import Timetable, copy_tasks, repair_task
-from hasteward.builtin.policies.rules import ClusterPolicy, Maintenance, Method, Mode
-from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain.cluster import ClusterRef
+from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.tasks import Series, Task, TaskKind
 
 PG, DB = ClusterRef("cnpg", "shop", "pg"), ClusterRef("galera", "shop", "db")
 NIGHTLY = ClusterPolicy("default", backup=Schedule("0 2 * * *"), repositories=("local",))
-BACKUP = (Kind.BACKUP, PG, "local", "")
+BACKUP = (TaskKind.BACKUP, PG, "local", "")
 LONG_AGO = datetime(2025, 1, 1, tzinfo=UTC)
 
 
@@ -41,9 +41,9 @@ def test_a_task_is_due_once_at_its_time() -> None:
     timetable = managed(NIGHTLY, now=at(1, 12), known=[(BACKUP, at(1, 2))])
 
     assert timetable.due(at(2, 1, 59)) == []
-    assert timetable.due(at(2, 2)) == [Task(Kind.BACKUP, at(2, 2), PG, "local")]
+    assert timetable.due(at(2, 2)) == [Task(TaskKind.BACKUP, at(2, 2), PG, "local")]
     assert timetable.due(at(2, 2)) == []
-    assert timetable.due(at(3, 2)) == [Task(Kind.BACKUP, at(3, 2), PG, "local")]
+    assert timetable.due(at(3, 2)) == [Task(TaskKind.BACKUP, at(3, 2), PG, "local")]
 
 
 def test_several_missed_times_make_a_task_due_once() -> None:
@@ -51,8 +51,8 @@ def test_several_missed_times_make_a_task_due_once() -> None:
         NIGHTLY, now=at(9, 12), known=[(BACKUP, at(1, 2)), (BACKUP, at(2, 2)), (BACKUP, at(1, 2))]
     )
 
-    assert timetable.due(at(9, 12)) == [Task(Kind.BACKUP, at(9, 2), PG, "local")]
-    assert timetable.due(at(15, 1)) == [Task(Kind.BACKUP, at(14, 2), PG, "local")]
+    assert timetable.due(at(9, 12)) == [Task(TaskKind.BACKUP, at(9, 2), PG, "local")]
+    assert timetable.due(at(15, 1)) == [Task(TaskKind.BACKUP, at(14, 2), PG, "local")]
 
 
 def test_a_new_cluster_waits_for_the_next_time() -> None:
@@ -60,7 +60,7 @@ def test_a_new_cluster_waits_for_the_next_time() -> None:
     timetable.set_policy(PG, NIGHTLY, since=at(1, 12), now=at(1, 12))
 
     assert timetable.due(at(1, 13)) == []
-    assert timetable.due(at(2, 2)) == [Task(Kind.BACKUP, at(2, 2), PG, "local")]
+    assert timetable.due(at(2, 2)) == [Task(TaskKind.BACKUP, at(2, 2), PG, "local")]
 
 
 def test_a_changed_schedule_applies_at_once_but_not_to_past_times() -> None:
@@ -72,7 +72,7 @@ def test_a_changed_schedule_applies_at_once_but_not_to_past_times() -> None:
 
     assert gone == frozenset()
     assert timetable.due(at(1, 12, 59)) == []
-    assert timetable.due(at(1, 13)) == [Task(Kind.BACKUP, at(1, 13), PG, "local")]
+    assert timetable.due(at(1, 13)) == [Task(TaskKind.BACKUP, at(1, 13), PG, "local")]
 
 
 def test_a_task_that_was_due_just_before_a_change_is_not_lost() -> None:
@@ -80,7 +80,7 @@ def test_a_task_that_was_due_just_before_a_change_is_not_lost() -> None:
 
     timetable.set_policy(PG, replace(NIGHTLY, backup=Schedule("0 1 * * *")), since=LONG_AGO, now=at(2, 2))
 
-    assert timetable.due(at(2, 2)) == [Task(Kind.BACKUP, at(2, 2), PG, "local")]
+    assert timetable.due(at(2, 2)) == [Task(TaskKind.BACKUP, at(2, 2), PG, "local")]
 
 
 def test_a_new_repository_gets_its_first_backup_immediately() -> None:
@@ -88,7 +88,7 @@ def test_a_new_repository_gets_its_first_backup_immediately() -> None:
 
     timetable.set_policy(PG, replace(NIGHTLY, repositories=("local", "nas")), since=LONG_AGO, now=at(1, 12))
 
-    assert timetable.due(at(1, 12)) == [Task(Kind.BACKUP, at(1, 2), PG, "nas")]
+    assert timetable.due(at(1, 12)) == [Task(TaskKind.BACKUP, at(1, 2), PG, "nas")]
 
 
 def test_nothing_is_due_for_suspended_disabled_and_deleted_clusters() -> None:
@@ -107,7 +107,7 @@ def test_after_a_suspension_a_missed_task_is_due_once() -> None:
 
     timetable.set_policy(PG, NIGHTLY, since=LONG_AGO, now=at(7, 12))
 
-    assert timetable.due(at(7, 12)) == [Task(Kind.BACKUP, at(7, 2), PG, "local")]
+    assert timetable.due(at(7, 12)) == [Task(TaskKind.BACKUP, at(7, 2), PG, "local")]
 
 
 def test_the_tasks_of_a_complete_policy() -> None:
@@ -131,21 +131,21 @@ def test_the_tasks_of_a_complete_policy() -> None:
     due = timetable.due(at(1, 12))
 
     assert set(due) == {
-        Task(Kind.BACKUP, at(1, 2), PG, "local"),
-        Task(Kind.BACKUP, at(1, 2), PG, "nas"),
-        Task(Kind.NATIVE, at(1, 2), PG),
-        Task(Kind.NATIVE, at(1, 2), DB),
-        Task(Kind.VERIFY, at(1, 3), PG, "local"),
-        Task(Kind.CHECK, at(1, 4), repository="local"),
-        Task(Kind.CHECK, at(1, 4), repository="offsite"),
-        Task(Kind.PRUNE, at(1, 5), repository="local"),
+        Task(TaskKind.BACKUP, at(1, 2), PG, "local"),
+        Task(TaskKind.BACKUP, at(1, 2), PG, "nas"),
+        Task(TaskKind.NATIVE, at(1, 2), PG),
+        Task(TaskKind.NATIVE, at(1, 2), DB),
+        Task(TaskKind.VERIFY, at(1, 3), PG, "local"),
+        Task(TaskKind.CHECK, at(1, 4), repository="local"),
+        Task(TaskKind.CHECK, at(1, 4), repository="offsite"),
+        Task(TaskKind.PRUNE, at(1, 5), repository="local"),
     }
     assert len(due) == 8
     # the series without a schedule are also removed with the cluster
     assert timetable.set_policy(PG, None, since=LONG_AGO, now=at(1, 12)) == {
         *(task.series for task in due if task.cluster == PG),
-        (Kind.COPY, PG, "local", "offsite"),
-        (Kind.REPAIR, PG, "local", ""),
+        (TaskKind.COPY, PG, "local", "offsite"),
+        (TaskKind.REPAIR, PG, "local", ""),
     }
 
 
@@ -153,10 +153,10 @@ def test_a_repository_is_pruned_by_the_schedules_of_all_its_clusters() -> None:
     early, late = (
         replace(NIGHTLY, upkeep=(Maintenance("local", prune=Schedule(f"0 {hour} * * *")),)) for hour in (4, 6)
     )
-    timetable = managed(early, late, now=at(1, 12), known=[((Kind.PRUNE, None, "local", ""), at(1, 6))])
+    timetable = managed(early, late, now=at(1, 12), known=[((TaskKind.PRUNE, None, "local", ""), at(1, 6))])
 
     def prunes(now: datetime) -> list[datetime]:
-        return [task.due for task in timetable.due(now) if task.kind is Kind.PRUNE]
+        return [task.due for task in timetable.due(now) if task.kind is TaskKind.PRUNE]
 
     assert (prunes(at(2, 5)), prunes(at(2, 7)), prunes(at(4, 5)), prunes(at(4, 7))) == (
         [at(2, 4)],
@@ -177,13 +177,13 @@ def test_no_backup_is_missed_after_the_clock_was_a_year_ahead() -> None:
     assert len(timetable.due(at(1, 13) + ahead)) == 1
 
     assert timetable.due(at(1, 13)) == []
-    assert timetable.due(at(2, 3)) == [Task(Kind.BACKUP, at(2, 2), PG, "local")]
+    assert timetable.due(at(2, 3)) == [Task(TaskKind.BACKUP, at(2, 2), PG, "local")]
 
 
 def test_no_backup_is_missed_if_the_last_one_has_a_time_in_the_future() -> None:
     timetable = managed(NIGHTLY, now=at(1, 12), known=[(BACKUP, datetime.max.replace(tzinfo=UTC))])
 
-    assert timetable.due(at(2, 3)) == [Task(Kind.BACKUP, at(2, 2), PG, "local")]
+    assert timetable.due(at(2, 3)) == [Task(TaskKind.BACKUP, at(2, 2), PG, "local")]
 
 
 def test_the_times_of_deleted_clusters_do_not_accumulate() -> None:
@@ -198,13 +198,13 @@ def test_the_times_of_deleted_clusters_do_not_accumulate() -> None:
 
 def test_whether_a_policy_contains_a_task() -> None:
     timetable = managed(replace(NIGHTLY, copy_to=("offsite",)), now=at(1, 12))
-    backup = Task(Kind.BACKUP, at(9, 9), PG, "local")
+    backup = Task(TaskKind.BACKUP, at(9, 9), PG, "local")
 
     wanted = [
         timetable.contains(task)
         for task in (
             backup,
-            replace(backup, kind=Kind.COPY, target="offsite"),
+            replace(backup, kind=TaskKind.COPY, target="offsite"),
             replace(backup, repository="nas"),
             replace(backup, cluster=DB),
             replace(backup, cluster=None),
@@ -216,19 +216,19 @@ def test_whether_a_policy_contains_a_task() -> None:
 
 def test_backups_are_only_copied_from_the_first_repository() -> None:
     policy = replace(NIGHTLY, repositories=("local", "nas"), copy_to=("offsite", "tape"))
-    backup = Task(Kind.BACKUP, at(1, 2), PG, "local")
+    backup = Task(TaskKind.BACKUP, at(1, 2), PG, "local")
 
     assert copy_tasks(backup, policy) == [
-        Task(Kind.COPY, at(1, 2), PG, "local", "offsite"),
-        Task(Kind.COPY, at(1, 2), PG, "local", "tape"),
+        Task(TaskKind.COPY, at(1, 2), PG, "local", "offsite"),
+        Task(TaskKind.COPY, at(1, 2), PG, "local", "tape"),
     ]
     assert copy_tasks(replace(backup, repository="nas"), policy) == []
-    assert copy_tasks(replace(backup, kind=Kind.VERIFY), policy) == []
+    assert copy_tasks(replace(backup, kind=TaskKind.VERIFY), policy) == []
 
 
 def test_a_repair_uses_the_first_repository() -> None:
-    assert repair_task(PG, NIGHTLY, at(1, 2)) == Task(Kind.REPAIR, at(1, 2), PG, "local")
-    assert repair_task(PG, ClusterPolicy("default"), at(1, 2)) == Task(Kind.REPAIR, at(1, 2), PG)
+    assert repair_task(PG, NIGHTLY, at(1, 2)) == Task(TaskKind.REPAIR, at(1, 2), PG, "local")
+    assert repair_task(PG, ClusterPolicy("default"), at(1, 2)) == Task(TaskKind.REPAIR, at(1, 2), PG)
 
 
 # --- random histories -------------------------------------------------------------------------------------
@@ -303,7 +303,7 @@ def _named(cluster: ClusterRef, policy: ClusterPolicy | None) -> dict[Series, Sc
         return {}
     found: dict[Series, Schedule] = {}
     if policy.backup:
-        found = {(Kind.BACKUP, cluster, one, ""): policy.backup for one in policy.repositories}
+        found = {(TaskKind.BACKUP, cluster, one, ""): policy.backup for one in policy.repositories}
     if policy.verify:
-        found[Kind.VERIFY, cluster, "local", ""] = policy.verify
+        found[TaskKind.VERIFY, cluster, "local", ""] = policy.verify
     return found

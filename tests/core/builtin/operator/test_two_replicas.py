@@ -15,7 +15,7 @@ from replicas import Replicas
 from serving import NAMESPACE, SPACES, Site, until
 
 from hasteward.app.summary import Summary, parse
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.snapshot import Snapshot

@@ -16,7 +16,7 @@ from galera_replication import PURGED, staged
 from replica_cluster_kit import CUT_OFF, IDLE, STREAM, seen
 
 from hasteward import ClusterRef, EngineContext, TriageReport, hookimpl
-from hasteward.builtin.operator.tasks import Kind
+from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing.entry import FakeEntryPoint
 from hasteward.testing.toy.engine import ToyEngine
 from hasteward_cnpg.diagnose import report
@@ -74,7 +74,7 @@ def test_one_alert_fires_until_the_fault_ends_and_no_repair_starts(
     operator = watching([broken] * 32 + [healthy])
 
     assert [said in event for event in operator.events()] == [True]
-    assert (operator.started(Kind.REPAIR), len(operator.events("NotRepairedYet"))) == ([], 1)
+    assert (operator.started(TaskKind.REPAIR), len(operator.events("NotRepairedYet"))) == ([], 1)
     expected = {firing(alert): [31], f"count({firing('.+')}) == 1": [31], f"absent({firing('.+')})": [0, 32]}
     promtool(tmp_path, [alerts(said, operator.scrapes, expected)])
 

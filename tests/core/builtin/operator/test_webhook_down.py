@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from serving import Serving, Site, until
 
-from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.status.request import StatusRequest
 from hasteward.ports.kubernetes import Resource
 from hasteward_lab.lab import Lab

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from hasteward import ClusterRef, FoundCluster, Known
-from hasteward.builtin.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, ApiUnavailable, Resource
 from hasteward.testing.clock import VirtualClock

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from hasteward.adapters.restic.location import command_for
-from hasteward.builtin.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.domain.errors import RepositoryMissing
 from hasteward.ports.kubernetes import SECRETS, ApiForbidden, ApiNotFound
 

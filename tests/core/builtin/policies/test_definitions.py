@@ -11,8 +11,8 @@ import pytest
 import yaml
 from custom_objects import BAD, GOOD
 
-from hasteward.builtin.policies import objects
-from hasteward.builtin.policies.rules import Method, PolicySpec
+from hasteward.builtin.operator.policies import objects
+from hasteward.builtin.operator.policies.rules import Method, PolicySpec
 from hasteward_lab.api.crd.structural import admit
 from hasteward_lab.api.errors import ApiError
 from hasteward_lab.api.resources import Resource

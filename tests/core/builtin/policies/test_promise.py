@@ -8,9 +8,10 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from hasteward.builtin.policies.promise import Breach, Kind, Promise, Record, gaps, judge, promises
-from hasteward.builtin.policies.rules import ClusterPolicy, Gap, Maintenance, Method
-from hasteward.builtin.policies.schedule import Schedule
+from hasteward.builtin.operator.policies.promised import gaps, promises
+from hasteward.builtin.operator.policies.rules import ClusterPolicy, Gap, Maintenance, Method
+from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind, judge
+from hasteward.scheduling.schedule import Schedule
 
 BACKUP, VERIFY, CHECK, PRUNE = (Schedule(f"0 {hour} * * *") for hour in range(4))
 POLICY = ClusterPolicy(
@@ -21,14 +22,14 @@ POLICY = ClusterPolicy(
     copy_to=("far",),
     upkeep=(Maintenance("a", check=CHECK), Maintenance("far", prune=PRUNE)),
 )
-NATIVE = [(Promise(Kind.NATIVE), BACKUP)]
+NATIVE = [(Promise(TaskKind.NATIVE), BACKUP)]
 DUMPS = [
-    (Promise(Kind.BACKUP, "a"), BACKUP),
-    (Promise(Kind.BACKUP, "b"), BACKUP),
-    (Promise(Kind.COPY, "a", "far"), None),
+    (Promise(TaskKind.BACKUP, "a"), BACKUP),
+    (Promise(TaskKind.BACKUP, "b"), BACKUP),
+    (Promise(TaskKind.COPY, "a", "far"), None),
 ]
-VERIFIES = [(Promise(Kind.VERIFY, "a"), VERIFY)]
-UPKEEP = [(Promise(Kind.CHECK, "a"), CHECK), (Promise(Kind.PRUNE, "far"), PRUNE)]
+VERIFIES = [(Promise(TaskKind.VERIFY, "a"), VERIFY)]
+UPKEEP = [(Promise(TaskKind.CHECK, "a"), CHECK), (Promise(TaskKind.PRUNE, "far"), PRUNE)]
 #: 02:00 UTC
 DUE = datetime(2026, 3, 1, 4, tzinfo=timezone(timedelta(hours=2)))
 SINCE = "has succeeded since one was due at 2026-03-01 02:00 UTC"
@@ -57,31 +58,38 @@ def test_what_a_policy_promises(policy: ClusterPolicy, promised: list[object]) -
 @pytest.mark.parametrize(
     ("record", "minutes", "code", "why"),
     [
-        (Record(DUE), 12, "task.unrecorded", "no run is recorded; is hasteward's operator running?"),
-        (Record(DUE, begun=at(5), error="dump.failed", obstacle="no space"), 12, "dump.failed", "no space"),
-        (Record(DUE, queued=at(5)), 65, "task.waiting", "it waits for other runs to end"),
+        (PromiseRecord(DUE), 12, "task.unrecorded", "no run is recorded; is hasteward's operator running?"),
         (
-            Record(DUE, queued=at(0), begun=at(5)),
+            PromiseRecord(DUE, begun=at(5), error="dump.failed", obstacle="no space"),
+            12,
+            "dump.failed",
+            "no space",
+        ),
+        (PromiseRecord(DUE, queued=at(5)), 65, "task.waiting", "it waits for other runs to end"),
+        (
+            PromiseRecord(DUE, queued=at(0), begun=at(5)),
             65,
             "task.slow",
             "it has been running since 2026-03-01 02:05 UTC, for the first time",
         ),
         (
-            Record(DUE, seconds=600, begun=at(5)),
+            PromiseRecord(DUE, seconds=600, begun=at(5)),
             27,
             "task.slow",
             "it has been running since 2026-03-01 02:05 UTC, and usually takes 10 min 00 s",
         ),
         (
-            Record(DUE, seconds=2400, begun=at(5)),
+            PromiseRecord(DUE, seconds=2400, begun=at(5)),
             65,
             "task.slow",
             "it has been running since 2026-03-01 02:05 UTC, and usually takes 40 min 00 s",
         ),
     ],
 )
-def test_a_promise_is_broken_from_its_deadline_on(record: Record, minutes: int, code: str, why: str) -> None:
-    promise = Promise(Kind.BACKUP, "a")
+def test_a_promise_is_broken_from_its_deadline_on(
+    record: PromiseRecord, minutes: int, code: str, why: str
+) -> None:
+    promise = Promise(TaskKind.BACKUP, "a")
 
     assert judge(promise, record, at(minutes - 0.01)) is None
     assert judge(promise, record, at(minutes)) == Breach(
@@ -92,33 +100,33 @@ def test_a_promise_is_broken_from_its_deadline_on(record: Record, minutes: int, 
 @pytest.mark.parametrize(
     ("promise", "repository", "text"),
     [
-        (Promise(Kind.COPY, "a", "far"), "far", "copy to far"),
-        (Promise(Kind.NATIVE), "", "native backup"),
-        (Promise(Kind.CHECK, "a"), "a", "check"),
+        (Promise(TaskKind.COPY, "a", "far"), "far", "copy to far"),
+        (Promise(TaskKind.NATIVE), "", "native backup"),
+        (Promise(TaskKind.CHECK, "a"), "a", "check"),
     ],
 )
 def test_a_breach_names_the_task_and_where_it_writes(promise: Promise, repository: str, text: str) -> None:
-    breach = judge(promise, Record(DUE, error="e", obstacle="why"), at(12))
+    breach = judge(promise, PromiseRecord(DUE, error="e", obstacle="why"), at(12))
 
     assert breach == Breach(promise.kind, repository, DUE, "e", f"no {text} {SINCE}: why")
 
 
 def test_a_task_that_is_not_due_is_never_overdue() -> None:
-    assert judge(Promise(Kind.CHECK, "a"), Record(error="e"), at(10_000)) is None
+    assert judge(Promise(TaskKind.CHECK, "a"), PromiseRecord(error="e"), at(10_000)) is None
 
 
 @pytest.mark.parametrize(("usual", "took", "then"), [(None, 0.2, 0), (100, 200, 200), (100, 10, 90)])
 def test_the_usual_time_rises_at_once_and_falls_slowly(usual: int | None, took: float, then: int) -> None:
-    record = Record(DUE, seconds=usual, begun=at(1), error="e", obstacle="why")
+    record = PromiseRecord(DUE, seconds=usual, begun=at(1), error="e", obstacle="why")
 
-    assert record.after_success(at(5), took, at(60)) == Record(at(60), at(5), then)
+    assert record.after_success(at(5), took, at(60)) == PromiseRecord(at(60), at(5), then)
 
 
 @pytest.mark.parametrize(("due", "then"), [(DUE, DUE), (at(60), at(5)), (None, at(5))])
 def test_a_failed_run_is_due_from_its_failure_at_the_latest(due: datetime | None, then: datetime) -> None:
-    record = Record(due, at(-60), 30, queued=at(0), begun=at(1))
+    record = PromiseRecord(due, at(-60), 30, queued=at(0), begun=at(1))
 
-    assert record.after_failure(at(5), "e", "x" * 601) == Record(
+    assert record.after_failure(at(5), "e", "x" * 601) == PromiseRecord(
         then, at(-60), 30, None, None, "e", "x" * 600
     )
 
@@ -140,7 +148,7 @@ def test_times_are_in_utc_whatever_the_zone_of_the_machine(monkeypatch: pytest.M
     monkeypatch.setenv("TZ", "Asia/Tokyo")
     time.tzset()
 
-    breach = judge(Promise(Kind.CHECK, "a"), Record(DUE), at(12))
+    breach = judge(Promise(TaskKind.CHECK, "a"), PromiseRecord(DUE), at(12))
 
     monkeypatch.undo()
     time.tzset()

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.policies.rules import (
+from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     SETTINGS,
     ClusterPolicy,
@@ -21,9 +21,9 @@ from hasteward.builtin.policies.rules import (
     cluster_policy,
     lost_policy,
 )
-from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain.retention_policy import Policy as Retention
 from hasteward.domain.selection import Selection
+from hasteward.scheduling.schedule import Schedule
 
 WHO = "cnpg/shop/pg"
 SPEC = PolicySpec(

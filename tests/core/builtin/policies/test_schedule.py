@@ -15,8 +15,8 @@ from cronsim import CronSim
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain.errors import InvalidInput
+from hasteward.scheduling.schedule import Schedule
 
 MINUTE, DAY = timedelta(minutes=1), timedelta(days=1)
 #: Zones that shift by an hour, half an hour or a day: at noon UTC, at midnight, and across midnight.

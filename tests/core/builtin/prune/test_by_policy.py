@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from hasteward import ClusterRef, FoundCluster, Known, Unread
-from hasteward.builtin.policies.kinds import POLICIES
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.kinds import POLICIES
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import Resource

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.domain import records
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
 from hasteward.domain.tags import SnapshotType

@@ -22,7 +22,7 @@ from hasteward import (
     Unread,
     hookimpl,
 )
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.domain.capability import EngineInfo
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.report import Authority, Severity

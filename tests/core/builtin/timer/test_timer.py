@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from own_machine import NOBODY, Machine
 
-from hasteward.builtin.timer import units
+from hasteward.builtin.hosts.timer import units
 from hasteward.domain.errors import InvalidInput
 
 ODD = """it's 100% "$HOME" `id` é; #"""

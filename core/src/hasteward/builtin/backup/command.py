@@ -56,7 +56,7 @@ USUAL_SIZE = Setting(
 def _schedule(settings: Settings) -> str:
     if not (text := settings.text("schedule")):
         return ""
-    from hasteward.builtin.policies.schedule import Schedule
+    from hasteward.scheduling.schedule import Schedule
 
     if re.search(r"(^|[\s,])H", text, re.IGNORECASE):
         raise InvalidInput(

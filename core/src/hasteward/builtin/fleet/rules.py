@@ -13,8 +13,6 @@ from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from zoneinfo import ZoneInfo
 
-from hasteward.builtin.policies.promise import PATIENCE
-from hasteward.builtin.policies.schedule import Schedule
 from hasteward.domain import zone
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.identity import IdentityMatch, kinship
@@ -22,6 +20,8 @@ from hasteward.domain.retention_policy import before
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType
 from hasteward.domain.tags import tag_text
 from hasteward.domain.verdict import VerdictResult
+from hasteward.scheduling.promise import PATIENCE
+from hasteward.scheduling.schedule import Schedule
 
 #: how many backups show how long one usually waits for others
 _COMPARED = 5

@@ -209,7 +209,7 @@ class KeyRotateRequest:
         password, access = self.repository.password, self.repository.access
         if not isinstance(password, PasswordSecret):
             return
-        from hasteward.builtin.policies.repository import with_secret
+        from hasteward.builtin.operator.policies.repository import with_secret
 
         yield from with_secret(run.kubernetes(access), password.reference, access)
 

@@ -15,7 +15,6 @@ from hasteward.app.execution import Finished
 from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.messenger import Messenger
-from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.outbox import Failure, Outbox
 from hasteward.builtin.operator.outcomes import (
     DAYS,
@@ -27,15 +26,12 @@ from hasteward.builtin.operator.outcomes import (
     recent_backups,
     triage_report,
 )
-from hasteward.builtin.operator.queue import Queue
+from hasteward.builtin.operator.policies.cluster_policy import annotated_time
+from hasteward.builtin.operator.policies.kinds import POLICIES
+from hasteward.builtin.operator.policies.promises import ANNOTATION, LAST, Records, annotation_of
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.statuses import policy_status, write
-from hasteward.builtin.operator.tasks import Kind, Outcome, Subject, Task
-from hasteward.builtin.policies.cluster_policy import annotated_time
-from hasteward.builtin.policies.kinds import POLICIES
-from hasteward.builtin.policies.promise import POLICY, STATUS, Breach
-from hasteward.builtin.policies.promises import ANNOTATION, LAST, Records, annotation_of
-from hasteward.builtin.policies.rules import PREFIX
 from hasteward.builtin.triage.verdict import State, verdict
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
@@ -44,6 +40,10 @@ from hasteward.domain.run import RunPart
 from hasteward.ports.context import Reporter
 from hasteward.ports.discovery import ClusterObject, FoundCluster
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
+from hasteward.scheduling.metrics import Metrics
+from hasteward.scheduling.promise import POLICY, STATUS, Breach
+from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.tasks import Outcome, Subject, Task, TaskKind
 
 _REASONS = {
     State.HEALTHY: "Healthy",
@@ -135,10 +135,10 @@ class Announcer:
         found = managed.found
         self._metrics.set_times(
             found.cluster,
-            proven=annotated_time(found, LAST[Kind.BACKUP]),
-            native=annotated_time(found, LAST[Kind.NATIVE]),
-            verified=annotated_time(found, LAST[Kind.VERIFY]),
-            repaired=annotated_time(found, LAST[Kind.REPAIR]),
+            proven=annotated_time(found, LAST[TaskKind.BACKUP]),
+            native=annotated_time(found, LAST[TaskKind.NATIVE]),
+            verified=annotated_time(found, LAST[TaskKind.VERIFY]),
+            repaired=annotated_time(found, LAST[TaskKind.REPAIR]),
         )
         if not managed.policy.active:
             self._metrics.suspended(found.cluster)
@@ -253,7 +253,7 @@ class Announcer:
         self._recorded[cluster] = text, version
         if text != written:
             self._annotate(managed.found, {ANNOTATION: text})
-        backups = (Kind.BACKUP, Kind.NATIVE)
+        backups = (TaskKind.BACKUP, TaskKind.NATIVE)
         failed = (one.due for promise, one in records.items() if promise.kind in backups and one.error)
         late = (one.since for one in breaches if one.promise in backups)
         self._metrics.backup_due(cluster, min(filter(None, (*failed, *late)), default=None))
@@ -319,7 +319,7 @@ class Announcer:
         """
         self._measure(task, outcome, managed)
         self._ping(task, "" if outcome.succeeded else "/fail")
-        if task.kind in {Kind.RESTORE, Kind.PLAN}:
+        if task.kind in {TaskKind.RESTORE, TaskKind.PLAN}:
             return  # the Events are on the DatabaseRestore
         found, policy = (managed.found, managed.policy) if managed else (None, None)
         event = event_of(task, outcome, self._requests.command(task, found, policy))
@@ -328,7 +328,7 @@ class Announcer:
     def succeeded(self, task: Task, outcome: Outcome, managed: ManagedCluster) -> None:
         """Show on the object of a cluster when a task of this kind last succeeded."""
         changes, cluster = annotations_of(task, outcome, managed.policy), managed.found.cluster
-        if task.kind is Kind.BACKUP and outcome.facts.get("snapshot"):
+        if task.kind is TaskKind.BACKUP and outcome.facts.get("snapshot"):
             written = (managed.annotations.get(PREFIX + name, "") for name in (RECENT, DAYS))
             recent, days = self._recent.get(cluster) or written
             day = outcome.begun.astimezone(UTC).date()
@@ -343,7 +343,7 @@ class Announcer:
         self._metrics.task_ended(task.kind, succeeded=succeeded)
         if cluster is None:
             return
-        if task.kind is Kind.BACKUP:
+        if task.kind is TaskKind.BACKUP:
             self._metrics.backup_ended(
                 cluster,
                 task.repository,
@@ -352,11 +352,11 @@ class Announcer:
                 seconds=(ended - outcome.begun).total_seconds(),
                 size=outcome.facts.get("size"),
             )
-        elif task.kind is Kind.NATIVE and succeeded:
+        elif task.kind is TaskKind.NATIVE and succeeded:
             self._metrics.set_times(cluster, native=ended)
-        elif task.kind is Kind.VERIFY:
+        elif task.kind is TaskKind.VERIFY:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=ended)
-        elif task.kind is Kind.REPAIR:
+        elif task.kind is TaskKind.REPAIR:
             self._metrics.repair_ended(cluster, succeeded=succeeded, at=ended)
 
     def update_queue(self, queue: Queue) -> None:

@@ -16,14 +16,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from hasteward.builtin.operator.backoff import backoff
-from hasteward.builtin.operator.tasks import Outcome
 from hasteward.builtin.triage.request import TriageData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Assessment, Authority, Branch, Health, Remediation, TriageReport
 from hasteward.pipelines.repair.decision import Refusal
 from hasteward.pipelines.repair.gates import decide
+from hasteward.scheduling.backoff import backoff
+from hasteward.scheduling.tasks import Outcome
 
 #: a member must be unhealthy in this many consecutive triages, and for this time
 _TRIAGES, _UNHEALTHY_FOR = 3, timedelta(minutes=5)

@@ -8,12 +8,18 @@ from datetime import datetime
 
 from hasteward.app.clusters import Search
 from hasteward.app.execution import Execution
-from hasteward.builtin.operator.tasks import Task
-from hasteward.builtin.policies.cluster_policy import annotated_time
-from hasteward.builtin.policies.kinds import POLICIES
-from hasteward.builtin.policies.objects import not_installed, policy_spec
-from hasteward.builtin.policies.promises import policy_in_effect
-from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, Gap, PolicySpec, belongs_to, policy_name
+from hasteward.builtin.operator.policies.cluster_policy import annotated_time
+from hasteward.builtin.operator.policies.kinds import POLICIES
+from hasteward.builtin.operator.policies.objects import not_installed, policy_spec
+from hasteward.builtin.operator.policies.promises import policy_in_effect
+from hasteward.builtin.operator.policies.rules import (
+    PREFIX,
+    ClusterPolicy,
+    Gap,
+    PolicySpec,
+    belongs_to,
+    policy_name,
+)
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
@@ -22,6 +28,7 @@ from hasteward.plugins import Engine
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiNotFound, Json
 from hasteward.ports.request import Access, ClusterRequest
+from hasteward.scheduling.tasks import Task
 
 
 @dataclass(frozen=True, slots=True)

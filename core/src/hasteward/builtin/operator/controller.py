@@ -16,17 +16,18 @@ from hasteward.builtin.operator.changes import Changes, Stale
 from hasteward.builtin.operator.clusters import Clusters, ManagedCluster
 from hasteward.builtin.operator.ledger import Ledger
 from hasteward.builtin.operator.objects.keeper import Objects
-from hasteward.builtin.operator.queue import Queue
+from hasteward.builtin.operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
 from hasteward.builtin.operator.repositories import Repositories
-from hasteward.builtin.operator.tasks import Kind, Outcome, Runner, Series, Subject, Task
+from hasteward.builtin.operator.runner import Runner
 from hasteward.builtin.operator.timetable import Timetable, copy_tasks
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
+from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
 
 Tasks = Mapping[Task, Outcome | None]
 
@@ -199,7 +200,7 @@ class Controller:
 
         A repair always counts, so that a wrong clock cannot shorten the delay after a failed one.
         """
-        return task.kind is not Kind.REPAIR and outcome.ended > self._clock.now() + _SKEW
+        return task.kind is not TaskKind.REPAIR and outcome.ended > self._clock.now() + _SKEW
 
     def _publish(self, rows: Collection[tuple[Task, Outcome]]) -> None:
         """Publish the outcomes of these tasks. A task has ended even if that fails.
@@ -244,14 +245,14 @@ class Controller:
             self._queue.drop(task.series)  # otherwise it would be retried
         if task.owner:
             self._objects.seen({task: outcome})
-            if task.kind in {Kind.RESTORE, Kind.PLAN} or not outcome.succeeded:
+            if task.kind in {TaskKind.RESTORE, TaskKind.PLAN} or not outcome.succeeded:
                 return
             # a backup on request counts like one of the schedule; its failure breaks no promise
             task = replace(task, owner="", due=outcome.ended.replace(second=0, microsecond=0))
         self._repositories.ended(task, outcome, now)
         # an earlier leader may have been unable to write the annotations
         news = self._ledger.ended(task, outcome, now) or not outcome.published
-        if task.kind is Kind.REPAIR and task.cluster:
+        if task.kind is TaskKind.REPAIR and task.cluster:
             self._triages.repair_ended(task.cluster, outcome)
         if managed and outcome.succeeded:
             if news:
@@ -261,7 +262,7 @@ class Controller:
                     self._ledger.put(copy)
 
     def _is_wanted(self, task: Task) -> bool:
-        if task.kind is Kind.STATS:
+        if task.kind is TaskKind.STATS:
             return task.repository in self._repositories.names
         return self._timetable.contains(task)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
-from hasteward.builtin.policies.kinds import OBJECTS, REPOSITORIES
+from hasteward.builtin.operator.policies.kinds import OBJECTS, REPOSITORIES
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import ClusterObject

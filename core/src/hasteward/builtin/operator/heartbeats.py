@@ -10,9 +10,9 @@ import contextlib
 from collections.abc import Collection
 
 from hasteward.builtin.operator.task_records import TaskRecords
-from hasteward.builtin.operator.tasks import Task
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.context import Clock
+from hasteward.scheduling.tasks import Task
 
 BEAT_SECONDS = 10.0
 #: a task is dead if its object was the same in this many consecutive beats

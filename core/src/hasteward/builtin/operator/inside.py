@@ -17,6 +17,7 @@ from hasteward.app.run import run
 from hasteward.app.summary import Summary, summary_of
 from hasteward.app.world import World
 from hasteward.builtin.operator.heartbeats import BEAT_SECONDS, Heartbeats
+from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import (
     HistoryLimits,
@@ -25,14 +26,13 @@ from hasteward.builtin.operator.task_records import (
     outcome_of,
     saved_result,
 )
-from hasteward.builtin.operator.tasks import Outcome, Task
-from hasteward.builtin.policies.rules import ClusterPolicy
 from hasteward.cli.description import Description
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
+from hasteward.scheduling.tasks import Outcome, Task
 
 
 class _Secrets(Recorder):
@@ -43,7 +43,7 @@ class _Secrets(Recorder):
 
 
 class InsideRunner:
-    """Implements `hasteward.builtin.operator.tasks.Runner`. `api` may use a cache; the tasks use `world`.
+    """Implements `hasteward.scheduling.tasks.Runner`. `api` may use a cache; the tasks use `world`.
 
     `notify` is called after each task, in its thread, and while another replica runs tasks.
     """

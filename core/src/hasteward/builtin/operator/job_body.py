@@ -7,9 +7,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from hasteward.builtin.operator.task_records import HistoryLimits
-from hasteward.builtin.operator.tasks import Kind
 from hasteward.domain.quota import amount
 from hasteward.kit.helperpod import NO_SIDECAR_ANNOTATIONS, NO_SIDECAR_LABELS
+from hasteward.scheduling.tasks import TaskKind
 
 Json = dict[str, Any]
 
@@ -22,7 +22,7 @@ _SUMMARY = "/dev/termination-log"
 _RETRIED = (75, 130, 137, 143)
 #: backups and copies are also retried if they have failed or were not proven, because they change no database
 _RETRIED_BACKUPS = (1, 22)
-_BACKUPS = frozenset({Kind.BACKUP, Kind.NATIVE, Kind.COPY})
+_BACKUPS = frozenset({TaskKind.BACKUP, TaskKind.NATIVE, TaskKind.COPY})
 
 
 def resources_for(memory: str = "", cpu: str = "") -> dict[str, dict[str, str]]:
@@ -77,7 +77,7 @@ class JobSettings:
 
 def job_body(
     settings: JobSettings,
-    kind: Kind,
+    kind: TaskKind,
     command: Sequence[str],
     claims: Mapping[str, str],
     labels: Mapping[str, str],
@@ -106,7 +106,7 @@ def job_body(
     }
 
 
-def _failure_policy(kind: Kind) -> Json:
+def _failure_policy(kind: TaskKind) -> Json:
     retried = [*_RETRIED, *(_RETRIED_BACKUPS if kind in _BACKUPS else ())]
     return {
         "rules": [

@@ -12,6 +12,10 @@ from hasteward.app.summary import Summary, parse
 from hasteward.builtin.operator.job_body import CONTAINER, JobSettings, job_body
 from hasteward.builtin.operator.outcomes import RECENT, largest_backup
 from hasteward.builtin.operator.pending import PendingJobs, pods_of
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.models import Restic
+from hasteward.builtin.operator.policies.objects import repository
+from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import (
     TaskRecord,
@@ -20,22 +24,18 @@ from hasteward.builtin.operator.task_records import (
     outcome_of,
     saved_result,
 )
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.models import Restic
-from hasteward.builtin.policies.objects import repository
-from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy
 from hasteward.builtin.restore.owned import TAKEN
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, Json, Kubernetes, Resource
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 
 JOBS = Resource("batch", "v1", "jobs")
 
 
 class JobRunner:
-    """Implements `hasteward.builtin.operator.tasks.Runner`. `api` may use a cache.
+    """Implements `hasteward.scheduling.tasks.Runner`. `api` may use a cache.
 
     With a `clock`, a Job whose pod cannot start is ended, because Kubernetes would let it wait for ever.
     """
@@ -80,7 +80,7 @@ class JobRunner:
         """
         if task.values.get("manifest") and self._is_damaged(task.repository):
             return replace(task, values={**task.values, "manifest": None})
-        if task.kind is not Kind.BACKUP or cluster is None or cluster.declared_by is None:
+        if task.kind is not TaskKind.BACKUP or cluster is None or cluster.declared_by is None:
             return task
         usual = largest_backup(cluster.declared_by.annotations.get(PREFIX + RECENT, ""))
         if usual is None or self._is_damaged(task.repository):

@@ -13,25 +13,21 @@ from datetime import datetime, timedelta
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.outcomes import FLAGGED, failure_of
-from hasteward.builtin.operator.queue import Queue
-from hasteward.builtin.operator.repositories import Repositories
-from hasteward.builtin.operator.tasks import Kind, Outcome, Series, Subject, Task
-from hasteward.builtin.operator.timers import Timers
-from hasteward.builtin.operator.timetable import Timetable
-from hasteward.builtin.policies.promise import (
-    POLICY,
-    STATUS,
-    UPKEEP,
-    Breach,
-    Promise,
-    Record,
-    gaps,
-    judge,
-    promises,
+from hasteward.builtin.operator.policies.promised import gaps, promises
+from hasteward.builtin.operator.policies.promises import (
+    awaits_first_backup,
+    cluster_records,
+    records_of,
+    rows_of,
 )
-from hasteward.builtin.policies.promises import awaits_first_backup, cluster_records, records_of, rows_of
-from hasteward.builtin.policies.schedule import Schedule
+from hasteward.builtin.operator.repositories import Repositories
+from hasteward.builtin.operator.timetable import Timetable
 from hasteward.domain.cluster import ClusterRef
+from hasteward.scheduling.promise import POLICY, STATUS, UPKEEP, Breach, Promise, PromiseRecord, judge
+from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
+from hasteward.scheduling.timers import Timers
 
 #: a run is recorded as under way only when it is this late, which saves two writes for each short one
 _LATE = timedelta(minutes=5)
@@ -54,7 +50,7 @@ class Ledger:
         #: all managed clusters, and why others that had tasks cannot be seen; the controller updates both
         self.managed: Mapping[ClusterRef, ManagedCluster] = {}
         self.unseen: Mapping[ClusterRef, str] = {}
-        self._records: dict[Subject, dict[Promise, Record]] = {}
+        self._records: dict[Subject, dict[Promise, PromiseRecord]] = {}
         self._kept_up: set[Subject] = set()
         self._marked: set[Subject] = set()
         self._timers: Timers[Subject] = Timers()
@@ -93,10 +89,12 @@ class Ledger:
         begun = self._begun.pop(task.series, outcome.begun)
         if task.cluster in self.unseen:
             self._unapplied.setdefault(task.subject, []).append((task, outcome))
-        if task.kind in {Kind.REPAIR, Kind.STATS} or (task.cluster and task.cluster not in self.managed):
+        if task.kind in {TaskKind.REPAIR, TaskKind.STATS} or (
+            task.cluster and task.cluster not in self.managed
+        ):
             return False
         records = self._load(task.subject)
-        record, ended = records.get(task.promise, Record()), outcome.ended.replace(microsecond=0)
+        record, ended = records.get(task.promise, PromiseRecord()), outcome.ended.replace(microsecond=0)
         due = _next(self._promised(task.subject).get(task.promise, ()), task.due)
         self.mark(task.subject)
         if outcome.published and record.succeeded and ended <= record.succeeded <= now:
@@ -133,7 +131,7 @@ class Ledger:
         managed = None if isinstance(subject, str) else self.managed[subject]
         before, promised = self._load(subject), self._promised(subject)
         records = {
-            promise: self._current(subject, promise, before.get(promise, Record()), schedules, now)
+            promise: self._current(subject, promise, before.get(promise, PromiseRecord()), schedules, now)
             for promise, schedules in promised.items()
         }
         if managed is None or managed.policy.gaps or not managed.policy.active:
@@ -164,10 +162,10 @@ class Ledger:
         self,
         subject: Subject,
         promise: Promise,
-        record: Record,
+        record: PromiseRecord,
         schedules: Collection[Schedule],
         now: datetime,
-    ) -> Record:
+    ) -> PromiseRecord:
         """The record as the schedules and the queue are now. What is owed stays owed until a run succeeds."""
         cluster = None if isinstance(subject, str) else subject
         series, second = (
@@ -209,7 +207,7 @@ class Ledger:
         one = self.managed.get(subject) if isinstance(subject, ClusterRef) else None
         return one is not None and awaits_first_backup(promise, one.found, one.policy, self._load(subject))
 
-    def _load(self, subject: Subject) -> dict[Promise, Record]:
+    def _load(self, subject: Subject) -> dict[Promise, PromiseRecord]:
         if subject not in self._records:
             if isinstance(subject, str):
                 self._records[subject] = records_of(self._repositories.status(subject).get("promises"))

@@ -17,11 +17,11 @@ from pathlib import Path
 from hasteward.builtin.notices.http import checked_url, ping, ping_url
 from hasteward.builtin.notices.news import News
 from hasteward.builtin.notices.services import checked_urls, send
-from hasteward.builtin.operator.tasks import Kind, Subject, Task
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.run import RunPart
 from hasteward.domain.saved import NotText, text_of
 from hasteward.ports.context import Clock
+from hasteward.scheduling.tasks import Subject, Task, TaskKind
 
 #: what changes within this time goes into one message
 _GATHER_SECONDS = 60.0
@@ -76,7 +76,7 @@ class Messenger:
 
     def backup(self, task: Task, policy: str, ending: str) -> None:
         """Ping for a backup by a policy's schedule: `ending` is ``/start``, "" or ``/fail``."""
-        if task.kind in {Kind.BACKUP, Kind.NATIVE} and not task.owner:
+        if task.kind in {TaskKind.BACKUP, TaskKind.NATIVE} and not task.owner:
             self._pings.append((task, policy, ending))
 
     def _ping(self) -> None:

@@ -9,8 +9,8 @@ from itertools import islice
 from typing import Generic, TypeVar
 
 from hasteward.app.clusters import each
-from hasteward.builtin.operator.timers import Timers
 from hasteward.domain.errors import HastewardError
+from hasteward.scheduling.timers import Timers
 
 KeyT = TypeVar("KeyT")
 

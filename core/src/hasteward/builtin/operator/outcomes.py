@@ -12,12 +12,12 @@ from datetime import date
 from functools import partial
 
 from hasteward.app.document import dumps, stamp
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.policies.promises import LAST
-from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.builtin.operator.policies.promises import LAST
+from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.triage.request import TriageData
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.units import counted, size
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 
 #: the code of a backup that was saved, but is much smaller than usual
 SHRUNK = "backup.shrunk"
@@ -50,9 +50,9 @@ def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[
     if name is None or not outcome.succeeded:
         return {}
     found = {name: stamp(outcome.ended.replace(microsecond=0))}
-    if task.kind is Kind.BACKUP:
+    if task.kind is TaskKind.BACKUP:
         found["last-backup-duration"] = f"{(outcome.ended - outcome.begun).total_seconds():.0f}s"
-    if task.kind in {Kind.BACKUP, Kind.NATIVE} and policy.backup:
+    if task.kind in {TaskKind.BACKUP, TaskKind.NATIVE} and policy.backup:
         found["next-backup"] = stamp(policy.backup.next(outcome.ended))
     return found
 
@@ -114,13 +114,17 @@ def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
 def failure_of(task: Task, outcome: Outcome) -> tuple[str, str]:
     """The code and the text of what made a task fail. A run with a result may have reported no error."""
     facts, status = outcome.facts, outcome.status
-    if task.kind is Kind.BACKUP and status is ExitCode.PARTIAL:
+    if task.kind is TaskKind.BACKUP and status is ExitCode.PARTIAL:
         sizes = f"{size(_number(facts, 'size'))} instead of the usual {size(_number(facts, 'shrunkFrom'))}"
         code = outcome.error if outcome.error in FLAGGED else SHRUNK
         return code, outcome.message or f"the backup was saved, but has {sizes}"
-    if task.kind is Kind.CHECK and status is ExitCode.UNPROVEN:
+    if task.kind is TaskKind.CHECK and status is ExitCode.UNPROVEN:
         return DAMAGED, outcome.message or _listed(facts.get("findings")) or "the check has found damage"
-    if task.kind is Kind.VERIFY and not outcome.error and (differences := _listed(facts.get("differences"))):
+    if (
+        task.kind is TaskKind.VERIFY
+        and not outcome.error
+        and (differences := _listed(facts.get("differences")))
+    ):
         return "verify.differs", f"the restored backup differs: {differences}"
     ended = "without an exit status" if status is None else f"with exit status {status.value}"
     text = outcome.message or _listed(facts.get("failed")) or f"it has ended {ended}"
@@ -139,28 +143,28 @@ def result_of(task: Task, outcome: Outcome) -> str:
     count = partial(_number, facts)
     snapshot = f"snapshot {str(facts.get('snapshot'))[:8]}"
     match task.kind:
-        case Kind.BACKUP:
+        case TaskKind.BACKUP:
             text = f"{snapshot} in {task.repository}, {size(count('size'))}"
-        case Kind.RESTORE | Kind.PLAN:
+        case TaskKind.RESTORE | TaskKind.PLAN:
             done = f"{snapshot} was restored" if facts.get("snapshot") else "undone"
             text = f"{done}: {_listed(facts.get('restored')) or 'nothing'}"
-        case Kind.NATIVE:
+        case TaskKind.NATIVE:
             text = f"backup {facts.get('native')} is completed (reported by the database's operator)"
-        case Kind.REPAIR:
+        case TaskKind.REPAIR:
             treated = facts.get("treated") or {}
             members = treated.items() if isinstance(treated, Mapping) else ()
             text = (
                 ", ".join(f"{member} repaired by {how}" for member, how in members) or "no repair was needed"
             )
-        case Kind.COPY:
+        case TaskKind.COPY:
             text = f"{counted(count('copied'), 'backup')} copied from {task.repository} to {task.target}"
-        case Kind.VERIFY:
+        case TaskKind.VERIFY:
             text = f"{snapshot} was restored and compared: {facts.get('verdict')}"
-        case Kind.PRUNE:
+        case TaskKind.PRUNE:
             text = f"{counted(count('removed'), 'backup')} removed, {count('kept')} kept"
-        case Kind.CHECK:
+        case TaskKind.CHECK:
             text = "no damage found"
-        case Kind.STATS:
+        case TaskKind.STATS:
             text = f"{counted(count('backups'), 'backup')}, {size(count('stored'))}"
     return text
 

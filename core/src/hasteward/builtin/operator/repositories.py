@@ -6,15 +6,15 @@ from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
 
 from hasteward.builtin.operator import statuses
-from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.outcomes import DAMAGED, failure_of
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.operator.timers import Timers
-from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.rules import belongs_to
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.rules import belongs_to
 from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
+from hasteward.scheduling.metrics import Metrics
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward.scheduling.timers import Timers
 
 _STATS_INTERVAL = timedelta(days=1)
 _INIT_TIME = timedelta(minutes=1)
@@ -57,7 +57,7 @@ class Repositories:
     def restore(self, tasks: Iterable[Task]) -> None:
         """Set which tasks were started before this process. Call this before the first `refresh`."""
         for task in tasks:
-            if task.kind is Kind.STATS:
+            if task.kind is TaskKind.STATS:
                 self._last[task.repository] = max(task.due, self._last.get(task.repository, task.due))
 
     def refresh(self, now: datetime) -> None:
@@ -93,7 +93,7 @@ class Repositories:
         names = self._timers.expired(now)
         for name in names:
             self._timers.set(name, now + _STATS_INTERVAL)
-        return [Task(Kind.STATS, now, repository=name) for name in names]
+        return [Task(TaskKind.STATS, now, repository=name) for name in names]
 
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> None:
         """Update the status of a task's repository with what the outcome shows."""
@@ -103,15 +103,15 @@ class Repositories:
         self._note_damage(task, outcome)
         if outcome.published:
             return
-        if outcome.succeeded and task.kind in {Kind.BACKUP, Kind.COPY}:
+        if outcome.succeeded and task.kind in {TaskKind.BACKUP, TaskKind.COPY}:
             self._count_if_empty(task.target or name, now)
         # every error of STATS is about the repository, for example a missing Secret
-        stats = task.kind is Kind.STATS and outcome.status is not None
+        stats = task.kind is TaskKind.STATS and outcome.status is not None
         # the error of a copy does not tell which of its two repositories has failed
-        failed = outcome.is_repository_error and task.kind is not Kind.COPY
+        failed = outcome.is_repository_error and task.kind is not TaskKind.COPY
         if outcome.succeeded or stats or failed:
             problem = "" if outcome.succeeded else failure_of(task, outcome)[1]
-            found = outcome.facts if task.kind is Kind.STATS and outcome.succeeded else None
+            found = outcome.facts if task.kind is TaskKind.STATS and outcome.succeeded else None
             self.update(
                 name, statuses.repository_status(body | {"status": self.status(name)}, problem, now, found)
             )
@@ -140,10 +140,10 @@ class Repositories:
         name, facts, status = task.repository, outcome.facts, self.status(task.repository)
         if outcome.published and (checked := _checked(status)) and outcome.ended <= checked:
             return
-        if task.kind is Kind.CHECK and outcome.status in {ExitCode.OK, ExitCode.UNPROVEN}:
+        if task.kind is TaskKind.CHECK and outcome.status in {ExitCode.OK, ExitCode.UNPROVEN}:
             damage = "" if outcome.succeeded else failure_of(task, outcome)[1]
             self.update(name, statuses.damage_status(damage, outcome.ended))
-        elif task.kind is Kind.STATS and "damageFound" in facts:
+        elif task.kind is TaskKind.STATS and "damageFound" in facts:
             # our own check may have been unable to record it; then only the next one can tell
             ours = any(row.get("error") == DAMAGED for row in status.get("promises") or ())
             if facts["damageFound"] and not status.get("damage"):

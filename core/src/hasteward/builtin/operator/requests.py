@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import assert_never
 
-from hasteward.builtin.operator.tasks import Kind, Task
-from hasteward.builtin.policies.kinds import location_of
-from hasteward.builtin.policies.rules import ClusterPolicy
+from hasteward.builtin.operator.policies.kinds import location_of
+from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.cli.description import Description
 from hasteward.domain.option import Value
 from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
+from hasteward.scheduling.tasks import Task, TaskKind
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,10 +36,15 @@ class Requests:
         values: dict[str, Value] = {}
         if about := task.cluster:
             values = {"engine": about.engine, "namespace": about.namespace, "cluster": about.name}
-        if cluster and task.kind is not Kind.COPY:
+        if cluster and task.kind is not TaskKind.COPY:
             values |= self._options(cluster, policy)
         command, more = self._command(task, policy)
-        if policy and policy.backup and task.kind is Kind.BACKUP and task.repository in policy.repositories:
+        if (
+            policy
+            and policy.backup
+            and task.kind is TaskKind.BACKUP
+            and task.repository in policy.repositories
+        ):
             # one name for all policies: a cluster has only one at a time
             more |= {"schedule": policy.backup.text, "schedule_name": "policy"}
         undone = task.values.get("undo", "latest")
@@ -54,28 +59,28 @@ class Requests:
         """
         command = str(task.kind)
         values: dict[str, Value] = {"backups_path": location_of(task.repository)} if task.repository else {}
-        if policy and task.kind in {Kind.BACKUP, Kind.VERIFY}:
+        if policy and task.kind in {TaskKind.BACKUP, TaskKind.VERIFY}:
             values["database"] = policy.selection.databases
             values["exclude_database"] = policy.selection.exclude_databases
             values["exclude_table_data"] = policy.selection.exclude_table_data
         match task.kind:
-            case Kind.RESTORE | Kind.PLAN:
+            case TaskKind.RESTORE | TaskKind.PLAN:
                 command = "undo" if "undo" in task.values else "restore"
                 values |= task.values
-            case Kind.NATIVE:
+            case TaskKind.NATIVE:
                 command, values = "backup", {"method": "native"}
-            case Kind.REPAIR:
+            case TaskKind.REPAIR:
                 values["no_escrow"] = not task.repository
-            case Kind.VERIFY:
+            case TaskKind.VERIFY:
                 values["scratch_namespace"] = (policy and policy.verify_namespace) or None
                 values["scratch_pull_secret"] = policy.verify_pull_secrets if policy else ()
-            case Kind.COPY:
+            case TaskKind.COPY:
                 values["to"] = (location_of(task.target),)
-            case Kind.PRUNE:
+            case TaskKind.PRUNE:
                 values = {"by_policy": True, "yes": True, "namespace": self.namespace or None} | values
-            case Kind.STATS:
+            case TaskKind.STATS:
                 values = {"total": True} | values
-            case Kind.BACKUP | Kind.CHECK:
+            case TaskKind.BACKUP | TaskKind.CHECK:
                 values |= task.values
             case _:
                 assert_never(task.kind)

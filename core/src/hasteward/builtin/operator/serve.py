@@ -20,14 +20,13 @@ from hasteward.builtin.operator.changes import Changes
 from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
 from hasteward.builtin.operator.events import Events
-from hasteward.builtin.operator.http import Listener, metrics, probes
 from hasteward.builtin.operator.inside import InsideRunner
 from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
 from hasteward.builtin.operator.leader import Leader
 from hasteward.builtin.operator.messenger import Messenger
-from hasteward.builtin.operator.metrics import Metrics
 from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.probes import probes
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
@@ -36,6 +35,8 @@ from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiForbidden, ApiNotFound, Kubernetes
 from hasteward.ports.request import Access, Confirmation
+from hasteward.scheduling.http import Listener, metrics
+from hasteward.scheduling.metrics import Metrics
 
 if TYPE_CHECKING:
     from hasteward.domain.option import Value

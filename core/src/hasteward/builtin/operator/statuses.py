@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from hasteward.app.document import stamp
-from hasteward.builtin.policies.kinds import status_of
-from hasteward.builtin.policies.promise import STATUS, Breach
+from hasteward.builtin.operator.policies.kinds import status_of
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes, Resource
+from hasteward.scheduling.promise import STATUS, Breach
 
 #: the maximum length of an error
 _MAX_ERROR = 1000

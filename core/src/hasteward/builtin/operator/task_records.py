@@ -15,10 +15,10 @@ from datetime import datetime
 from typing import Any
 
 from hasteward.app.summary import Summary, parse, text_of
-from hasteward.builtin.operator.tasks import Kind, Outcome, Series, Task
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import ApiConflict, ApiNotFound, Json, Kubernetes, Resource
+from hasteward.scheduling.tasks import Outcome, Series, Task, TaskKind
 
 _KIND = f"{PREFIX}kind"
 #: the summary of a task whose outcome was published
@@ -205,7 +205,7 @@ def _task(body: Json) -> Task | None:
     cluster = annotations.get(f"{PREFIX}cluster", "")
     try:
         task = Task(
-            Kind(meta["labels"][_KIND]),
+            TaskKind(meta["labels"][_KIND]),
             datetime.fromisoformat(annotations[f"{PREFIX}due"]),
             ClusterRef(*cluster.split("/")) if cluster else None,
             annotations.get(f"{PREFIX}repository", ""),

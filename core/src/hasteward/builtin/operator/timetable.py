@@ -14,12 +14,13 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import datetime
 
-from hasteward.builtin.operator.tasks import Kind, Series, Task
-from hasteward.builtin.operator.timers import Timers
-from hasteward.builtin.policies.promise import UPKEEP, promises
-from hasteward.builtin.policies.rules import ClusterPolicy, Mode
-from hasteward.builtin.policies.schedule import Schedule
+from hasteward.builtin.operator.policies.promised import promises
+from hasteward.builtin.operator.policies.rules import ClusterPolicy, Mode
 from hasteward.domain.cluster import ClusterRef
+from hasteward.scheduling.promise import UPKEEP
+from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.tasks import Series, Task, TaskKind
+from hasteward.scheduling.timers import Timers
 
 #: a series with one of its schedules; None if it has no schedule, such as repairs
 _Entry = tuple[Series, Schedule | None]
@@ -73,7 +74,7 @@ class Timetable:
             return bool(self.upkeep(task.kind, task.repository))
         return any(series == task.series for series, _ in self._entries.get(task.cluster, ()))
 
-    def upkeep(self, kind: Kind, repository: str) -> Collection[Schedule]:
+    def upkeep(self, kind: TaskKind, repository: str) -> Collection[Schedule]:
         """The schedules by which a repository is pruned, or checked."""
         return self._upkeep.get((kind, None, repository, ""), ())
 
@@ -124,7 +125,7 @@ def _entries(cluster: ClusterRef, policy: ClusterPolicy) -> Iterator[_Entry]:
     for one, schedule in promises(policy):
         yield (one.kind, None if one.kind in UPKEEP else cluster, one.repository, one.target), schedule
     if policy.mode is Mode.REPAIR:
-        yield (Kind.REPAIR, cluster, next(iter(policy.repositories), ""), ""), None
+        yield (TaskKind.REPAIR, cluster, next(iter(policy.repositories), ""), ""), None
 
 
 def copy_tasks(backup: Task, policy: ClusterPolicy) -> list[Task]:
@@ -132,11 +133,11 @@ def copy_tasks(backup: Task, policy: ClusterPolicy) -> list[Task]:
 
     For the same backup, the tasks are always equal, so a restarted operator does not copy it twice.
     """
-    if backup.kind is not Kind.BACKUP or policy.repositories[:1] != (backup.repository,):
+    if backup.kind is not TaskKind.BACKUP or policy.repositories[:1] != (backup.repository,):
         return []
-    return [replace(backup, kind=Kind.COPY, target=target) for target in policy.copy_to]
+    return [replace(backup, kind=TaskKind.COPY, target=target) for target in policy.copy_to]
 
 
 def repair_task(cluster: ClusterRef, policy: ClusterPolicy, now: datetime) -> Task:
     """The repair of a cluster. It saves data that it overwrites in the first repository."""
-    return Task(Kind.REPAIR, now, cluster, next(iter(policy.repositories), ""))
+    return Task(TaskKind.REPAIR, now, cluster, next(iter(policy.repositories), ""))

@@ -8,17 +8,17 @@ from datetime import datetime
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
 from hasteward.builtin.operator.clusters import ManagedCluster
-from hasteward.builtin.operator.queue import Queue
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.operator.timers import Timers
+from hasteward.builtin.operator.policies.rules import ClusterPolicy, Mode
 from hasteward.builtin.operator.timetable import repair_task
 from hasteward.builtin.operator.triage_pool import FinishedTriage, TriagePool
-from hasteward.builtin.policies.rules import ClusterPolicy, Mode
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.kit.journal import has_journal
 from hasteward.kit.lease import held_by
 from hasteward.ports.kubernetes import Kubernetes
+from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward.scheduling.timers import Timers
 
 #: the number of earlier repairs of a cluster that determine the delay before the next one
 _MAX_REPAIRS = 20
@@ -26,7 +26,9 @@ _MAX_REPAIRS = 20
 
 def _backup_runs(cluster: ClusterRef, queue: Queue) -> bool:
     """Whether a backup of the cluster runs, which holds its Lease."""
-    return any(task.cluster == cluster and task.kind in {Kind.BACKUP, Kind.NATIVE} for task in queue.running)
+    return any(
+        task.cluster == cluster and task.kind in {TaskKind.BACKUP, TaskKind.NATIVE} for task in queue.running
+    )
 
 
 class TriageSchedule:

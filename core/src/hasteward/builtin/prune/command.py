@@ -101,7 +101,7 @@ def _by_hand(inputs: Inputs) -> ByHand | None:
 
 def _of_jobs(inputs: Inputs) -> Iterator[ConfiguredRetention]:
     """The retentions of the jobs that prune the same repository and type."""
-    from hasteward.builtin.jobs.tables import Jobs
+    from hasteward.builtin.hosts.jobs.tables import Jobs
     from hasteward.builtin.prune.configured import ConfiguredRetention
     from hasteward.config.tables import tables
 

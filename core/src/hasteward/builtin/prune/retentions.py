@@ -18,7 +18,7 @@ from hasteward.domain.snapshot import Snapshot, SnapshotEntry
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.builtin.policies.rules import ClusterPolicy
+    from hasteward.builtin.operator.policies.rules import ClusterPolicy
     from hasteward.ports.discovery import FoundCluster
 
     #: the clusters that have a policy, and warnings with their codes
@@ -84,7 +84,7 @@ def read_cluster_policies(run: Execution, search: Search, consequence: str) -> C
 
     Raises DependencyError if no engine can list its clusters, and the errors of `read_policies`.
     """
-    from hasteward.builtin.policies.reading import read_policies
+    from hasteward.builtin.operator.policies.reading import read_policies
 
     policies = read_policies(run.kubernetes(search.access))
     warnings = [("policy.invalid", text) for text in policies.broken]

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.clusters import each
 from hasteward.app.document import Result
 from hasteward.app.report import known
-from hasteward.builtin.policies.kinds import REPOSITORIES, location_of
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES, location_of
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import SnapshotType, entries
@@ -133,8 +133,8 @@ class RepositoriesRequest:
 
 def _look_declared(run: Execution, body: Json, access: Access) -> RepositoryData:
     from hasteward.adapters.restic.location import local_path, redact_location
-    from hasteward.builtin.policies import objects
-    from hasteward.builtin.policies.repository import request_of
+    from hasteward.builtin.operator.policies import objects
+    from hasteward.builtin.operator.policies.repository import request_of
 
     name = location_of(body["metadata"]["name"])
     try:

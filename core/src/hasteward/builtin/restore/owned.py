@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.policies.kinds import RESTORES, status_of
+from hasteward.builtin.operator.policies.kinds import RESTORES, status_of
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.ports.kubernetes import ApiConflict, ApiNotFound
 

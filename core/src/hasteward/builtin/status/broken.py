@@ -9,21 +9,10 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
-from hasteward.builtin.policies.cluster_policy import annotated_time
-from hasteward.builtin.policies.kinds import REPOSITORIES
-from hasteward.builtin.policies.promise import (
-    GRACE,
-    STATUS,
-    UPKEEP,
-    Breach,
-    Kind,
-    Promise,
-    Record,
-    gaps,
-    judge,
-    promises,
-)
-from hasteward.builtin.policies.promises import (
+from hasteward.builtin.operator.policies.cluster_policy import annotated_time
+from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+from hasteward.builtin.operator.policies.promised import gaps, promises
+from hasteward.builtin.operator.policies.promises import (
     LAST,
     awaits_first_backup,
     cluster_records,
@@ -33,10 +22,20 @@ from hasteward.builtin.policies.promises import (
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
+from hasteward.scheduling.promise import (
+    GRACE,
+    STATUS,
+    UPKEEP,
+    Breach,
+    Promise,
+    PromiseRecord,
+    TaskKind,
+    judge,
+)
 
 if TYPE_CHECKING:
-    from hasteward.builtin.policies.reading import Policies
-    from hasteward.builtin.policies.rules import ClusterPolicy
+    from hasteward.builtin.operator.policies.reading import Policies
+    from hasteward.builtin.operator.policies.rules import ClusterPolicy
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster
 
@@ -68,7 +67,7 @@ def broken_promises(
     repositories = statuses.value if isinstance(statuses, Known) else None
     unwritten = known.unwritten if known else {}
     rows: list[BrokenData] = []
-    upkeep: dict[str, dict[Promise, Record]] = {}
+    upkeep: dict[str, dict[Promise, PromiseRecord]] = {}
     for engine, one in found:
         policy = policy_in_effect(engine, one, known.specs if known else {})
         if policy is None or not policy.active:
@@ -119,14 +118,14 @@ def _expected(
     repositories: Mapping[str, Json],
     since: datetime | None,
     now: datetime,
-) -> dict[Promise, Record]:
+) -> dict[Promise, PromiseRecord]:
     """A record for each promise of the policy, also for those that no operator has taken up."""
     own, records = cluster_records(found), {}
     for promise, schedule in promises(policy):
         shared = promise.kind in UPKEEP
         status = repositories.get(promise.repository, {})
         stored = records_of(status.get("promises")) if shared else own
-        record = stored.get(promise, Record())
+        record = stored.get(promise, PromiseRecord())
         if record.due is None and schedule and not awaits_first_backup(promise, found, policy, own):
             last = record.succeeded or _last_success(promise.kind, found, status) or since
             record = replace(
@@ -136,19 +135,19 @@ def _expected(
     return records
 
 
-def _last_success(kind: Kind, found: FoundCluster, repository: Json) -> datetime | None:
+def _last_success(kind: TaskKind, found: FoundCluster, repository: Json) -> datetime | None:
     """The time that is noted beside the records; earlier releases wrote only this."""
-    if kind is Kind.CHECK and repository.get("lastCheck"):
+    if kind is TaskKind.CHECK and repository.get("lastCheck"):
         return datetime.fromisoformat(repository["lastCheck"])
     return annotated_time(found, LAST[kind]) if kind in LAST else None
 
 
 def _of_repository(
-    name: str, status: Json, records: Mapping[Promise, Record], now: datetime
+    name: str, status: Json, records: Mapping[Promise, PromiseRecord], now: datetime
 ) -> Iterator[Breach]:
     damage = str(status.get("damage") or "")
     if damage:
-        yield Breach(Kind.CHECK.value, name, now, "check.damaged", f"it is damaged: {damage}")
+        yield Breach(TaskKind.CHECK.value, name, now, "check.damaged", f"it is damaged: {damage}")
     for promise, record in records.items():
         breach = judge(promise, record, now)
         if breach and not (damage and breach.obstacle == "check.damaged"):

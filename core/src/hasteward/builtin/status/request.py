@@ -14,13 +14,13 @@ from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.builtin.fleet.results import FleetData
-from hasteward.builtin.policies.cluster_policy import (
+from hasteward.builtin.operator.policies.cluster_policy import (
     ClusterPolicyData,
     annotated_time,
     policies_for,
     policy_data,
 )
-from hasteward.builtin.policies.rules import PREFIX
+from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.status.broken import BrokenData, broken_promises
 from hasteward.builtin.triage.request import data_of
 from hasteward.builtin.triage.verdict import State, verdict

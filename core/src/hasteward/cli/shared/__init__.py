@@ -5,7 +5,6 @@ A setting's name is its long flag with underscores, and also its key in the conf
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.shared.cluster import (
@@ -27,7 +26,6 @@ from hasteward.cli.shared.cluster import (
 from hasteward.cli.shared.output import BASIC
 from hasteward.cli.shared.repository import REPOSITORY, SNAPSHOT
 from hasteward.cli.shared.selection import DATABASE, PART, SELECTION, TABLE
-from hasteward.deprecated import moved_name
 
 if TYPE_CHECKING:
     from hasteward.plugins import Plugins
@@ -68,7 +66,3 @@ def secret_variables(plugins: Plugins) -> set[str]:
     """The environment variables that hold a secret: ours, and those of the plugins."""
     ours = {variable for one in SHARED.values() if one.secret for variable in one.env}
     return ours | {one.env for plugin in plugins.loaded for one in plugin.options if one.secret}
-
-
-if not TYPE_CHECKING:
-    __getattr__ = partial(moved_name, __name__)

@@ -22,12 +22,13 @@ import yaml
 from aiohttp import web
 
 from hasteward.app.summary import Summary, text_of
+from hasteward.builtin.operator.policies.objects import policy_spec
+from hasteward.builtin.operator.policies.promised import promises
+from hasteward.builtin.operator.policies.promises import ANNOTATION, annotation_of
+from hasteward.builtin.operator.policies.rules import PREFIX, PolicySpec, cluster_policy
 from hasteward.builtin.operator.statuses import policy_status
-from hasteward.builtin.policies.objects import policy_spec
-from hasteward.builtin.policies.promise import Kind, Record, promises
-from hasteward.builtin.policies.promises import ANNOTATION, annotation_of
-from hasteward.builtin.policies.rules import PREFIX, PolicySpec, cluster_policy
 from hasteward.domain.errors import ExitCode
+from hasteward.scheduling.promise import PromiseRecord, TaskKind
 from hasteward_lab.api import app
 from hasteward_lab.api.auth import bootstrap
 from hasteward_lab.api.auth.identity import User
@@ -149,9 +150,9 @@ def _adopted(spec: PolicySpec, cluster: str, since: str) -> Object:
     policy = cluster_policy({"team": spec}, {f"{PREFIX}policy": "team"}, cluster)
     assert policy is not None
     records = {
-        promise: Record(schedule.next(datetime.fromisoformat(since)))
+        promise: PromiseRecord(schedule.next(datetime.fromisoformat(since)))
         for promise, schedule in promises(policy)
-        if schedule and promise.kind is Kind.BACKUP
+        if schedule and promise.kind is TaskKind.BACKUP
     }
     told = {"managed": "true", "managed-since": since, ANNOTATION: annotation_of(records)}
     return {PREFIX + name: text for name, text in told.items()}

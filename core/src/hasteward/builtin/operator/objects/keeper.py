@@ -14,13 +14,14 @@ from hasteward.builtin.operator.objects.models import Phase
 from hasteward.builtin.operator.objects.phases import State, Tasks
 from hasteward.builtin.operator.objects.reach import FOREIGN, Known
 from hasteward.builtin.operator.outcomes import EventText
-from hasteward.builtin.operator.queue import Queue
+from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES, status_of
 from hasteward.builtin.operator.repositories import Repositories
-from hasteward.builtin.operator.tasks import Kind, Outcome, Runner, Task
-from hasteward.builtin.policies.kinds import BACKUPS, OBJECTS, RESTORES, status_of
+from hasteward.builtin.operator.runner import Runner
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiConflict, ApiNotFound, Json, Kubernetes
+from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 
 #: the reasons whose Events are no warnings
 _NORMAL = frozenset({"Planning", "AwaitingConfirmation", "Queued", "Running", "Succeeded"})
@@ -62,7 +63,7 @@ class Objects:
         """These tasks were started, or have ended. Those of schedules are ignored."""
         for task, outcome in tasks.items():
             if task.owner and task.cluster:
-                resource = RESTORES if task.kind in {Kind.PLAN, Kind.RESTORE} else BACKUPS
+                resource = RESTORES if task.kind in {TaskKind.PLAN, TaskKind.RESTORE} else BACKUPS
                 key = ObjectKey(resource, task.cluster.namespace, task.owner.partition("/")[0])
                 self._tasks[key][task] = outcome or self._tasks[key].get(task)
                 self._marked.add(key)

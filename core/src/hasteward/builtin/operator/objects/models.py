@@ -13,7 +13,7 @@ from typing import Annotated, Any, Self
 from pydantic import ConfigDict, Field, model_validator
 from pydantic.alias_generators import to_camel
 
-from hasteward.builtin.policies.models import Conditions, Name, Part
+from hasteward.builtin.operator.policies.models import Conditions, Name, Part
 from hasteward.builtin.restore.command import AS, FROM_CLUSTER
 from hasteward.cli.shared import SNAPSHOT, TABLE
 from hasteward.config.setting import Setting

@@ -18,14 +18,14 @@ from hasteward.app.document import stamp
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
 from hasteward.builtin.operator.objects.reach import Known, Obstacle, reach
 from hasteward.builtin.operator.outcomes import FLAGGED, failure_of, result_of
+from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
+from hasteward.builtin.operator.policies.objects import read
 from hasteward.builtin.operator.statuses import condition
-from hasteward.builtin.operator.tasks import Kind, Outcome, Task
-from hasteward.builtin.policies.kinds import BACKUPS, OBJECTS, RESTORES
-from hasteward.builtin.policies.objects import read
 from hasteward.builtin.restore.owned import TAKEN
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 
 Tasks = Mapping[Task, Outcome | None]
 
@@ -59,7 +59,7 @@ def state_of(
     """The state of an object that is not finished. `tasks` are those that were started for it.
     `repositories` returns the status of a BackupRepository.
     """
-    if runs := {task: outcome for task, outcome in tasks.items() if task.kind is not Kind.PLAN}:
+    if runs := {task: outcome for task, outcome in tasks.items() if task.kind is not TaskKind.PLAN}:
         return _started(body, runs)
     meta = body["metadata"]
     try:
@@ -70,10 +70,10 @@ def state_of(
     if isinstance(found, Obstacle):
         return State(Phase.PENDING, found.reason, found.message)
     created, owner = datetime.fromisoformat(meta["creationTimestamp"]), f"{meta['name']}/{meta['uid']}"
-    task = Task(Kind.BACKUP, created, found.cluster, found.repository, owner=owner)
+    task = Task(TaskKind.BACKUP, created, found.cluster, found.repository, owner=owner)
     if isinstance(spec, DatabaseBackupSpec):
         return _backup(task, repositories(task.repository))
-    run = replace(task, kind=Kind.RESTORE, values=spec.values() | {"object": owner})
+    run = replace(task, kind=TaskKind.RESTORE, values=spec.values() | {"object": owner})
     return _restore(body, spec, run, tasks)
 
 
@@ -103,7 +103,7 @@ def _spec(resource: Resource, body: Json) -> DatabaseBackupSpec | DatabaseRestor
 
 def _backup(task: Task, repository: Json) -> State:
     if not task.repository:
-        return _queued(replace(task, kind=Kind.NATIVE), {})
+        return _queued(replace(task, kind=TaskKind.NATIVE), {})
     if repository.get("ready") or "snapshotCount" in repository:
         return _queued(task, {})
     # right after an installation, the repository is still being created
@@ -119,7 +119,7 @@ def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> 
     # the edit that sets `confirm` needs no new plan: if it has changed more, the run refuses the token
     if not token or (_is_edited(body) and spec.confirm != token):
         values = {**run.values, "dry_run": True}
-        plan = replace(run, kind=Kind.PLAN, owner=f"{run.owner}/{_generation(body)}", values=values)
+        plan = replace(run, kind=TaskKind.PLAN, owner=f"{run.owner}/{_generation(body)}", values=values)
         outcome = tasks.get(plan)
         if outcome is None:
             task = None if plan in tasks else plan
@@ -191,7 +191,7 @@ def _started(body: Json, runs: Tasks) -> State:
             f". Run {run} had begun to change the cluster, so the new data may be live. It is not repeated."
             f" A DatabaseRestore with `undo: {run}` shows what can be undone"
         )
-    elif task.kind is Kind.RESTORE:
+    elif task.kind is TaskKind.RESTORE:
         why += ". No live data was replaced"
     return State(Phase.FAILED, "PlanChanged" if outcome.error == "gate.token" else "Failed", why, fields)
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Spec
-from hasteward.builtin.policies.rules import PREFIX, ClusterPolicy, Method, Mode
+from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy, Method, Mode
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.units import some_of

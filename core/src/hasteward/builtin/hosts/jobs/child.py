@@ -1,0 +1,173 @@
+"""Carry out a job for one cluster in a process of its own.
+
+A thread cannot be interrupted while it waits for a server, and a process can: it then cleans up as a command
+does after Ctrl-C. The request arrives through a socket, so its secrets are in no argument. Events and the
+answer go back the same way. If the socket is closed, also by the death of the parent, the child stops.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pickle
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from multiprocessing.connection import Connection
+from types import FrameType
+from typing import TYPE_CHECKING, Any
+
+from hasteward.adapters.programs import Finished
+from hasteward.adapters.system import SystemClock, leave_no_core_dump
+from hasteward.app.results import Envelope
+from hasteward.app.run import run
+from hasteward.app.world import World
+from hasteward.cli.signals import Stopped
+from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.events import Event, Progress
+from hasteward.domain.units import duration
+from hasteward.ports.request import Confirmation
+
+if TYPE_CHECKING:
+    from hasteward.builtin.hosts.jobs.results import Job
+
+#: how long a child may clean up before it is killed
+_GRACE_SECONDS = 120.0
+_LOOK_SECONDS = 0.2
+
+
+def packed(job: Job, world: World, *, verbose: bool) -> bytes | None:
+    """The order for a child; None for the request of a plugin that cannot leave this process."""
+    try:
+        return pickle.dumps((type(job)(job.name, job.command, job.request), set(world.reserved), verbose))
+    except (pickle.PicklingError, AttributeError, TypeError):
+        return None
+
+
+def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callable[[], bool]) -> Envelope:
+    """The answer of a child, which is stopped after `seconds`, or when `stop` says so. Its calls of `emit`,
+    `hide` and `detail` go to `reporter`. Raises RunFailed if it has no answer, or only that it was too slow.
+    """
+    ours, theirs = socket.socketpair()
+    with ours, Connection(socket.dup(ours.fileno())) as link:
+        with theirs:
+            # a process group of its own: the signal comes from us alone, and only once
+            child = subprocess.Popen(
+                [sys.executable, "-P", "-m", __name__, str(theirs.fileno())],
+                pass_fds=[theirs.fileno(), *filter(_is_inherited, range(3, 256))],
+                process_group=0,
+            )
+        deadline = time.monotonic() + (seconds or float("inf"))
+        answer, stopped, late = None, False, False
+        try:
+            link.send_bytes(order)
+            while answer is None:
+                expired = time.monotonic() >= deadline
+                if stopped and expired:
+                    break
+                if not stopped and (expired or stop()):
+                    stopped, late, deadline = True, expired, time.monotonic() + _GRACE_SECONDS
+                    ours.shutdown(socket.SHUT_WR)
+                answer = _received(link, reporter)
+        except (EOFError, OSError):
+            pass
+        finally:
+            status = _reaped(child, patience=0 if stopped and answer is None else _GRACE_SECONDS)
+    if late and (answer is None or answer.exit_code == ExitCode.INTERRUPTED):
+        raise RunFailed(
+            f"it did not end within the job's timeout of {duration(seconds or 0)}, and was stopped",
+            hint="its log shows where it waited; if it only needs longer, raise timeout",
+            code="job.timeout",
+        )
+    if answer is None:
+        raise RunFailed(f"its process {Finished(status).ending}, without an answer", code="job.killed")
+    return answer
+
+
+def _is_inherited(descriptor: int) -> bool:
+    """Whether we were started with it; a password file may be ``/dev/fd/3``."""
+    with contextlib.suppress(OSError):
+        return os.get_inheritable(descriptor)
+    return False
+
+
+def _received(link: Connection, reporter: object) -> Envelope | None:
+    if link.poll(_LOOK_SECONDS):
+        message = link.recv()
+        if isinstance(message, Envelope):
+            return message
+        getattr(reporter, message[0])(message[1])
+    return None
+
+
+def _reaped(child: subprocess.Popen[bytes], patience: float) -> int:
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        child.wait(patience)
+    child.kill()
+    return child.wait()
+
+
+class _Parent:
+    """The reporter of a child."""
+
+    def __init__(self, link: Connection) -> None:
+        self._link, self._lock = link, threading.Lock()
+        self._progress = 0.0
+
+    def send(self, message: Any) -> None:
+        with self._lock, contextlib.suppress(OSError):
+            self._link.send(message)
+
+    def emit(self, event: Event) -> None:
+        if isinstance(event, Progress) and event.done != event.about:
+            if time.monotonic() - self._progress < _LOOK_SECONDS:
+                return
+            self._progress = time.monotonic()
+        self.send(("emit", event))
+
+    def hide(self, secret: str) -> None:
+        self.send(("hide", secret))
+
+    def detail(self, text: str) -> None:
+        self.send(("detail", text))
+
+
+def _stop(number: int, _frame: FrameType | None) -> None:
+    """Only the first signal counts, because systemd may send one as well as the parent."""
+    signal.signal(number, lambda *_: None)
+    raise Stopped(number)
+
+
+def _stop_with(link: Connection) -> None:
+    with contextlib.suppress(EOFError, OSError):
+        link.recv_bytes()
+    signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
+
+
+def _main() -> None:
+    leave_no_core_dump()
+    link = Connection(int(sys.argv[1]))
+    job, reserved, verbose = link.recv()
+    parent, world = _Parent(link), World(reserved=reserved)
+    if verbose:
+        from hasteward.cli.trace import traced
+
+        world = traced(world, parent.detail, SystemClock())
+    signal.signal(signal.SIGTERM, _stop)
+    threading.Thread(target=_stop_with, args=(link,), daemon=True).start()
+    answer = run(job, world=world, confirmation=Confirmation(agreed=True), reporter=parent).answer()
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    try:
+        parent.send(answer)
+    except (pickle.PicklingError, AttributeError, TypeError):
+        parent.send(replace(answer, data=None))
+
+
+if __name__ == "__main__":
+    with contextlib.suppress(KeyboardInterrupt, EOFError):
+        _main()

@@ -1,0 +1,59 @@
+"""Decide by the operator's queue when a job may start for a cluster."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections.abc import Callable
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.hosts.jobs.history import kind_of
+from hasteward.domain.errors import ExitCode
+from hasteward.ports.request import ClusterRequest
+from hasteward.scheduling.queue import Queue
+from hasteward.scheduling.tasks import Outcome, Task
+
+if TYPE_CHECKING:
+    from hasteward.builtin.hosts.jobs.results import Job
+    from hasteward.ports.context import Clock
+
+
+class Scheduler:
+    """Starts jobs in threads, at most `limit` at a time, in the order and with the exclusions of the
+    operator. `watch` is called with the queue after each change.
+    """
+
+    def __init__(self, limit: int, clock: Clock, watch: Callable[[Queue], None] = lambda _: None) -> None:
+        self.queue = Queue(limit)
+        #: set to end all jobs, and start no more
+        self.stopping = threading.Event()
+        self._clock, self._watch = clock, watch
+        self._lock = threading.Lock()
+        self._acts: dict[Task, Callable[[], None]] = {}
+        self._numbers = itertools.count()
+
+    def submit(self, job: Job, due: datetime, act: Callable[[], None]) -> None:
+        """Call `act` when it is the job's turn."""
+        cluster = job.cluster.cluster if isinstance(job.cluster, ClusterRequest) else None
+        with self._lock:
+            # a series of its own: two jobs may back up one cluster into one repository
+            task = Task(kind_of(job.command), due, cluster, job.repository_name, f"#{next(self._numbers)}")
+            self._acts[task] = act
+            self.queue.put(task)
+            self._start()
+
+    def _start(self) -> None:
+        for task in self.queue.start(self._clock.now()):
+            act = self._acts.pop(task)
+            threading.Thread(target=self._work, args=(task, act), name=task.name, daemon=True).start()
+        self._watch(self.queue)
+
+    def _work(self, task: Task, act: Callable[[], None]) -> None:
+        try:
+            act()
+        finally:
+            with self._lock:
+                # retries outlast this process, so they are in the job's history and not in the queue
+                self.queue.ended(task, Outcome(ExitCode.OK, task.due, self._clock.now()))
+                self._start()

@@ -1,0 +1,324 @@
+"""Convert the jobs of the configuration file to requests.
+
+The command of a job makes the request, as it does on the command line. Only its settings come from tables of
+the file instead of flags.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from hasteward.builtin.hosts.jobs.results import Job, Limits
+from hasteward.builtin.hosts.jobs.settings import OWN, TIMING
+from hasteward.builtin.hosts.jobs.text import Entry, explanation
+from hasteward.builtin.hosts.jobs.timing import schedule_of
+from hasteward.builtin.notices import setting as notices_setting
+from hasteward.builtin.notices.programs import MARK, HookPrograms, Moment
+from hasteward.cli.catalog import Catalog
+from hasteward.cli.clusters import cluster_inputs, cluster_tables, cluster_values
+from hasteward.cli.command import Command
+from hasteward.cli.inputs import Inputs
+from hasteward.cli.repositories import REPOSITORY_SETTINGS, without_access
+from hasteward.cli.shared import CLUSTER, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
+from hasteward.cli.shared.around import BACKUP_HOOKS
+from hasteward.cli.suggested import completed
+from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
+from hasteward.config.setting import Setting, engine_settings
+from hasteward.config.tables import Table, tables
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.saved import without_passwords
+
+if TYPE_CHECKING:
+    from hasteward.app.run import Request
+    from hasteward.cli.render.console import Paint
+    from hasteward.scheduling.schedule import Schedule
+
+#: the keys of a job in addition to the settings of its command
+_JOB_KEYS = ("command", "clusters", "repositories")
+_PATH = REPOSITORY_SETTINGS["backups_path"]
+#: settings that a job cannot have: those of clusters, repositories and single runs, and --yes, which is set
+_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES, CONFIRM)}
+_NOT_IN_JOBS |= {"schedule_name", "usual_size"}
+#: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
+_ANY_CLUSTER = {one.name: Resolved(one, "", Origin.TABLE) for one in (ENGINE, NAME, NAMESPACE)}
+
+
+def job_settings(verb: Command) -> dict[str, Setting]:
+    """The settings of a command that may stand in the table of a job."""
+    return {one.name: one for one in verb.settings if one.name not in _NOT_IN_JOBS}
+
+
+@dataclass(frozen=True, slots=True)
+class _Job:
+    """A job of the file, with its values for the settings of its command. `scheduled` if the user has
+    given its schedule.
+    """
+
+    name: str
+    command: str
+    verb: Command
+    options: dict[str, Resolved]
+    schedule: Schedule | None
+    scheduled: bool
+    limits: Limits
+    programs: Mapping[Moment, tuple[str, ...]]
+    hook_seconds: float
+
+
+@dataclass(frozen=True, slots=True)
+class Planned:
+    """A job for one cluster and repository, with their names. It has no request yet, because making one may
+    ask a server. `key` is the same whenever the file is read.
+    """
+
+    job: _Job
+    clusters: Sequence[Table]
+    settings: Settings
+    cluster: str
+    repository: str
+    key: str
+
+
+class Jobs:
+    """The jobs of a configuration file. Raises InvalidInput if the file is wrong."""
+
+    def __init__(self, inputs: Inputs) -> None:
+        self._run, self._file = inputs.execution, inputs.settings.file
+        self._catalog = Catalog(lambda: self._run.plugins)
+        engines = engine_settings(self._run.plugins.options)
+        self._clusters = cluster_tables(self._file, self._run)
+        self._repositories, self._jobs = tables(self._file, "repositories"), tables(self._file, "jobs")
+        self.path, self.names = os.path.realpath(str(self._file.path)), tuple(self._jobs)
+        self._top = resolve_job((*TIMING, notices_setting("hook_timeout")), {}, os.environ, self._file)
+        #: the values of each table; tables that no job uses are checked too
+        self._set = {str(one): cluster_values(one, engines) for one in self._clusters.values()}
+        self._set |= {str(one): one.resolved(REPOSITORY_SETTINGS) for one in self._repositories.values()}
+        for cluster in self._clusters.values():
+            self._required(cluster, ENGINE)
+        for repository in self._repositories.values():
+            self._required(repository, _PATH)
+
+    def planned(self, only: Sequence[str] = ()) -> list[Planned]:
+        """The jobs with the names `only`, or all, in the order of the file."""
+        if not self._jobs:
+            raise InvalidInput(
+                f"{self._file.path or 'the configuration file'} has no jobs",
+                hint="add one, for example a line [jobs.backup]",
+                code="config.no_jobs",
+            )
+        for name in only:
+            if name not in self._jobs:
+                raise InvalidInput(
+                    f"there is no job {name!r} in {self._file.path}",
+                    hint=f"there are: {', '.join(self._jobs)}",
+                    code="config.unknown_name",
+                )
+        chosen = [table for name, table in self._jobs.items() if not only or name in only]
+        return [entry for table in chosen for entry in self._entries_of(table)]
+
+    def covering(self, job: Table, location: str) -> tuple[Settings, tuple[ClusterRef, ...]] | None:
+        """The settings and the clusters (none: all) of a job on the repository at `location`; None if it
+        works on others. A job that gets its repository from another environment may work on any.
+        """
+        _, chosen = self._read(job)
+        places = {
+            resolve_job([_PATH], self._set.get(str(repository), {}), {}, self._file).text(_PATH.name)
+            for repository in self._repositories_of(job, chosen)
+        }
+        if not any(not place or _canonical(place) == _canonical(location) for place in places):
+            return None
+        try:
+            return chosen, tuple(filter(None, map(self.ref, self._clusters_of(job))))
+        except InvalidInput:  # as a container that is gone, or a namespace from another kubeconfig
+            return chosen, ()
+
+    def _required(self, table: Table, setting: Setting) -> str:
+        """The value of a required setting, from the table or the top of the file. Raises InvalidInput."""
+        found = resolve_job([setting], self._set.get(str(table), {}), os.environ, self._file)
+        if not (text := found.text(setting.name)):
+            raise table.lacks(setting.name)
+        return text
+
+    def _entries_of(self, table: Table) -> Iterator[Planned]:
+        """One entry for each cluster and repository. A command on a repository gets all clusters in one
+        entry.
+        """
+        job, chosen = self._read(table)
+        verb = job.verb
+        clusters = self._clusters_of(table) if NAME in verb.settings else []
+        groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
+        repositories = self._repositories_of(table, chosen) if verb.opens_repository(chosen) else [None]
+        for group in groups:
+            for repository in repositories:
+                yield self._planned(job, group, repository)
+
+    def _read(self, table: Table) -> tuple[_Job, Settings]:
+        """The job, and the settings of its command without those of a cluster or repository."""
+        command = table.text("command", table.name)
+        verb = self._catalog.find(command)
+        if verb is None or not verb.job:
+            able = (name for name, one in self._catalog.commands().items() if one.job)
+            raise table.wrong(
+                "command",
+                f"{command!r} cannot be run as a job",
+                f"set command to one of {', '.join(able)}",
+                "config.unknown_name",
+            )
+        referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
+        # a plugin's command keeps an option that has the name of one of the job's own keys
+        known = OWN | self._options(command, verb) | {"schedule": OWN["schedule"]}
+        job = self._job(table, command, verb, table.resolved(known, referring))
+        return job, resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
+
+    def _options(self, command: str, verb: Command) -> dict[str, Setting]:
+        """The settings of the command and of its engines that a job's table may have."""
+        engines = self._catalog.engine_options(command).values()
+        in_file = {option.name: option for options in engines for option in options if option.in_file}
+        return in_file | job_settings(verb)
+
+    def _job(self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]) -> _Job:
+        """Separate the job's own keys from the options of its command."""
+        given = {name: one for name, one in values.items() if one.setting is OWN.get(name)}
+        own = Settings(
+            (given.get(name, Resolved(one, None, Origin.DEFAULT)) for name, one in OWN.items()), self._file
+        )
+        # a drill restores the whole cluster, so the space that was enough for one may not be for several
+        parallel = own.integer("parallel") or (1 if command == "verify" else None)
+        return _Job(
+            table.name,
+            command,
+            verb,
+            {name: one for name, one in values.items() if name not in given},
+            schedule_of(table, given.get("schedule"), self._top, self._run.clock.now()),
+            "schedule" in given or self._top.resolved("default_schedule").origin is not Origin.DEFAULT,
+            Limits(own.seconds("timeout") if "timeout" in given else None, parallel),
+            {moment: argv for moment in Moment if (argv := own.items(f"{moment}_hook"))},
+            (own if "hook_timeout" in given else self._top).seconds("hook_timeout"),
+        )
+
+    def _clusters_of(self, job: Table) -> Sequence[Table]:
+        """The clusters that the job names, or all of the file, including one at its top."""
+        named = job.named("clusters", self._clusters)
+        if named is not None:
+            return named
+        at_top = not self._clusters or NAME.name in self._file.values
+        return [*([Table(self._file, "clusters")] if at_top else []), *self._clusters.values()]
+
+    def _repositories_of(self, job: Table, chosen: Settings) -> Sequence[Table]:
+        """The repositories that the job names, or the default one, or all of the file except the targets of a
+        copy.
+        """
+        named = job.named("repositories", self._repositories)
+        if named is not None:
+            return named
+        default = self._file.values.get(_PATH.name)
+        if default in self._repositories:
+            return [self._repositories[str(default)]]
+        if default or not self._repositories:
+            return [Table(self._file, "repositories")]
+        targets = chosen.items("to") if "to" in chosen else ()
+        return [one for name, one in self._repositories.items() if name not in targets]
+
+    def _planned(self, job: _Job, clusters: Sequence[Table], repository: Table | None) -> Planned:
+        place = repository and (repository.name or without_passwords(self._required(repository, _PATH)))
+        about = _ANY_CLUSTER
+        if job.verb.about_cluster:
+            self._required(clusters[0], ENGINE)
+            self._required(clusters[0], NAME)
+            about = self._set.get(str(clusters[0]), {})
+        of_repository = self._set.get(str(repository), {})
+        settings = resolve_job(
+            self._catalog.settings_of(job.command),
+            without_access(of_repository) | about | job.options,
+            os.environ,
+            self._file,
+            self._catalog.engine_options(job.command),
+        )
+        # without the cluster's table, which may set another `context`
+        settings.of_repository = resolve_job(REPOSITORY, of_repository, os.environ, self._file)
+        names = [one.name or settings.text("cluster") for one in clusters]
+        cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
+        key = json.dumps([self.path, job.name, cluster if job.verb.about_cluster else "", place or ""])
+        digest = hashlib.sha256(key.encode()).hexdigest()[:32]
+        return Planned(job, clusters, settings, cluster, place or "", digest)
+
+    def entry(self, planned: Planned, inputs: Inputs, *, by_schedule: bool) -> Entry:
+        """Make the request, for the run of `inputs`."""
+        job, run = planned.job, inputs.execution
+        # the default schedule says nothing about a run that cron starts at times of its own
+        settings = _with_schedule(planned) if by_schedule or job.scheduled else planned.settings
+        request: Request | HastewardError
+        try:
+            if job.verb.reaches_cluster and (problem := planned.clusters[0].problem):
+                raise problem
+            found = tuple(one for one in map(self.ref, planned.clusters) if one)
+            limits = () if job.verb.about_cluster else found
+            zone = self._top.text("time_zone")
+            work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=zone, job=job.name))
+            request, text = work.request, work.text
+        except HastewardError as error:
+            request, text = error, _nothing
+
+        def complete(command: str) -> str:
+            return completed(inputs.settings, completed(settings, command))
+
+        hooks = None
+        if job.programs and MARK not in os.environ:
+            hooks = HookPrograms(
+                job.programs, [job.command], job.hook_seconds, os.environ, run.recorder.detail, job.name
+            )
+        again = complete(shlex.join(["hasteward", "run", job.name, "--failed"]))
+        keys = {setting.flag: name for name, setting in self._options(job.command, job.verb).items()}
+        made = Job(
+            job.name,
+            job.command,
+            request,
+            planned.cluster,
+            planned.repository,
+            plans=DRY_RUN in job.verb.settings,
+            key=planned.key,
+            limits=job.limits,
+            hooks=hooks,
+            explain=partial(explanation, text, complete, keys, again),
+        )
+        return Entry(made, text, complete, keys)
+
+    def ref(self, table: Table) -> ClusterRef | None:
+        """The cluster of a table; None if the file does not name one."""
+        inputs = cluster_inputs(table, self._run)
+        settings = inputs.settings
+        if not settings.text("cluster"):
+            return None
+        namespace = inputs.namespace
+        if not namespace:
+            raise table.lacks("namespace")
+        return ClusterRef(settings.text("engine"), namespace, settings.text("cluster"))
+
+
+def _canonical(location: str) -> str:
+    from hasteward.adapters.restic.location import local_path
+
+    path = local_path(location)
+    return without_passwords(location).rstrip("/") if path is None else os.path.realpath(path)
+
+
+def _with_schedule(planned: Planned) -> Settings:
+    """A backup records its schedule, so that other machines can tell when it is late."""
+    job, settings = planned.job, planned.settings
+    if job.schedule is None or "schedule_name" not in settings:
+        return settings
+    told = {"schedule": job.schedule.text, "schedule_name": f"{job.name}/{planned.cluster}"}
+    values = (replace(one, value=told.get(one.setting.name, one.value)) for one in settings.all())
+    return Settings(values, settings.file, settings.of_repository)
+
+
+def _nothing(_data: Any, _paint: Paint) -> Iterable[str]:
+    return ()

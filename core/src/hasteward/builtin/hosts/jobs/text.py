@@ -1,0 +1,127 @@
+"""The text output of `run`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Text
+from hasteward.cli.render.console import Paint, one_line, pasted
+from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.prometheus import gauge
+from hasteward.cli.render.units import seconds, table
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.app.results import Envelope
+    from hasteward.builtin.hosts.jobs.results import Job, JobData, JobsData
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A job, the function that formats its answer, and the one that completes the commands in it.
+
+    `keys` has the key in the job's table for each flag.
+    """
+
+    job: Job
+    text: Text
+    complete: Callable[[str], str]
+    keys: Mapping[str, str]
+
+
+def jobs(entries: Sequence[Entry], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
+    """The answers of failed jobs, or in a dry run of all, then one line per job. `quiet` leaves out those
+    that are done.
+    """
+
+    def text(data: JobsData, paint: Paint) -> Iterable[str]:
+        for entry, done in zip(entries, data.jobs, strict=True):
+            if done.answer and (data.dry_run or not done.answer.success):
+                yield paint.bold(str(entry.job))
+                yield from _told(entry.text, entry.complete, entry.keys, done.answer, paint)
+        rows = [
+            (one.name, one.command, one.cluster, one.repository, *_ending(one, paint, dry_run=data.dry_run))
+            for one in data.jobs
+            if not (quiet and one.answer and one.answer.success)
+        ]
+        if rows:
+            header = ("JOB", "COMMAND", "CLUSTER", "REPOSITORY", "STATUS", "TOOK")
+            yield from table(header, rows, right=("TOOK",))
+        if rows and len(rows) < len(data.jobs):
+            yield f"Done: {len(data.jobs) - len(rows)} of {len(data.jobs)}."
+        elif not (data.jobs or quiet):
+            yield "Nothing to do."
+
+    return text
+
+
+def explanation(
+    text: Text, complete: Callable[[str], str], keys: Mapping[str, str], again: str, answer: Envelope
+) -> list[str]:
+    """Why a job has failed, and the next command; if its error names none, the one to try `again`."""
+    lines = _told(text, complete, keys, answer, Paint())
+    has_next = any(line.lstrip().startswith("next: ") for line in lines)
+    return lines if has_next else [*lines, f"    next: {again}"]
+
+
+def _told(
+    text: Text, complete: Callable[[str], str], keys: Mapping[str, str], answer: Envelope, paint: Paint
+) -> list[str]:
+    """The text output of the job's command. That of a result includes the errors within it."""
+    lines = _errors(answer, paint) if answer.data is None else text(answer.data, paint)
+    told = [f"  {pasted(line, complete)}" for line in lines]
+    hints = " ".join(line for line in told if line.lstrip().startswith("hint: "))
+    flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", hints)) if flag in keys]
+    return told + [f"    hint: in the job's table, {flag} is the key {keys[flag]}" for flag in flags]
+
+
+def _errors(answer: Envelope, paint: Paint) -> Iterator[str]:
+    for error in answer.errors:
+        yield f"{paint.bad('error:')} {one_line(error.message)}"
+        yield from (f"  {mark}: {text}" for mark, text in hint_lines(error.hint) if text)
+
+
+def _ending(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
+    if done.answer is None:
+        return paint.dim("would run" if dry_run else "not started"), ""
+    took = seconds(done.answer.duration_ms / 1000)
+    match done.answer.exit_code:
+        case ExitCode.OK:
+            return paint.good("would run" if dry_run else "done"), took
+        case ExitCode.PARTIAL:
+            return paint.warn("done in part"), took
+        case ExitCode.INTERRUPTED:
+            return paint.warn("interrupted"), took
+        case _:
+            return paint.bad("would fail" if dry_run else "failed"), took
+
+
+def metrics(data: JobsData) -> Iterator[str]:
+    """The exit code, start and duration of each job."""
+    named = [
+        (
+            {
+                "job": one.name,
+                "command": one.command,
+                "cluster": one.cluster,
+                "repository": one.repository,
+            },
+            one.answer,
+        )
+        for one in data.jobs
+        if one.answer and not data.dry_run
+    ]
+    yield from gauge(
+        "job_exit_code", "Exit code of the job; 0: done.", [(labels, one.exit_code) for labels, one in named]
+    )
+    yield from gauge(
+        "job_timestamp", "Time of its start.", [(labels, one.timestamp.timestamp()) for labels, one in named]
+    )
+    yield from gauge(
+        "job_duration_seconds",
+        "How long it took.",
+        [(labels, one.duration_ms / 1000) for labels, one in named],
+    )

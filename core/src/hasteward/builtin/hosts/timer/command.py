@@ -1,0 +1,128 @@
+"""``hasteward timer install``, ``status`` and ``remove``."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import DRY_RUN, FORCE
+from hasteward.config.setting import Kind, Setting
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.builtin.hosts.timer.units import Call
+    from hasteward.cli.inputs import Inputs
+
+SCHEDULER = Setting(
+    "scheduler",
+    Kind.CHOICE,
+    "What starts the jobs; by default systemd if it is running, else cron.",
+    choices=("systemd", "cron"),
+    in_file=False,
+)
+#: these say where programs, our restic, our state and the clusters are; none holds a secret
+_KEPT = (
+    *("HOME", "PATH", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"),
+    *("KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"),
+)
+_LOST = ("HASTEWARD_", "RESTIC_", "AWS_", "B2_", "AZURE_", "GOOGLE_", "RCLONE_")
+_DATA = "hasteward.builtin.hosts.timer.request:TimerData"
+_FOREIGN = "Also replace or remove units and cron files that hasteward has not written."
+
+
+def _call(file: Path) -> Call:
+    from hasteward.builtin.hosts.timer.units import Call
+
+    environment = {name: os.environ[name] for name in _KEPT if os.environ.get(name)}
+    folders = (one for one in os.get_exec_path() if one.startswith("/"))
+    environment["PATH"] = ":".join(dict.fromkeys(folders))
+    # -P: no module of the current directory is imported
+    program = (sys.executable, "-P", "-m", "hasteward")
+    return Call((*program, "run", "--due", "--quiet", "--config", str(file)), environment)
+
+
+def _install(inputs: Inputs) -> Work:
+    from hasteward.adapters.restic.program import find_program
+    from hasteward.builtin.hosts.jobs.tables import Jobs
+    from hasteward.builtin.hosts.timer.request import InstallTimerRequest
+    from hasteward.builtin.hosts.timer.schedulers import schedulers
+    from hasteward.builtin.hosts.timer.text import installed
+
+    settings = inputs.settings
+    if settings.file.path is None:
+        raise InvalidInput(
+            "there is no configuration file, and so no job",
+            hint="write one: hasteward config init --help",
+            code="config.missing",
+        )
+    Jobs(inputs).planned()  # a mistake in the file shows now, not at night
+    if lost := sorted(name for name in os.environ if name.startswith(_LOST) and name != "HASTEWARD_CONFIG"):
+        text = (
+            f"the timer will not have {', '.join(lost)}: what the jobs need belongs in {settings.file.path}"
+        )
+        inputs.execution.warn("timer.variables", text)
+    file = settings.file.path.absolute()
+    call = _call(file)
+    places = (sys.executable, __file__, str(file), find_program().path, *call.environment["PATH"].split(":"))
+    trusted = [Path(one) for one in places if os.access(one, os.F_OK)]
+    name, force = settings.text("scheduler"), settings.flag("force")
+    request = InstallTimerRequest(schedulers(inputs.environment()), name, call, trusted, force)
+    return Work(request, installed)
+
+
+def _status(inputs: Inputs) -> Work:
+    from hasteward.builtin.hosts.timer.request import TimerStatusRequest
+    from hasteward.builtin.hosts.timer.schedulers import schedulers
+    from hasteward.builtin.hosts.timer.text import status
+
+    return Work(TimerStatusRequest(schedulers(inputs.environment())), status)
+
+
+def _remove(inputs: Inputs) -> Work:
+    from hasteward.builtin.hosts.timer.request import RemoveTimerRequest
+    from hasteward.builtin.hosts.timer.schedulers import schedulers
+    from hasteward.builtin.hosts.timer.text import removed
+
+    return Work(RemoveTimerRequest(schedulers(inputs.environment()), inputs.settings.flag("force")), removed)
+
+
+INSTALL = Command(
+    _install,
+    "The timer starts `hasteward run --due --quiet` every five minutes, so the schedules stay in the"
+    " configuration file, and what was missed during a downtime is made up for. Root gets units in"
+    " /etc/systemd/system, or /etc/cron.d/hasteward; other users get user units, or a line in their crontab.",
+    settings=(SCHEDULER, DRY_RUN, FORCE),
+    exit_codes={
+        ExitCode.INVALID: "the configuration file is missing or invalid",
+        ExitCode.DEPENDENCY: "restic is missing, or neither systemd nor cron is running",
+        ExitCode.UNHEALTHY: "it is installed, but would not start",
+        ExitCode.REFUSED: "another timer is in its place, or others than root can change what root would run",
+    },
+    notes={
+        "dry_run": "Print the units or the line, and change nothing.",
+        "force": f"{_FOREIGN} Let root run what other users can change.",
+    },
+    data=_DATA,
+    examples=("hasteward timer install", "hasteward timer install --scheduler cron --dry-run"),
+)
+STATUS = Command(
+    _status,
+    "`hasteward get jobs` shows when each job has run and is due next.",
+    exit_codes={ExitCode.UNHEALTHY: "there is no timer, or it would not start"},
+    data=_DATA,
+    without_file=True,
+    examples=("hasteward timer status", "hasteward timer status --output json"),
+)
+REMOVE = Command(
+    _remove,
+    "A job that is running goes on. The configuration and the backups stay.",
+    settings=(DRY_RUN, FORCE),
+    exit_codes={ExitCode.REFUSED: "hasteward has not written this timer"},
+    notes={"force": _FOREIGN},
+    data=_DATA,
+    without_file=True,
+    examples=("hasteward timer remove", "hasteward timer remove --dry-run"),
+)

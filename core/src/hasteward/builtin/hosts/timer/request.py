@@ -1,0 +1,160 @@
+"""Install, inspect and remove the timer. A machine has one for each user, of systemd or of cron."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Result
+from hasteward.builtin.hosts.timer.schedulers import Scheduler
+from hasteward.builtin.hosts.timer.units import MARK, Call
+from hasteward.domain.errors import DependencyError, ExitCode, Refused
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class TimerFile(Result):
+    """A unit, a file of cron, or the line in a crontab. `place` is a path, or ``crontab``."""
+
+    scheduler: str
+    place: str
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class TimerData(Result):
+    """The timer as it is now, or after the run that was planned. `problem` is why it would not start the
+    jobs, and "" if it would. `removed` are the places that this run has emptied.
+    """
+
+    files: tuple[TimerFile, ...]
+    removed: tuple[str, ...] = ()
+    problem: str = ""
+    hint: str = ""
+    dry_run: bool = False
+
+    @property
+    def status(self) -> ExitCode:
+        """Unhealthy if there is a problem."""
+        return ExitCode.UNHEALTHY if self.problem else ExitCode.OK
+
+
+@dataclass(frozen=True, slots=True)
+class InstallTimerRequest:
+    """Install the timer for `call` with the scheduler called `name`; if that is "", with one that is running.
+
+    `trusted` are the files and folders whose owners could make the timer run anything.
+    """
+
+    command: ClassVar[str] = "timer install"
+    schedulers: Sequence[Scheduler]
+    name: str
+    call: Call
+    trusted: Sequence[Path]
+    force: bool
+
+    def perform(self, run: Execution) -> TimerData:
+        """The timer of another scheduler is removed last, so that there never is none."""
+        chosen = self._chosen()
+        texts = chosen.texts(self.call)
+        before = _installed(self.schedulers)
+        if not self.force:
+            _require_ours(before)
+            _require_of_root(self.trusted)
+        files = tuple(TimerFile(chosen.name, *one) for one in texts.items())
+        others = [one for one in before if one.scheduler != chosen.name]
+        removed = tuple(one.place for one in others)
+        if run.dry_run:
+            return TimerData(files, removed, dry_run=True)
+        chosen.install(texts)
+        _remove(self.schedulers, others)
+        return TimerData(files, removed, *chosen.obstacle() or ("", ""))
+
+    def _chosen(self) -> Scheduler:
+        for one in self.schedulers:
+            if one.name == self.name or (not self.name and one.is_running()):
+                return one
+        raise DependencyError(
+            "neither systemd nor cron is running here",
+            hint="install and start cron; or keep a process running: hasteward serve --local",
+            code="timer.scheduler",
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class TimerStatusRequest:
+    """Find the timer, and whether it would start."""
+
+    command: ClassVar[str] = "timer status"
+    schedulers: Sequence[Scheduler]
+
+    def perform(self, run: Execution) -> TimerData:
+        """It changes nothing."""
+        del run
+        files = _installed(self.schedulers)
+        used = [one for one in self.schedulers if one.name in {file.scheduler for file in files}]
+        if not used:
+            return TimerData(
+                (), problem="no timer is installed for this user", hint="hasteward timer install"
+            )
+        obstacle = next(filter(None, (one.obstacle() for one in used)), ("", ""))
+        # a file that somebody else wrote may hold a password
+        shown = (one if MARK in one.text else TimerFile(one.scheduler, one.place, "") for one in files)
+        return TimerData(tuple(shown), (), *obstacle)
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveTimerRequest:
+    """Remove the timer, if there is one."""
+
+    command: ClassVar[str] = "timer remove"
+    schedulers: Sequence[Scheduler]
+    force: bool
+
+    def perform(self, run: Execution) -> TimerData:
+        """The configuration and the backups stay."""
+        files = _installed(self.schedulers)
+        if not self.force:
+            _require_ours(files)
+        if not run.dry_run:
+            _remove(self.schedulers, files)
+        return TimerData((), tuple(one.place for one in files), dry_run=run.dry_run)
+
+
+def _installed(schedulers: Sequence[Scheduler]) -> list[TimerFile]:
+    return [TimerFile(one.name, *file) for one in schedulers for file in one.installed().items()]
+
+
+def _remove(schedulers: Sequence[Scheduler], files: Sequence[TimerFile]) -> None:
+    for one in schedulers:
+        if any(file.scheduler == one.name for file in files):
+            one.remove()
+
+
+def _require_ours(files: Sequence[TimerFile]) -> None:
+    if foreign := [one.place for one in files if MARK not in one.text]:
+        raise Refused(
+            f"hasteward has not written {', '.join(foreign)}, so it may hold settings of yours",
+            hint="move them into the configuration file, then add --force",
+            code="timer.foreign",
+        )
+
+
+def _require_of_root(paths: Sequence[Path]) -> None:
+    """Whoever can change what root's timer runs is root."""
+    for path in paths if os.geteuid() == 0 else ():
+        for one in dict.fromkeys((path, *path.parents, path.resolve(), *path.resolve().parents)):
+            found = one.stat()
+            # in a sticky folder such as /tmp, nobody can replace a file of root
+            if found.st_uid != 0 or found.st_mode & (stat.S_IWOTH | stat.S_ISVTX) == stat.S_IWOTH:
+                raise Refused(
+                    f"another user than root can change {one}, and so what the timer runs as root",
+                    hint="let only root write to hasteward, its configuration and PATH, or add --force",
+                    code="timer.writable",
+                )

@@ -1,0 +1,47 @@
+"""The text output of the `timer` commands."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.render.console import Paint
+from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.human import dry_run
+
+if TYPE_CHECKING:
+    from hasteward.builtin.hosts.timer.request import TimerData
+
+
+def installed(data: TimerData, paint: Paint) -> Iterable[str]:
+    """The new timer; in a dry run, its files."""
+    if data.dry_run:
+        for one in data.files:
+            yield from (f"# {one.place}", *one.text.splitlines(), "")
+    else:
+        yield from status(data, paint)
+    yield from _removals(data, paint)
+
+
+def status(data: TimerData, paint: Paint) -> Iterable[str]:
+    """Where the timer is, and whether it works."""
+    if data.problem:
+        yield f"{paint.bad('No jobs are started')}: {data.problem}"
+    else:
+        yield f"{paint.good('The timer is on')}: {data.files[0].scheduler} starts the jobs when they are due"
+    for one in data.files:
+        yield f"  {one.place}" + ("" if one.text else "  (not written by hasteward)")
+    yield from (f"{mark}: {text}" for mark, text in hint_lines(data.hint or "hasteward get jobs"))
+
+
+def removed(data: TimerData, paint: Paint) -> Iterable[str]:
+    """What was removed."""
+    if not data.removed:
+        yield "No timer is installed for this user."
+    yield from _removals(data, paint)
+
+
+def _removals(data: TimerData, paint: Paint) -> Iterable[str]:
+    yield from (f"{'Would remove' if data.dry_run else 'Removed'} the timer in {one}" for one in data.removed)
+    if data.dry_run:
+        yield from dry_run(None, paint)

@@ -1,0 +1,37 @@
+"""Use a repository on a PersistentVolumeClaim from a machine that has not mounted it.
+
+The command makes its request here, as always. `job` starts a Job that mounts the claim, `worker` is the
+process in it, and `follower` sends it the request and shows what it reports, as if the run were here.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.ports.request import RepositoryRequest, Worker
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "worker",
+            "Carry out a workstation's command in a Job that mounts a claim.",
+            f"{__name__}.command:COMMAND",
+            section="Unattended",
+        ),
+    )
+
+
+# under another name, because importing the module `worker` would replace the function
+@hookimpl(specname="worker")
+def worker_in_a_job(run: Execution, repositories: tuple[RepositoryRequest, ...]) -> Worker:
+    """A Job in the operator's namespace."""
+    from hasteward.builtin.operator.claims.follower import Follower
+
+    return Follower(run, repositories)

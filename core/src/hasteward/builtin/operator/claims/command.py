@@ -1,0 +1,48 @@
+"""``hasteward worker``."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Command, Work
+from hasteward.domain.errors import ExitCode, InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.builtin.operator.claims.worker import WorkerData
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.render.console import Paint
+
+
+def _text(data: WorkerData, _paint: Paint) -> Iterable[str]:
+    from hasteward.app.document import dumps
+
+    yield from dumps(data.result, indent=2).splitlines() if data.result else ()
+
+
+def _work(_inputs: Inputs) -> Work:
+    from hasteward.builtin.operator.claims.worker import WorkerRequest
+    from hasteward.cli.summary import VARIABLE
+
+    if VARIABLE not in os.environ:
+        raise InvalidInput(
+            "this is the command of a Job, and does nothing elsewhere",
+            hint="give the command that you mean --backups-path kubernetes:NAME",
+            code="claim.no_job",
+        )
+    return Work(WorkerRequest(), _text)
+
+
+COMMAND = Command(
+    _work,
+    "You do not start it yourself: a command whose repository is on a PersistentVolumeClaim creates such a"
+    " Job, and follows it. If that command is killed, the worker finishes what was confirmed, prints the"
+    " result, and ends with its exit status.",
+    exit_codes={
+        ExitCode.INVALID: "it was not started by such a Job",
+        ExitCode.DEPENDENCY: "no workstation has connected",
+    },
+    data="hasteward.builtin.operator.claims.worker:WorkerData",
+    examples=("hasteward worker", "hasteward worker --log-format json"),
+)

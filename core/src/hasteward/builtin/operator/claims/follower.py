@@ -1,0 +1,174 @@
+"""Send requests to a worker, and treat its events, questions, output and result as this run's own."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import threading
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from hasteward.builtin.operator.claims.codec import decoded, encoded
+from hasteward.builtin.operator.claims.connection import Connection
+from hasteward.builtin.operator.claims.job import WorkerJob
+from hasteward.builtin.operator.claims.messages import (
+    Detail,
+    Done,
+    Frame,
+    Hidden,
+    Order,
+    Question,
+    Reply,
+    Stop,
+)
+from hasteward.domain.errors import HastewardError, Interrupted, InvalidInput, Unproven
+from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.app.output_file import Writer
+
+
+class Follower:
+    """Implements `hasteward.ports.request.Worker`. The Job is created for the first request."""
+
+    def __init__(self, run: Execution, repositories: tuple[RepositoryRequest, ...]) -> None:
+        self._run = run
+        self._claimed = next(one for one in repositories if one.claim)
+        self._job = WorkerJob(run, self._claimed, repositories)
+        self._connection: Connection | None = None
+        self._lock = threading.Lock()
+        #: the worker has an order, and we can no longer see it
+        self._lost = False
+
+    def perform(self, request: Any) -> Any:
+        """The result of the request. Raises its error."""
+        run = self._run
+        confirmation = replace(run.confirmation, ask=Confirmation().ask)
+        order = Order(request, run.run.id, run.command, confirmation, run.notes)
+        line = encoded(order, self._for_the_job)
+        with self._lock, contextlib.ExitStack() as stack:
+            output = _Output(run, request, stack)
+            connection = self._connect()
+            try:
+                connection.send(line)
+                done = self._follow(connection, output)
+            except KeyboardInterrupt as interrupt:
+                done = self._stop(connection, interrupt)
+            except ConnectionError as error:
+                self._lost = True
+                raise self._job.lost(str(error)) from error
+            if done.error:
+                raise done.error
+            output.prove(done.digest)
+            return done.result
+
+    def close(self) -> None:
+        """Remove the Job, unless it is left to finish by itself."""
+        if self._connection:
+            self._connection.close()
+        if not self._lost:
+            self._job.remove()
+
+    def _connect(self) -> Connection:
+        if self._connection is None:
+            self._connection = Connection(self._run.kubernetes(self._claimed.access), self._job.start())
+            try:
+                self._connection.receive()  # the first frame shows that the worker listens
+            except ConnectionError as error:
+                raise self._job.unreachable(str(error)) from error
+        return self._connection
+
+    def _follow(self, connection: Connection, output: _Output | None) -> Done:
+        """Until the order is done. Without an `output`, data and questions are dropped."""
+        recorder = self._run.recorder
+        while True:
+            kind, body = connection.receive()
+            if kind is Frame.DATA and output:
+                output.write(body)
+            match decoded(body) if kind is Frame.MESSAGE else None:
+                case Done() as done:
+                    return done
+                case Question() if output:
+                    connection.send(encoded(Reply(self._run.confirmation.ask())))
+                case Hidden(secret):
+                    recorder.hide(secret)
+                case Detail(text):
+                    recorder.detail(text)
+                case Question() | None:
+                    pass
+                case event:
+                    recorder.emit(event)
+
+    def _stop(self, connection: Connection, interrupt: KeyboardInterrupt) -> Done:
+        """Interrupt the worker, and follow it while it cleans up. It may have finished in the meantime."""
+        try:
+            connection.send(encoded(Stop()))
+            done = self._follow(connection, None)
+        except ConnectionError:
+            raise interrupt from None  # removing the Job interrupts it too
+        if done.digest:
+            raise interrupt
+        if isinstance(done.error, Interrupted):
+            name = getattr(interrupt, "signal_name", "SIGINT")
+            done.error.message = done.error.message.replace("SIGTERM", name)
+        return done
+
+    def _for_the_job(self, part: Any) -> Any:
+        """A part of a request as the Job needs it. Raises InvalidInput for what only this machine reaches:
+        in the Job, the same path or name would be something else.
+        """
+        match part:
+            case RepositoryRequest() if not part.name:
+                raise self._elsewhere("the other repository", "declare it as a BackupRepository")
+            case RepositoryRequest():
+                secret = self._run.secret(part.password, part.access)
+                return replace(part, password=PasswordText(secret.value, secret.source, secret.exact))
+            case ClusterRequest() if part.via is not None:
+                raise self._elsewhere(part.cluster.name, "use another repository for it")
+            case Access() if part != self._claimed.access:
+                raise self._elsewhere("another Kubernetes cluster", "use a repository that both can reach")
+            case Access():
+                return Access()
+            case _:
+                return part
+
+    def _elsewhere(self, what: str, hint: str) -> HastewardError:
+        return InvalidInput(
+            f"{self._claimed.name} is on a PersistentVolumeClaim, so the command runs in a Job, which cannot"
+            f" reach {what} as this machine does",
+            hint=hint,
+            code="claim.elsewhere",
+        )
+
+
+class _Output:
+    """The file that a request names as its `output_file`. It appears when `stack` closes without an error."""
+
+    def __init__(self, run: Execution, request: Any, stack: contextlib.ExitStack) -> None:
+        self._run, self._stack = run, stack
+        named: tuple[str, bool] = getattr(request, "output_file", ("", False))
+        self._name, self._force = named
+        self._file: Writer | None = None
+        self._digest = hashlib.sha256()
+        if self._name:
+            run.world.output.check(self._name, force=self._force)
+
+    def write(self, data: bytes) -> None:
+        if self._file is None:
+            opened = self._run.world.output.opened(self._name, self._run.run.id, force=self._force)
+            self._file = self._stack.enter_context(opened)
+        self._digest.update(data)
+        self._file.write(memoryview(data))
+
+    def prove(self, digest: str) -> None:
+        """Raise Unproven unless what has arrived is what the worker has checked and sent."""
+        if not digest and self._file is None:
+            return
+        self.write(b"")  # an empty file is one too
+        if digest != self._digest.hexdigest():
+            raise Unproven(
+                "the data that has arrived differs from what the Job has sent",
+                hint="run the same command again",
+                code="proof.digest",
+            )

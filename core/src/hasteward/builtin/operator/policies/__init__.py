@@ -1,0 +1,47 @@
+"""The custom resources of ``clinic.hasteward.prplanit.com``: BackupPolicy and BackupRepository.
+
+`models` defines their fields; ``tools/crds`` generates the CustomResourceDefinitions from it. It imports
+pydantic, which is slow, and so does every module here that reads such an object.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.plugins import Lookup
+    from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.request import Access, RepositoryRequest
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "get policies",
+            "List the backup policies, and how many clusters each has.",
+            f"{__name__}.command:COMMAND",
+            section="Look around",
+            suggest_for=("policies", "get policy"),
+        ),
+    )
+
+
+# under another name, because importing the module `repository` would replace the function
+@hookimpl(specname="repository")
+def declared_repository(location: str) -> Lookup | None:
+    """``kubernetes:NAME`` is a BackupRepository."""
+    from hasteward.builtin.operator.policies.kinds import name_in
+
+    if (name := name_in(location)) is None:
+        return None
+
+    def lookup(kubernetes: Kubernetes, access: Access) -> RepositoryRequest:
+        from hasteward.builtin.operator.policies.repository import repository_request
+
+        return repository_request(kubernetes, name, access)
+
+    return lookup

@@ -1,0 +1,36 @@
+"""``hasteward get policies``."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE, WATCH
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.operator.policies.request import PoliciesRequest
+    from hasteward.builtin.operator.policies.text import policies
+
+    request = PoliciesRequest(inputs.access, inputs.listed_namespace(), inputs.engine_options())
+    return Work(request, partial(policies, wide=inputs.wide), every=5)
+
+
+COMMAND = Command(
+    _work,
+    "Lists the BackupPolicy objects and the number of their clusters. Invalid values are listed below,"
+    " including those in annotations of the clusters.",
+    settings=(NAMESPACE, ALL_NAMESPACES, WATCH, *ACCESS),
+    exit_codes={
+        ExitCode.INVALID: "a value is invalid, or the definition of BackupPolicy is not installed",
+        ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
+    },
+    notes={"namespace": "Only count the clusters of this namespace. Policies have no namespace."},
+    data="hasteward.builtin.operator.policies.request:PoliciesData",
+    examples=("hasteward get policies", "hasteward get policies -n db --output wide"),
+)

@@ -1,0 +1,146 @@
+"""Read and write the records of promises, and determine the policy that is in effect for a cluster.
+
+The records of a cluster are in an annotation of its object, those of a repository in its status. So whoever
+may see an object can judge its promises, also while the operator is down.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from hasteward.app.document import stamp
+from hasteward.builtin.operator.policies.cluster_policy import annotated_time
+from hasteward.builtin.operator.policies.promised import promises
+from hasteward.builtin.operator.policies.rules import (
+    PREFIX,
+    ClusterPolicy,
+    Mode,
+    PolicySpec,
+    cluster_policy,
+    lost_policy,
+)
+from hasteward.domain.capability import Capability, Unsupported
+from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+
+if TYPE_CHECKING:
+    from hasteward.plugins import Engine
+    from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.kubernetes import Json
+
+Records = Mapping[Promise, PromiseRecord]
+
+#: the annotation with the records of a cluster
+ANNOTATION = "promises"
+#: the annotations with the time of the last successful task of a kind
+LAST = {
+    TaskKind.BACKUP: "last-backup",
+    TaskKind.NATIVE: "last-native-backup",
+    TaskKind.VERIFY: "last-verify",
+    TaskKind.REPAIR: "last-repair",
+}
+_TIMES = ("due", "succeeded", "queued", "begun")
+#: anybody may edit an annotation; with values beyond these, times could not be computed
+_YEARS, _MAX_SECONDS = range(1970, 9000), 10**8
+
+
+def policy_in_effect(
+    engine: Engine, found: FoundCluster, specs: Mapping[str, PolicySpec], *, was_managed: bool = False
+) -> ClusterPolicy | None:
+    """What the operator does for a cluster; None if it has nothing to do with it.
+
+    `was_managed` says that it has managed this cluster, even if no annotation shows that any more.
+    """
+    annotations = found.declared_by.annotations if found.declared_by else {}
+    policy = cluster_policy(specs, annotations, str(found.cluster))
+    if policy is not None:
+        policy = _invalid(policy, found.problem) if found.problem else _supported(policy, engine, found)
+    elif annotations.get(f"{PREFIX}managed", str(was_managed).lower()) == "true":
+        policy = lost_policy(annotations)
+    return replace(policy, suspended=True) if policy and found.paused else policy
+
+
+def _invalid(policy: ClusterPolicy, problem: str) -> ClusterPolicy:
+    """The policy of a cluster whose object is invalid. Its backups stay due and fail, so that alerts fire."""
+    mode = Mode.TRIAGE if policy.mode is Mode.REPAIR else policy.mode
+    return replace(policy, mode=mode, triage=None, verify=None, problems=(*policy.problems, problem))
+
+
+def _supported(policy: ClusterPolicy, engine: Engine, found: FoundCluster) -> ClusterPolicy:
+    """The part of a policy that the engine supports for this cluster."""
+    triage, drill, heal = map(engine.info.capability, (Capability.TRIAGE, Capability.DRILL, Capability.HEAL))
+    if found.untriaged:
+        triage = heal = Unsupported(found.untriaged)
+    if isinstance(triage, Unsupported):
+        policy = replace(policy, triage=None)
+    if isinstance(drill, Unsupported):
+        policy = replace(policy, verify=None)
+    if isinstance(heal, Unsupported) and policy.mode is Mode.REPAIR:
+        problem = f"mode: {engine.info.name} clusters are only triaged: {heal.reason}"
+        problems = (*policy.problems, problem) if policy.triage else policy.problems
+        policy = replace(policy, mode=Mode.TRIAGE, problems=problems)
+    return policy
+
+
+def awaits_first_backup(promise: Promise, found: FoundCluster, policy: ClusterPolicy, known: Records) -> bool:
+    """Whether it is a verify that has nothing to restore yet. It is not due before the first backup."""
+    backup = Promise(TaskKind.BACKUP, promise.repository)
+    if promise.kind is not TaskKind.VERIFY or backup not in dict(promises(policy)):
+        return False
+    if known:
+        return known.get(backup, PromiseRecord()).succeeded is None
+    # earlier releases wrote no records
+    return annotated_time(found, LAST[TaskKind.BACKUP]) is None
+
+
+def cluster_records(found: FoundCluster) -> dict[Promise, PromiseRecord]:
+    """The records in the annotation of a cluster; none if it is missing or invalid."""
+    annotations = found.declared_by.annotations if found.declared_by else {}
+    try:
+        return records_of(json.loads(annotations.get(PREFIX + ANNOTATION, "[]")))
+    except (ValueError, RecursionError):
+        return {}
+
+
+def records_of(rows: Any) -> dict[Promise, PromiseRecord]:
+    """The opposite of `rows_of`; none if the rows are invalid."""
+    try:
+        return {
+            Promise(
+                TaskKind(row["kind"]), str(row.get("repository", "")), str(row.get("target", ""))
+            ): PromiseRecord(
+                **{name: _time(row[name]) for name in _TIMES if name in row},
+                seconds=min(abs(int(row["seconds"])), _MAX_SECONDS) if "seconds" in row else None,
+                error=str(row.get("error", "")),
+                obstacle=str(row.get("obstacle", "")),
+            )
+            for row in rows or ()
+        }
+    except (ValueError, KeyError, TypeError, OverflowError):
+        return {}
+
+
+def rows_of(records: Records) -> list[Json]:
+    """The records as JSON, without empty values."""
+    rows = []
+    for promise, record in sorted(records.items()):
+        row: Json = {"kind": promise.kind.value, "repository": promise.repository, "target": promise.target}
+        row |= {name: stamp(at.replace(microsecond=0)) for name in _TIMES if (at := getattr(record, name))}
+        row |= {"seconds": record.seconds, "error": record.error, "obstacle": record.obstacle}
+        rows.append({name: value for name, value in row.items() if value not in {None, ""}})
+    return rows
+
+
+def annotation_of(records: Records) -> str:
+    """The value of `ANNOTATION`."""
+    return json.dumps(rows_of(records), separators=(",", ":"))
+
+
+def _time(text: Any) -> Any:
+    found = datetime.fromisoformat(text)
+    if found.tzinfo is None or found.year not in _YEARS:
+        raise ValueError(text)
+    return found

@@ -1,0 +1,98 @@
+"""List all BackupPolicies, with the clusters that they apply to."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.clusters import Search
+from hasteward.app.document import Result
+from hasteward.app.results import ClusterData
+from hasteward.domain.capability import Capability
+from hasteward.ports.request import Access
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.domain.option import Value
+    from hasteward.ports.discovery import FoundCluster
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyData(Result):
+    """A BackupPolicy. Empty schedules are disabled."""
+
+    name: str
+    backup_schedule: str
+    triage_schedule: str
+    verify_schedule: str
+    check_schedule: str
+    prune_schedule: str
+    time_zone: str
+    mode: str
+    method: str
+    suspend: bool
+    repositories: tuple[str, ...]
+    copy_to: tuple[str, ...]
+    keep_last: int
+    keep_daily: int
+    keep_weekly: int
+    keep_monthly: int
+    keep_yearly: int
+    keep_within: str
+    clusters: tuple[ClusterData, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PoliciesData(Result):
+    """All policies by name. `problems` are invalid or unreadable policies, annotations and clusters."""
+
+    policies: tuple[PolicyData, ...]
+    problems: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PoliciesRequest:
+    """List the policies, and their clusters in `namespace` (in all if it is empty)."""
+
+    command: ClassVar[str] = "get policies"
+    access: Access = field(default_factory=Access)
+    namespace: str = ""
+    options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
+
+    def perform(self, run: Execution) -> PoliciesData:
+        """List them. Only reads objects of the API server, and contacts no database."""
+        from hasteward.builtin.operator.policies.reading import read_policies
+
+        policies = read_policies(run.kubernetes(self.access))
+        found, problems = self._clusters(run)
+        under: dict[str, list[ClusterData]] = {name: [] for name in policies.specs}
+        for one in found:
+            policy = policies.of(one)
+            if policy is None:
+                continue
+            under.setdefault(policy.policy, []).append(ClusterData.of(one.cluster))
+            problems += [f"{one.cluster}: {text}" for text in policy.problems]
+        taken = {one.name for one in fields(PolicyData)} - {"name", "clusters"}
+        return PoliciesData(
+            tuple(
+                PolicyData(
+                    name=name,
+                    clusters=tuple(under[name]),
+                    **{each: getattr(spec, each) for each in taken},
+                )
+                for name, spec in sorted(policies.specs.items())
+            ),
+            (*policies.broken, *problems),
+        )
+
+    def _clusters(self, run: Execution) -> tuple[list[FoundCluster], list[str]]:
+        """The clusters of all engines, and the errors of those that could not list them."""
+        able = [
+            engine
+            for _, engine in sorted(run.plugins.engines.items())
+            if engine.supports(Capability.DISCOVER)
+        ]
+        found, unread = Search(self.access, self.namespace, self.options).all(run, able)
+        why = [f"the clusters of {engine.info.name} are not known: {one.reason}" for engine, one in unread]
+        return [cluster for _, cluster in found], why

@@ -1,0 +1,136 @@
+"""What a schedule promises, and whether it is kept.
+
+A promise is judged by its outcome alone: it is broken if a run was due and none has succeeded in time. So an
+obstacle shows although nobody has thought of it. The operator and `get status` both use `judge`.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from enum import StrEnum
+
+from hasteward.domain.units import duration
+
+#: how late a run may be; the first retry of a failed one comes after ten minutes
+GRACE = timedelta(minutes=12)
+#: how long a run may wait for others, and how long the first one may take, whose usual time is not known
+PATIENCE = timedelta(hours=1)
+#: the usual time follows a longer run at once, and shorter ones by this factor
+_DECAY = 0.9
+_MAX_OBSTACLE = 600
+#: what a `Breach` is about if not a kind of task: the policy does not apply; the status cannot be written
+POLICY, STATUS = "policy", "status"
+
+
+class TaskKind(StrEnum):
+    """The kinds of tasks, the most urgent first."""
+
+    #: a restore or undo that a DatabaseRestore asks for
+    RESTORE = "restore"
+    REPAIR = "repair"
+    #: the dry run of a DatabaseRestore
+    PLAN = "plan"
+    BACKUP = "backup"
+    #: a backup by the database's own operator
+    NATIVE = "native"
+    COPY = "copy"
+    VERIFY = "verify"
+    PRUNE = "prune"
+    CHECK = "check"
+    #: count the backups of a repository, and check that it can be opened
+    STATS = "stats"
+
+
+#: the kinds that are promised for a repository, not for a cluster
+UPKEEP = (TaskKind.PRUNE, TaskKind.CHECK)
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Promise:
+    """One thing that is done again and again. `target` is the repository to which a copy goes."""
+
+    kind: TaskKind
+    repository: str = ""
+    target: str = ""
+
+    def __str__(self) -> str:
+        match self.kind:
+            case TaskKind.NATIVE:
+                return "native backup"
+            case TaskKind.BACKUP | TaskKind.COPY:
+                return f"{self.kind} to {self.target or self.repository}"
+            case _:
+                return str(self.kind)
+
+
+@dataclass(frozen=True, slots=True)
+class PromiseRecord:
+    """What is known of a promise.
+
+    `due` is the first time for which no run has succeeded; None if none is expected. `succeeded` is the end
+    of the last successful run, and `seconds` how long one usually takes. A run that is under way has waited
+    for others since `queued`, or has `begun`. `error` and `obstacle` are the code and the text of the last
+    failure since the last success.
+    """
+
+    due: datetime | None = None
+    succeeded: datetime | None = None
+    seconds: int | None = None
+    queued: datetime | None = None
+    begun: datetime | None = None
+    error: str = ""
+    obstacle: str = ""
+
+    def after_success(self, ended: datetime, seconds: float, due: datetime | None) -> PromiseRecord:
+        """A run has succeeded, and the next one is `due`."""
+        return PromiseRecord(due, ended, round(max(seconds, _DECAY * (self.seconds or 0))))
+
+    def after_failure(self, ended: datetime, error: str, obstacle: str) -> PromiseRecord:
+        """A run has failed, or could not start."""
+        due, obstacle = min(self.due or ended, ended), obstacle[:_MAX_OBSTACLE]
+        return replace(self, due=due, queued=None, begun=None, error=error, obstacle=obstacle)
+
+
+@dataclass(frozen=True, slots=True)
+class Breach:
+    """A broken promise. `promise` is a kind of task, `POLICY` or `STATUS`. `obstacle` is a code; `text` says
+    it in words that do not change while time passes.
+    """
+
+    promise: str
+    repository: str
+    since: datetime
+    obstacle: str
+    text: str
+
+
+def judge(promise: Promise, record: PromiseRecord, now: datetime) -> Breach | None:
+    """None if the promise is kept, or a run still has time."""
+    if record.due is None:
+        return None
+    deadline, code, why = _deadline(record, record.due)
+    if now < deadline:
+        return None
+    text = f"no {promise} has succeeded since one was due at {_time(record.due)}: {why}"
+    return Breach(promise.kind.value, promise.target or promise.repository, record.due, code, text)
+
+
+def _deadline(record: PromiseRecord, due: datetime) -> tuple[datetime, str, str]:
+    """When the promise is broken, and the code and the text of what is then the obstacle."""
+    if record.error:
+        return due + GRACE, record.error, record.obstacle
+    if record.begun is not None:
+        text = f"it has been running since {_time(record.begun)}"
+        if record.seconds is None:
+            return record.begun + PATIENCE, "task.slow", f"{text}, for the first time"
+        usual = timedelta(seconds=record.seconds)
+        text = f"{text}, and usually takes {duration(record.seconds)}"
+        return record.begun + usual + max(GRACE, usual / 2), "task.slow", text
+    if record.queued is not None:
+        return record.queued + PATIENCE, "task.waiting", "it waits for other runs to end"
+    return due + GRACE, "task.unrecorded", "no run is recorded; is hasteward's operator running?"
+
+
+def _time(moment: datetime) -> str:
+    return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
