@@ -1,4 +1,8 @@
-"""Everything that a front needs: the requests, their parts, and `run`."""
+"""Everything that a front needs: the requests, their parts, and `run`.
+
+Only ``serve`` and the commands for the timer and for containers have no request here: theirs are made of
+internal objects.
+"""
 
 from __future__ import annotations
 
@@ -8,21 +12,34 @@ from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
 from hasteward.builtin.backups.request import BackupsRequest
 from hasteward.builtin.check.request import CheckRequest
 from hasteward.builtin.copy.request import CopyRequest
+from hasteward.builtin.diff.request import DiffRequest
 from hasteward.builtin.doctor.request import DoctorRequest
+from hasteward.builtin.engines.request import EnginesRequest
 from hasteward.builtin.export.request import ExportRequest
+from hasteward.builtin.fleet.retire import RetireRequest
+from hasteward.builtin.hosts.first_config.request import FirstConfigRequest
 from hasteward.builtin.hosts.jobs.request import Job, JobsRequest
 from hasteward.builtin.init.request import InitRequest
+from hasteward.builtin.install_restic.request import InstallResticRequest
 from hasteward.builtin.kept.request import DiscardRequest, KeptRequest
 from hasteward.builtin.keys.request import KeyAddRequest, KeyListRequest, KeyRemoveRequest, KeyRotateRequest
+from hasteward.builtin.mount.request import MountRequest
+from hasteward.builtin.notices.command import NotifyRequest
+from hasteward.builtin.operator.policies.request import PoliciesRequest
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.builtin.repair.request import RepairRequest
+from hasteward.builtin.repositories.request import RepositoriesRequest
 from hasteward.builtin.restore.request import RestoreRequest
+from hasteward.builtin.runs.request import RunsRequest
 from hasteward.builtin.s3.request import RecoverRequest
-from hasteward.builtin.status.request import StatusRequest
+from hasteward.builtin.stats.request import StatsRequest
+from hasteward.builtin.status.request import FleetRequest, StatusRequest
 from hasteward.builtin.triage.request import TriageRequest
 from hasteward.builtin.undo.request import UndoRequest
+from hasteward.builtin.verify.request import VerifyRequest
 from hasteward.domain.kept import Unwanted
 from hasteward.domain.retention_policy import Policy
+from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.ports.request import (
     Access,
     ClusterRequest,
@@ -42,11 +59,16 @@ __all__ = [
     "ClusterRequest",
     "Confirmation",
     "CopyRequest",
+    "DiffRequest",
     "DiscardRequest",
     "DoctorRequest",
+    "EnginesRequest",
     "ExportRequest",
     "Finished",
+    "FirstConfigRequest",
+    "FleetRequest",
     "InitRequest",
+    "InstallResticRequest",
     "Job",
     "JobsRequest",
     "KeptRequest",
@@ -54,21 +76,30 @@ __all__ = [
     "KeyListRequest",
     "KeyRemoveRequest",
     "KeyRotateRequest",
+    "MountRequest",
     "NativeBackupRequest",
+    "NotifyRequest",
     "PasswordCommand",
     "PasswordFile",
     "PasswordSecret",
     "PasswordText",
+    "PoliciesRequest",
     "Policy",
     "PruneRequest",
     "RecoverRequest",
     "RepairRequest",
+    "RepositoriesRequest",
     "RepositoryRequest",
     "RestoreRequest",
+    "RetireRequest",
+    "RunsRequest",
+    "SnapshotFilter",
+    "StatsRequest",
     "StatusRequest",
     "TriageRequest",
     "UndoRequest",
     "Unwanted",
+    "VerifyRequest",
     "World",
     "run",
 ]

@@ -20,11 +20,13 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from functools import cache, lru_cache
+from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo, available_timezones
 
-from cronsim import CronSim, CronSimError
-
 from hasteward.domain.errors import InvalidInput
+
+if TYPE_CHECKING:
+    from cronsim import CronSim
 
 #: the fields, and the range of ``H`` in each; every month has a day 28
 _FIELDS = {
@@ -178,6 +180,8 @@ def _days(of_month: str, of_week: str) -> tuple[str, str]:
 @lru_cache(maxsize=8192)
 def _is_valid(text: str) -> bool:
     """Whether the schedule can be parsed, and is ever due."""
+    from cronsim import CronSim, CronSimError  # only who has a schedule needs it
+
     try:
         return next(CronSim(text, _ANY_TIME), None) is not None
     except CronSimError:
@@ -186,6 +190,8 @@ def _is_valid(text: str) -> bool:
 
 @lru_cache(maxsize=1024)
 def _rule(text: str) -> CronSim:
+    from cronsim import CronSim
+
     return CronSim(text, _ANY_TIME)
 
 

@@ -1,8 +1,8 @@
 """Test kit for engine authors: in-memory fakes of all ports on a virtual clock, and conformance tests. They
 need no server and no root, and run in seconds.
 
-Each fake passes the same contract tests as the adapter that it replaces. The conformance tests
-(`hasteward.testing.conformance`) need pytest, which the extra ``testing`` brings.
+Each fake passes the same contract tests as the adapter that it replaces. The conformance tests need pytest,
+which the extra ``testing`` brings.
 
 `ToyWorld` is a complete cluster of an imaginary database, with an engine that supports everything. Use it to
 test an observer, or a program that calls `hasteward.app`.
@@ -16,7 +16,22 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from hasteward.testing.clock import VirtualClock as VirtualClock
     from hasteward.testing.conformance import HEALTHY as HEALTHY
+    from hasteward.testing.conformance import ChecksConformance as ChecksConformance
+    from hasteward.testing.conformance import DiscoverConformance as DiscoverConformance
+    from hasteward.testing.conformance import DrillConformance as DrillConformance
+    from hasteward.testing.conformance import DumpConformance as DumpConformance
+    from hasteward.testing.conformance import ElsewhereConformance as ElsewhereConformance
     from hasteward.testing.conformance import EngineConformance as EngineConformance
+    from hasteward.testing.conformance import ExtractConformance as ExtractConformance
+    from hasteward.testing.conformance import HealConformance as HealConformance
+    from hasteward.testing.conformance import IdentifyConformance as IdentifyConformance
+    from hasteward.testing.conformance import InfoConformance as InfoConformance
+    from hasteward.testing.conformance import NativeConformance as NativeConformance
+    from hasteward.testing.conformance import RestoreConformance as RestoreConformance
+    from hasteward.testing.conformance import SequenceConformance as SequenceConformance
+    from hasteward.testing.conformance import StopConformance as StopConformance
+    from hasteward.testing.conformance import TriageConformance as TriageConformance
+    from hasteward.testing.conformance import ViaConformance as ViaConformance
     from hasteward.testing.entry import FakeEntryPoint as FakeEntryPoint
     from hasteward.testing.entry import load_engine as load_engine
     from hasteward.testing.faults import FAILURES as FAILURES
@@ -41,7 +56,25 @@ if TYPE_CHECKING:
 #: the module below this one that each name is from
 _HOMES = {
     "clock": ("VirtualClock",),
-    "conformance": ("HEALTHY", "EngineConformance"),
+    "conformance": (
+        "HEALTHY",
+        "ChecksConformance",
+        "DiscoverConformance",
+        "DrillConformance",
+        "DumpConformance",
+        "ElsewhereConformance",
+        "EngineConformance",
+        "ExtractConformance",
+        "HealConformance",
+        "IdentifyConformance",
+        "InfoConformance",
+        "NativeConformance",
+        "RestoreConformance",
+        "SequenceConformance",
+        "StopConformance",
+        "TriageConformance",
+        "ViaConformance",
+    ),
     "entry": ("FakeEntryPoint", "load_engine"),
     "faults": ("FAILURES", "FailNth", "KillNth", "Killed"),
     "host": ("FakeHost",),
