@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from hasteward.cli.command import Command as Command
     from hasteward.cli.command import Work as Work
     from hasteward.cli.inputs import Inputs as Inputs
-    from hasteward.cli.render.console import Paint as Paint
+    from hasteward.cli.paint import Paint as Paint
     from hasteward.cli.render.prometheus import gauge as gauge
     from hasteward.cli.shared import CLUSTER as CLUSTER
     from hasteward.cli.shared import DRY_RUN as DRY_RUN
@@ -228,7 +228,7 @@ _HOMES = {
     "config.setting": "Setting",
     "app.document": "Result",
     "app.execution": "Execution",
-    "cli.render.console": "Paint",
+    "cli.paint": "Paint",
     "cli.render.prometheus": "gauge",
     "ports.request": "Access ClusterRequest RepositoryRequest",
     "domain.run": "RunInfo RunOutcome RunPart",

@@ -88,6 +88,7 @@ MOVED = {
     "cli.commands.version": "builtin.about.version",
     "cli.jobs": "builtin.hosts.jobs.tables",
     "cli.render.*": "builtin.*.text",
+    "cli.render.human": "cli.human",
     "cli.requests": "cli.inputs",
     "cli.settings": "cli.legacy",
     "cli.shared.machine": "cli.legacy",

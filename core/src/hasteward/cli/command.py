@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from hasteward.app.document import Result
     from hasteward.app.run import Request
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
     from hasteward.config.resolve import Settings
 
 #: formats a result for people, one line at a time

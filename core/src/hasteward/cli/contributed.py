@@ -11,7 +11,7 @@ from hasteward.cli.shared import CLUSTER, REPOSITORY, YES
 if TYPE_CHECKING:
     from hasteward.app.contributed import ContributedData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
     from hasteward.hookspecs import CommandSpec
 
 
@@ -31,7 +31,7 @@ def with_context(spec: CommandSpec, function: Callable[[], Any]) -> Command:
 
 
 def _text(data: ContributedData, paint: Paint) -> Iterable[str]:
-    from hasteward.cli.render.human import dry_run
+    from hasteward.cli.human import dry_run
 
     if data.dry_run:
         yield from dry_run(data.plan, paint)

@@ -50,7 +50,7 @@ class _Printed:
     def update(self, data: Any) -> None:
         """Print what is new."""
         from hasteward.app.document import dumps
-        from hasteward.cli.render.console import Paint
+        from hasteward.cli.paint import Paint
         from hasteward.cli.render.envelope import print_envelope
 
         console, still = self._session.console, self._timeless(data)

@@ -27,7 +27,7 @@ from hasteward.builtin.check.request import CheckRequest, RepositoryCheckData
 from hasteward.builtin.check.restic import Findings, examine
 from hasteward.builtin.check.text import check as text_of
 from hasteward.builtin.prune.request import PruneRequest
-from hasteward.cli.render.console import Paint
+from hasteward.cli.paint import Paint
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.domain.snapshot import SnapshotTags, entries, manifest_path
 

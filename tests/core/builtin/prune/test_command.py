@@ -10,7 +10,7 @@ import pytest
 
 from hasteward.builtin.prune.request import PruneData, PrunedData
 from hasteward.builtin.prune.text import prune
-from hasteward.cli.render.console import Paint
+from hasteward.cli.paint import Paint
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, manifest_path
 
 STORE = ("--backups-path", "/nowhere/store")

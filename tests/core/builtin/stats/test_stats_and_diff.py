@@ -22,8 +22,8 @@ from hasteward.builtin.check.text import metrics as check_metrics
 from hasteward.builtin.stats.request import ClusterStatsData, SizeData, StatsData
 from hasteward.builtin.stats.text import bars, stats, total
 from hasteward.builtin.stats.text import metrics as stats_metrics
+from hasteward.cli.paint import Paint
 from hasteward.cli.render import prometheus
-from hasteward.cli.render.console import Paint
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.snapshot import SnapshotTags, manifest_path
 from hasteward.pipelines.catalog import encode

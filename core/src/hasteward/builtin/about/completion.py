@@ -9,7 +9,7 @@ from hasteward.cli.command import Answer, Argument, Command
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 SHELLS = ("bash", "zsh", "fish")
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from hasteward.app.document import Result
-from hasteward.cli.render.console import Paint
+from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import table
 
 

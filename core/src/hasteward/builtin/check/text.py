@@ -14,7 +14,7 @@ from hasteward.domain.units import counted
 
 if TYPE_CHECKING:
     from hasteward.builtin.check.request import RepositoryCheckData
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 #: a lost disk can cause thousands of lines
 _SHOWN = 20

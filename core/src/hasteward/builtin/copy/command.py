@@ -15,7 +15,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 if TYPE_CHECKING:
     from hasteward.builtin.copy.request import CopyData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 TO = Setting(
     "to",
@@ -31,8 +31,8 @@ WITHIN = Setting(
 
 
 def _text(data: CopyData, paint: Paint) -> Iterable[str]:
+    from hasteward.cli.human import dry_run
     from hasteward.cli.render.hints import hint_lines
-    from hasteward.cli.render.human import dry_run
     from hasteward.domain.units import size
 
     if data.dry_run and data.plan:

@@ -10,7 +10,7 @@ from hasteward.domain.units import size
 
 if TYPE_CHECKING:
     from hasteward.builtin.diff.request import ChangeData, DiffData
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 _SHOWN = 20
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.console import Paint
+from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import hint_lines
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from hasteward.cli.command import Answer, Command
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 @dataclass(frozen=True, slots=True)

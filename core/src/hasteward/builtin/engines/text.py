@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.console import Paint
+from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import table
 from hasteward.plugins import INSTALL_AN_ENGINE
 

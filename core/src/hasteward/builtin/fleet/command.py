@@ -14,7 +14,7 @@ from hasteward.domain.errors import ExitCode
 if TYPE_CHECKING:
     from hasteward.builtin.fleet.retire import RetireData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 LATE = Setting(
     "late",
@@ -26,7 +26,7 @@ LATE = Setting(
 
 
 def _text(data: RetireData, paint: Paint) -> Iterable[str]:
-    from hasteward.cli.render.human import dry_run
+    from hasteward.cli.human import dry_run
     from hasteward.cli.render.units import moment
 
     name = f"{data.cluster.namespace}/{data.cluster.name}"

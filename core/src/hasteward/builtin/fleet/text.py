@@ -17,7 +17,7 @@ from hasteward.domain.units import counted, size
 if TYPE_CHECKING:
     from hasteward.app.results import ClusterData
     from hasteward.builtin.fleet.results import FleetClusterData, FleetData
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 _HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED", "SIZE", "TREND", "CHECKED")
 _WIDE = ("ENGINE", "HOST", "SCHEDULE", "DUE")

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.install_restic.request import InstalledResticData
     from hasteward.builtin.install_restic.sources import Source
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 FROM = Setting(
     "from",
@@ -59,7 +59,7 @@ def _source(inputs: Inputs) -> Source:
 
 
 def _text(data: InstalledResticData, paint: Paint) -> Iterable[str]:
-    from hasteward.cli.render.human import dry_run
+    from hasteward.cli.human import dry_run
 
     if data.dry_run:
         yield from dry_run(data.plan, paint)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.console import Paint
-from hasteward.cli.render.human import dry_run
+from hasteward.cli.human import dry_run
+from hasteward.cli.paint import Paint
 from hasteward.cli.render.units import age, table
 from hasteward.domain.kept import KeptKind
 from hasteward.domain.units import size

@@ -13,7 +13,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 if TYPE_CHECKING:
     from hasteward.builtin.keys.request import KeyChangeData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
     from hasteward.ports.request import Password
 
 #: the exit codes of every command that changes keys
@@ -46,7 +46,7 @@ NEW = (
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     if data.added is None:
-        from hasteward.cli.render.human import dry_run
+        from hasteward.cli.human import dry_run
 
         yield from dry_run(data.plan, paint)
         return

@@ -11,7 +11,7 @@ from hasteward.cli.shared import REPOSITORY
 if TYPE_CHECKING:
     from hasteward.builtin.keys.request import KeysData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 def _text(data: KeysData, paint: Paint) -> Iterable[str]:

@@ -12,12 +12,12 @@ from hasteward.cli.shared import DRY_RUN, REPOSITORY, YES
 if TYPE_CHECKING:
     from hasteward.builtin.keys.request import KeyChangeData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     if data.added is None:
-        from hasteward.cli.render.human import dry_run
+        from hasteward.cli.human import dry_run
 
         yield from dry_run(data.plan, paint)
         return

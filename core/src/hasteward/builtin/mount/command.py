@@ -12,7 +12,7 @@ from hasteward.domain.errors import ExitCode
 if TYPE_CHECKING:
     from hasteward.builtin.mount.request import MountData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 def _text(data: MountData, _paint: Paint) -> Iterable[str]:

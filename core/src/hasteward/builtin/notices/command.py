@@ -15,7 +15,7 @@ from hasteward.domain.events import StepDone
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.operator.job_body import JobSettings
     from hasteward.builtin.operator.serve import ServeData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
     from hasteward.config.resolve import Settings
 
 _WORD = "[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"

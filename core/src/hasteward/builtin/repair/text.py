@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.triage.text import triage
-from hasteward.cli.render.console import Paint
-from hasteward.cli.render.human import dry_run
+from hasteward.cli.human import dry_run
+from hasteward.cli.paint import Paint
 from hasteward.domain.report import Health
 
 if TYPE_CHECKING:

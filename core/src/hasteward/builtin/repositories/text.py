@@ -12,7 +12,7 @@ from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
     from hasteward.builtin.repositories.request import RepositoriesData, RepositoryData
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 def repositories(data: RepositoriesData, paint: Paint, *, wide: bool = False) -> Iterable[str]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from hasteward.cli.render.console import Paint, one_line
+from hasteward.cli.paint import Paint
+from hasteward.cli.render.console import one_line
 from hasteward.cli.render.units import moment, seconds, table
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 if TYPE_CHECKING:
     from hasteward.builtin.s3.request import RecoverData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 TO = Setting(
     "to",

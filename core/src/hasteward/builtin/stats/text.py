@@ -11,7 +11,7 @@ from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
     from hasteward.builtin.stats.request import ClusterStatsData, StatsData
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 _BARS = "▁▂▃▄▅▆▇█"
 _PERCENT = 100

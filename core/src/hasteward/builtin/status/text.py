@@ -12,7 +12,7 @@ from hasteward.cli.render.units import age, moment, table
 
 if TYPE_CHECKING:
     from hasteward.builtin.status.request import ClusterStatusData, StatusData
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 _HEADER = ("NAMESPACE", "CLUSTER", "ENGINE", "STATUS", "HEALTHY", "PRIMARY")
 _PLANNED = ("LAST BACKUP", "VERIFIED", "NEXT RUN")

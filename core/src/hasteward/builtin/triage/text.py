@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.console import Paint
+from hasteward.cli.human import dry_run
+from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.render.human import dry_run
 from hasteward.cli.render.units import table
 from hasteward.domain.report import Authority, Health, Severity
 

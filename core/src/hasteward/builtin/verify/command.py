@@ -15,7 +15,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 if TYPE_CHECKING:
     from hasteward.builtin.verify.request import VerifyData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 SCRATCH_NAMESPACE = Setting(
     "scratch_namespace",
@@ -72,7 +72,7 @@ PROGRAMS = Setting(
 
 
 def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
-    from hasteward.cli.render.human import dry_run
+    from hasteward.cli.human import dry_run
     from hasteward.domain.units import duration
 
     if data.verdict is None:

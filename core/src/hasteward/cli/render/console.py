@@ -16,6 +16,7 @@ from typing import TextIO
 
 from hasteward.adapters.secrets import Secrets
 from hasteward.app.document import dumps
+from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.units import readable, wrapped
 from hasteward.cli.render.written import written
@@ -44,36 +45,6 @@ class Mode(StrEnum):
     def has_envelope(self) -> bool:
         """Whether standard output also contains errors."""
         return self in {Mode.JSON, Mode.YAML, Mode.JSONL}
-
-
-@dataclass(frozen=True, slots=True)
-class Paint:
-    """Colours text, if it is `on`."""
-
-    on: bool = False
-
-    def _wrap(self, code: str, text: str) -> str:
-        return f"\x1b[{code}m{text}\x1b[0m" if self.on and text else text
-
-    def bold(self, text: str) -> str:
-        """For what is important."""
-        return self._wrap("1", text)
-
-    def dim(self, text: str) -> str:
-        """For what is not important."""
-        return self._wrap("2", text)
-
-    def good(self, text: str) -> str:
-        """For a good state."""
-        return self._wrap("32", text)
-
-    def warn(self, text: str) -> str:
-        """For something to check."""
-        return self._wrap("33", text)
-
-    def bad(self, text: str) -> str:
-        """For an error or a bad state."""
-        return self._wrap("1;31", text)
 
 
 def _colour(stream: TextIO, environ: Mapping[str, str], *, wanted: bool) -> bool:

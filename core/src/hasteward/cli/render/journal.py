@@ -9,7 +9,7 @@ from datetime import datetime
 from hasteward.app.document import dumps
 from hasteward.app.lines import Line
 from hasteward.app.recorder import Recorder
-from hasteward.cli.render import human
+from hasteward.cli import human
 from hasteward.cli.render.console import Console, Mode
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned

@@ -10,7 +10,8 @@ from hasteward_lab.mariadb import hand
 from hasteward_lab.state import LabError
 
 if TYPE_CHECKING:
-    from hasteward_lab.lab import Lab
+    from hasteward_lab.kubelet.status import is_ready
+from hasteward_lab.lab import Lab
     from hasteward_lab.scenarios.model import Expect, Member, Write
 
 _SERVING = ("Synced", "Donor")
@@ -46,12 +47,10 @@ class Truth:
 
 def member(lab: Lab, name: str) -> Truth:
     """Look at one member: by SQL where its server answers, else in a recovered copy of its files."""
-    from hasteward_lab.scenarios.conditions import is_ready
-
     seen = lab.chaos.server(name)
     if not seen["there"]:
         return Truth("missing", ready=False, wsrep="", marks=_recovered(lab, name))
-    ready = is_ready(lab, name)
+    ready = is_ready(lab.pod(name))
     if seen["frozen"] or not seen["answers"]:
         server = "frozen" if seen["frozen"] else "down"
         return Truth(server, ready, "", _recovered(lab, name))

@@ -12,7 +12,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 if TYPE_CHECKING:
     from hasteward.builtin.hosts.containers.request import ContainersData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 def _text(data: ContainersData, paint: Paint) -> Iterable[str]:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.console import Paint
+from hasteward.cli.human import dry_run, facts
+from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.render.human import dry_run, facts
 
 if TYPE_CHECKING:
     from hasteward.builtin.hosts.first_config.request import FirstConfigData

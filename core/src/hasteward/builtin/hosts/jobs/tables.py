@@ -38,7 +38,7 @@ from hasteward.domain.saved import without_passwords
 
 if TYPE_CHECKING:
     from hasteward.app.run import Request
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
     from hasteward.scheduling.schedule import Schedule
 
 #: the keys of a job in addition to the settings of its command

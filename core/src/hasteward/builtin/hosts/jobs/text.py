@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Text
-from hasteward.cli.render.console import Paint, one_line, pasted
+from hasteward.cli.paint import Paint
+from hasteward.cli.render.console import one_line, pasted
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import seconds, table

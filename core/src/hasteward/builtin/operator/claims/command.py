@@ -12,7 +12,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput
 if TYPE_CHECKING:
     from hasteward.builtin.operator.claims.worker import WorkerData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 def _text(data: WorkerData, _paint: Paint) -> Iterable[str]:

@@ -9,7 +9,7 @@ from hasteward.cli.render.units import table
 
 if TYPE_CHECKING:
     from hasteward.builtin.operator.policies.request import PoliciesData, PolicyData
-    from hasteward.cli.render.console import Paint
+    from hasteward.cli.paint import Paint
 
 
 def policies(data: PoliciesData, paint: Paint, *, wide: bool = False) -> Iterable[str]:

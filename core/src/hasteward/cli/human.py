@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.render.console import Paint
+from hasteward.cli.paint import Paint
 from hasteward.domain.plan import Reversal
 
 if TYPE_CHECKING:
