@@ -1,10 +1,10 @@
 """hasteward: triage, repair, backup and restore of database clusters.
 
-Engines and plugins are written with what is here, and tested with `hasteward.testing`::
+Engines and plugins are written with what is here, and tested with `hasteward.testing`:
 
     from hasteward import Capability, EngineInfo, EngineSpec, hookimpl
 
-Each name is documented in its own module (see `_HOMES`). Engines import from nowhere else in core.
+Engines and plugins import from nowhere else in core.
 """
 
 from __future__ import annotations
@@ -15,296 +15,260 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward.deprecated import RENAMED, Finder, NameFinder
 
+# The one list of public names. Type checkers read it, `HOMES` is made from its text, and the reference has its
+# order and its headings.
+# isort: off
 if TYPE_CHECKING:
-    from hasteward.app.document import Result as Result
-    from hasteward.app.execution import Execution as Execution
-    from hasteward.builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
-    from hasteward.builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
-    from hasteward.builtin.runs.records import RunRecord as RunRecord
-    from hasteward.builtin.runs.records import Runs as Runs
-    from hasteward.cli.clusters import named_clusters as named_clusters
-    from hasteward.cli.command import Argument as Argument
-    from hasteward.cli.command import Command as Command
-    from hasteward.cli.command import Work as Work
-    from hasteward.cli.inputs import Inputs as Inputs
-    from hasteward.cli.paint import Paint as Paint
-    from hasteward.cli.render.prometheus import gauge as gauge
-    from hasteward.cli.shared import CLUSTER as CLUSTER
-    from hasteward.cli.shared import DRY_RUN as DRY_RUN
-    from hasteward.cli.shared import REPOSITORY as REPOSITORY
-    from hasteward.cli.shared import YES as YES
-    from hasteward.cli.suggested import pasteable as pasteable
-    from hasteward.config.setting import Setting as Setting
-    from hasteward.domain.capability import Capability as Capability
-    from hasteward.domain.capability import DumpLayout as DumpLayout
+    # Hooks
+    from hasteward.hookspecs import hookimpl as hookimpl
+    from hasteward.hookspecs import PluginSpec as PluginSpec
+    from hasteward.hookspecs import ObserverSpec as ObserverSpec
+    from hasteward.hookspecs import EngineSpec as EngineSpec
+
+    # Describing an engine
     from hasteward.domain.capability import EngineInfo as EngineInfo
-    from hasteward.domain.capability import Feature as Feature
-    from hasteward.domain.capability import Right as Right
+    from hasteward.domain.capability import Capability as Capability
     from hasteward.domain.capability import Supported as Supported
     from hasteward.domain.capability import Unsupported as Unsupported
-    from hasteward.domain.check import Check as Check
-    from hasteward.domain.check import Verdict as Verdict
+    from hasteward.domain.capability import Right as Right
+    from hasteward.domain.capability import DumpLayout as DumpLayout
+    from hasteward.domain.capability import Feature as Feature
+
+    # Options
+    from hasteward.domain.option import OptionSpec as OptionSpec
+    from hasteward.domain.option import Kind as Kind
+    from hasteward.domain.option import Value as Value
+
+    # What every hook works with
+    from hasteward.ports.context import EngineContext as EngineContext
     from hasteward.domain.cluster import ClusterRef as ClusterRef
-    from hasteward.domain.container import Container as Container
-    from hasteward.domain.container import ContainerUse as ContainerUse
-    from hasteward.domain.errors import DependencyError as DependencyError
-    from hasteward.domain.errors import ExitCode as ExitCode
-    from hasteward.domain.errors import HastewardError as HastewardError
-    from hasteward.domain.errors import Held as Held
-    from hasteward.domain.errors import InvalidInput as InvalidInput
-    from hasteward.domain.errors import Overtaken as Overtaken
-    from hasteward.domain.errors import PermissionDenied as PermissionDenied
-    from hasteward.domain.errors import Refused as Refused
-    from hasteward.domain.errors import RunFailed as RunFailed
-    from hasteward.domain.errors import SourceLost as SourceLost
-    from hasteward.domain.errors import Unproven as Unproven
-    from hasteward.domain.errors import Untried as Untried
-    from hasteward.domain.events import PhaseStarted as PhaseStarted
-    from hasteward.domain.events import Progress as Progress
-    from hasteward.domain.events import StepDone as StepDone
-    from hasteward.domain.events import Warned as Warned
+    from hasteward.domain.plan import Plan as Plan
+    from hasteward.domain.plan import Step as Step
+    from hasteward.domain.plan import Reversal as Reversal
+    from hasteward.kit.notes import noted as noted
+    from hasteward.domain.plan import outdated as outdated
+
+    # The Kubernetes API
+    from hasteward.ports.kubernetes import Resource as Resource
+    from hasteward.ports.kubernetes import PODS as PODS
+    from hasteward.ports.kubernetes import SECRETS as SECRETS
+    from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS as PERSISTENT_VOLUME_CLAIMS
+    from hasteward.ports.kubernetes import Json as Json
+    from hasteward.ports.kubernetes import ApiNotFound as ApiNotFound
+    from hasteward.ports.kubernetes import ApiForbidden as ApiForbidden
+    from hasteward.ports.kubernetes import ApiConflict as ApiConflict
+
+    # Running programs next to the database
+    from hasteward.ports.host import Place as Place
+    from hasteward.ports.kubernetes import PodRef as PodRef
+    from hasteward.ports.host import HostRef as HostRef
+    from hasteward.kit.streaming import capture as capture
+    from hasteward.kit.streaming import Captured as Captured
+    from hasteward.kit.streaming import capture_each as capture_each
+    from hasteward.kit.streaming import Question as Question
+    from hasteward.kit.answers import split_answers as split_answers
+    from hasteward.kit.answers import Answer as Answer
+    from hasteward.kit.reading import short as short
+    from hasteward.kit.streaming import download as download
+    from hasteward.kit.streaming import start_download as start_download
+    from hasteward.kit.streaming import Download as Download
+    from hasteward.kit.streaming import upload as upload
+    from hasteward.streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
+    from hasteward.streams.proof import StreamProof as StreamProof
+    from hasteward.streams.proof import Algorithm as Algorithm
+    from hasteward.kit.coprocess import coprocess as coprocess
+    from hasteward.kit.coprocess import Coprocess as Coprocess
+    from hasteward.kit.orphans import end_orphans as end_orphans
+
+    # Facts that may be unknown
+    from hasteward.domain.reading import Reading as Reading
+    from hasteward.domain.reading import Known as Known
+    from hasteward.domain.reading import Absent as Absent
+    from hasteward.domain.reading import Unread as Unread
+    from hasteward.domain.reading import Forbidden as Forbidden
+    from hasteward.kit.reading import attempt as attempt
+    from hasteward.domain.reading import why_not as why_not
+
+    # Triage
+    from hasteward.domain.report import TriageReport as TriageReport
+    from hasteward.domain.report import Authority as Authority
+    from hasteward.domain.report import Assessment as Assessment
+    from hasteward.domain.report import Health as Health
+    from hasteward.domain.report import Remediation as Remediation
+    from hasteward.domain.report import Branch as Branch
+    from hasteward.domain.report import Diagnosis as Diagnosis
+    from hasteward.domain.report import Severity as Severity
+    from hasteward.domain.report import ForcedRelief as ForcedRelief
+    from hasteward.ports.context import Depth as Depth
+
+    # Backup
+    from hasteward.ports.context import DumpOptions as DumpOptions
+    from hasteward.domain.selection import Selection as Selection
+    from hasteward.ports.context import DumpSink as DumpSink
+    from hasteward.kit.sections import SectionWriter as SectionWriter
+    from hasteward.kit.sections import require_end as require_end
+    from hasteward.streams.proof import TAIL_BYTES as TAIL_BYTES
+    from hasteward.ports.context import DumpProof as DumpProof
+    from hasteward.domain.manifest import Section as Section
+    from hasteward.domain.manifest import Manifest as Manifest
     from hasteward.domain.identity import Identity as Identity
-    from hasteward.domain.inventory import DumpObject as DumpObject
+    from hasteward.ports.context import TreeSink as TreeSink
+    from hasteward.ports.context import NativeOutcome as NativeOutcome
+
+    # Restore and export
+    from hasteward.ports.context import RestoreOptions as RestoreOptions
+    from hasteward.ports.context import RestoreSource as RestoreSource
+    from hasteward.ports.context import SectionBytes as SectionBytes
+    from hasteward.ports.tree import TreeSource as TreeSource
+    from hasteward.ports.context import RestoreOutcome as RestoreOutcome
+    from hasteward.kit.workers import Workers as Workers
+    from hasteward.kit.workers import Piece as Piece
+    from hasteward.kit.workers import Feed as Feed
+    from hasteward.ports.context import ExportOptions as ExportOptions
+
+    # Undoing a restore
+    from hasteward.ports.context import PutBack as PutBack
+    from hasteward.domain.restores import Restores as Restores
+    from hasteward.domain.restores import KeptBy as KeptBy
+    from hasteward.domain.restores import last_restore as last_restore
+    from hasteward.kit.lease import restores_on_lease as restores_on_lease
+    from hasteward.kit.lease import record_on_lease as record_on_lease
     from hasteward.domain.kept import KeptData as KeptData
     from hasteward.domain.kept import KeptKind as KeptKind
     from hasteward.domain.kept import require_listed as require_listed
-    from hasteward.domain.manifest import Manifest as Manifest
-    from hasteward.domain.manifest import Section as Section
-    from hasteward.domain.option import Kind as Kind
-    from hasteward.domain.option import OptionSpec as OptionSpec
-    from hasteward.domain.option import Value as Value
-    from hasteward.domain.plan import Plan as Plan
-    from hasteward.domain.plan import Reversal as Reversal
-    from hasteward.domain.plan import Step as Step
-    from hasteward.domain.plan import outdated as outdated
-    from hasteward.domain.reading import Absent as Absent
-    from hasteward.domain.reading import Forbidden as Forbidden
-    from hasteward.domain.reading import Known as Known
-    from hasteward.domain.reading import Reading as Reading
-    from hasteward.domain.reading import Unread as Unread
-    from hasteward.domain.reading import why_not as why_not
-    from hasteward.domain.repair import CAPTURE as CAPTURE
-    from hasteward.domain.repair import HOLD as HOLD
-    from hasteward.domain.repair import MANIFEST as MANIFEST
-    from hasteward.domain.repair import RELEASE as RELEASE
-    from hasteward.domain.repair import Act as Act
-    from hasteward.domain.repair import ActState as ActState
-    from hasteward.domain.repair import Entry as Entry
-    from hasteward.domain.repair import Record as Record
-    from hasteward.domain.repair import RepairPlan as RepairPlan
+
+    # Repair
     from hasteward.domain.repair import RepairRequest as RepairRequest
     from hasteward.domain.repair import Target as Target
+    from hasteward.domain.repair import RepairPlan as RepairPlan
     from hasteward.domain.repair import Treatment as Treatment
-    from hasteward.domain.report import Assessment as Assessment
-    from hasteward.domain.report import Authority as Authority
-    from hasteward.domain.report import Branch as Branch
-    from hasteward.domain.report import Diagnosis as Diagnosis
-    from hasteward.domain.report import ForcedRelief as ForcedRelief
-    from hasteward.domain.report import Health as Health
-    from hasteward.domain.report import Remediation as Remediation
-    from hasteward.domain.report import Severity as Severity
-    from hasteward.domain.report import TriageReport as TriageReport
-    from hasteward.domain.restores import KeptBy as KeptBy
-    from hasteward.domain.restores import Restores as Restores
-    from hasteward.domain.restores import last_restore as last_restore
+    from hasteward.domain.repair import Act as Act
+    from hasteward.domain.repair import CAPTURE as CAPTURE
+    from hasteward.domain.repair import HOLD as HOLD
+    from hasteward.domain.repair import RELEASE as RELEASE
+    from hasteward.domain.repair import MANIFEST as MANIFEST
+    from hasteward.ports.context import HealRequest as HealRequest
+    from hasteward.ports.context import Direction as Direction
+    from hasteward.ports.context import Captures as Captures
+    from hasteward.kit.steps import walk as walk
+    from hasteward.kit.steps import StepHandler as StepHandler
+    from hasteward.kit.steps import Memo as Memo
+    from hasteward.domain.repair import Record as Record
+    from hasteward.domain.repair import Entry as Entry
+    from hasteward.domain.repair import ActState as ActState
+
+    # Helper pods
+    from hasteward.kit.helperpod import helper_pod as helper_pod
+    from hasteward.kit.helperpod import Helper as Helper
+    from hasteward.kit.helperpod import Mount as Mount
+    from hasteward.kit.helperpod import SecretMount as SecretMount
+    from hasteward.kit.helperpod import Scratch as Scratch
+    from hasteward.kit.admission import Provisions as Provisions
+    from hasteward.kit.helperpod import manifest as manifest
+    from hasteward.kit.helperpod import start_helper as start_helper
+    from hasteward.kit.helperpod import end_helper as end_helper
+    from hasteward.kit.helperpod import is_helper as is_helper
+
+    # Verifying a backup
+    from hasteward.ports.drill import DrillOptions as DrillOptions
+    from hasteward.ports.drill import ScratchServer as ScratchServer
+    from hasteward.ports.drill import Rewording as Rewording
+    from hasteward.ports.drill import Inventory as Inventory
+    from hasteward.domain.inventory import DumpObject as DumpObject
+    from hasteward.kit.drill import ServerKind as ServerKind
+    from hasteward.kit.drill import on_this_machine as on_this_machine
+    from hasteward.kit.drill import in_a_pod as in_a_pod
+    from hasteward.kit.drill import helper_like as helper_like
+    from hasteward.kit.scratch import ScratchLocation as ScratchLocation
+    from hasteward.kit.scratch import scratch_folder as scratch_folder
+
+    # Finding and checking clusters
+    from hasteward.kit.clusters import list_clusters as list_clusters
+    from hasteward.ports.discovery import FoundCluster as FoundCluster
+    from hasteward.ports.discovery import ClusterObject as ClusterObject
+    from hasteward.ports.discovery import LocalCluster as LocalCluster
+    from hasteward.domain.container import Container as Container
+    from hasteward.domain.container import ContainerUse as ContainerUse
+    from hasteward.domain.check import Check as Check
+    from hasteward.domain.check import Verdict as Verdict
+    from hasteward.kit.programs import check_programs as check_programs
+
+    # Commands
+    from hasteward.hookspecs import CommandSpec as CommandSpec
+    from hasteward.cli.command import Command as Command
+    from hasteward.cli.command import Argument as Argument
+    from hasteward.cli.shared import CLUSTER as CLUSTER
+    from hasteward.cli.shared import REPOSITORY as REPOSITORY
+    from hasteward.cli.shared import DRY_RUN as DRY_RUN
+    from hasteward.cli.shared import YES as YES
+    from hasteward.cli.inputs import Inputs as Inputs
+    from hasteward.ports.request import ClusterRequest as ClusterRequest
+    from hasteward.ports.request import RepositoryRequest as RepositoryRequest
+    from hasteward.ports.request import Access as Access
+    from hasteward.cli.clusters import named_clusters as named_clusters
+    from hasteward.cli.command import Work as Work
+    from hasteward.app.execution import Execution as Execution
+    from hasteward.app.document import Result as Result
+    from hasteward.app.results import PlanData as PlanData
+
+    # Events and observers
+    from hasteward.domain.events import PhaseStarted as PhaseStarted
+    from hasteward.domain.events import StepDone as StepDone
+    from hasteward.domain.events import Progress as Progress
+    from hasteward.domain.events import Warned as Warned
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.run import RunPart as RunPart
-    from hasteward.domain.saved import NotText as NotText
-    from hasteward.domain.saved import text_of as text_of
-    from hasteward.domain.selection import Selection as Selection
+    from hasteward.builtin.runs.records import Runs as Runs
+    from hasteward.builtin.runs.records import RunRecord as RunRecord
+    from hasteward.builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
+    from hasteward.builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
+
+    # Errors
+    from hasteward.domain.errors import HastewardError as HastewardError
+    from hasteward.domain.errors import ExitCode as ExitCode
+    from hasteward.domain.errors import InvalidInput as InvalidInput
+    from hasteward.domain.errors import DependencyError as DependencyError
+    from hasteward.domain.errors import PermissionDenied as PermissionDenied
+    from hasteward.domain.errors import Refused as Refused
+    from hasteward.domain.errors import RunFailed as RunFailed
+    from hasteward.domain.errors import Unproven as Unproven
+    from hasteward.domain.errors import SourceLost as SourceLost
+    from hasteward.domain.errors import Untried as Untried
+    from hasteward.domain.errors import Held as Held
+    from hasteward.domain.errors import Overtaken as Overtaken
+
+    # Text and small files
+    from hasteward.cli.paint import Paint as Paint
+    from hasteward.cli.render.human import dry_run as dry_run
+    from hasteward.cli.render.prometheus import gauge as gauge
+    from hasteward.cli.suggested import pasteable as pasteable
     from hasteward.domain.units import size as size
     from hasteward.domain.units import some_of as some_of
-    from hasteward.hookspecs import CommandSpec as CommandSpec
-    from hasteward.hookspecs import EngineSpec as EngineSpec
-    from hasteward.hookspecs import ObserverSpec as ObserverSpec
-    from hasteward.hookspecs import PluginSpec as PluginSpec
-    from hasteward.hookspecs import hookimpl as hookimpl
-    from hasteward.kit.admission import Provisions as Provisions
-    from hasteward.kit.answers import Answer as Answer
-    from hasteward.kit.answers import split_answers as split_answers
-    from hasteward.kit.clusters import list_clusters as list_clusters
-    from hasteward.kit.coprocess import Coprocess as Coprocess
-    from hasteward.kit.coprocess import coprocess as coprocess
-    from hasteward.kit.drill import ServerKind as ServerKind
-    from hasteward.kit.drill import helper_like as helper_like
-    from hasteward.kit.drill import in_a_pod as in_a_pod
-    from hasteward.kit.drill import on_this_machine as on_this_machine
-    from hasteward.kit.helperpod import Helper as Helper
-    from hasteward.kit.helperpod import Mount as Mount
-    from hasteward.kit.helperpod import Scratch as Scratch
-    from hasteward.kit.helperpod import SecretMount as SecretMount
-    from hasteward.kit.helperpod import end_helper as end_helper
-    from hasteward.kit.helperpod import helper_pod as helper_pod
-    from hasteward.kit.helperpod import is_helper as is_helper
-    from hasteward.kit.helperpod import manifest as manifest
-    from hasteward.kit.helperpod import start_helper as start_helper
-    from hasteward.kit.lease import record_on_lease as record_on_lease
-    from hasteward.kit.lease import restores_on_lease as restores_on_lease
-    from hasteward.kit.notes import noted as noted
-    from hasteward.kit.orphans import end_orphans as end_orphans
-    from hasteward.kit.programs import check_programs as check_programs
-    from hasteward.kit.reading import attempt as attempt
-    from hasteward.kit.reading import short as short
-    from hasteward.kit.scratch import ScratchLocation as ScratchLocation
-    from hasteward.kit.scratch import scratch_folder as scratch_folder
-    from hasteward.kit.sections import SectionWriter as SectionWriter
-    from hasteward.kit.sections import require_end as require_end
     from hasteward.kit.small_file import read_small as read_small
-    from hasteward.kit.steps import Memo as Memo
-    from hasteward.kit.steps import StepHandler as StepHandler
-    from hasteward.kit.steps import walk as walk
-    from hasteward.kit.streaming import Captured as Captured
-    from hasteward.kit.streaming import Download as Download
-    from hasteward.kit.streaming import Question as Question
-    from hasteward.kit.streaming import capture as capture
-    from hasteward.kit.streaming import capture_each as capture_each
-    from hasteward.kit.streaming import download as download
-    from hasteward.kit.streaming import start_download as start_download
-    from hasteward.kit.streaming import upload as upload
-    from hasteward.kit.workers import Feed as Feed
-    from hasteward.kit.workers import Piece as Piece
-    from hasteward.kit.workers import Workers as Workers
+    from hasteward.domain.saved import text_of as text_of
+    from hasteward.domain.saved import NotText as NotText
+
+    # Older forms
+    from hasteward.config.setting import Setting as Setting
     from hasteward.ports.command import CommandContext as CommandContext
     from hasteward.ports.command import CommandOutcome as CommandOutcome
-    from hasteward.ports.context import Captures as Captures
-    from hasteward.ports.context import Depth as Depth
-    from hasteward.ports.context import Direction as Direction
-    from hasteward.ports.context import DumpOptions as DumpOptions
-    from hasteward.ports.context import DumpProof as DumpProof
-    from hasteward.ports.context import DumpSink as DumpSink
-    from hasteward.ports.context import EngineContext as EngineContext
-    from hasteward.ports.context import ExportOptions as ExportOptions
-    from hasteward.ports.context import HealRequest as HealRequest
-    from hasteward.ports.context import NativeOutcome as NativeOutcome
-    from hasteward.ports.context import PutBack as PutBack
-    from hasteward.ports.context import RestoreOptions as RestoreOptions
-    from hasteward.ports.context import RestoreOutcome as RestoreOutcome
-    from hasteward.ports.context import RestoreSource as RestoreSource
-    from hasteward.ports.context import SectionBytes as SectionBytes
-    from hasteward.ports.context import TreeSink as TreeSink
-    from hasteward.ports.discovery import ClusterObject as ClusterObject
-    from hasteward.ports.discovery import FoundCluster as FoundCluster
-    from hasteward.ports.discovery import LocalCluster as LocalCluster
-    from hasteward.ports.drill import DrillOptions as DrillOptions
-    from hasteward.ports.drill import Inventory as Inventory
-    from hasteward.ports.drill import Rewording as Rewording
-    from hasteward.ports.drill import ScratchServer as ScratchServer
-    from hasteward.ports.host import HostRef as HostRef
-    from hasteward.ports.host import Place as Place
-    from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS as PERSISTENT_VOLUME_CLAIMS
-    from hasteward.ports.kubernetes import PODS as PODS
-    from hasteward.ports.kubernetes import SECRETS as SECRETS
-    from hasteward.ports.kubernetes import ApiConflict as ApiConflict
-    from hasteward.ports.kubernetes import ApiForbidden as ApiForbidden
-    from hasteward.ports.kubernetes import ApiNotFound as ApiNotFound
-    from hasteward.ports.kubernetes import Json as Json
-    from hasteward.ports.kubernetes import PodRef as PodRef
-    from hasteward.ports.kubernetes import Resource as Resource
-    from hasteward.ports.request import Access as Access
-    from hasteward.ports.request import ClusterRequest as ClusterRequest
-    from hasteward.ports.request import RepositoryRequest as RepositoryRequest
-    from hasteward.ports.tree import TreeSource as TreeSource
-    from hasteward.streams.proof import TAIL_BYTES as TAIL_BYTES
-    from hasteward.streams.proof import Algorithm as Algorithm
-    from hasteward.streams.proof import StreamProof as StreamProof
-    from hasteward.streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
+# isort: on
 
 __version__ = "0.2.0"
 
 sys.meta_path[:] = [NameFinder(), *sys.meta_path, Finder()]
 
+
+def _homes() -> dict[str, str]:
+    """Read the imports above without running them. `ast` would add milliseconds to every start."""
+    source = __spec__.loader.get_data(__file__).decode()  # type: ignore[union-attr]  # files and zips have it
+    imports = (line.split() for line in source.splitlines() if line.startswith("    from hasteward."))
+    return {name: module.removeprefix("hasteward.") for _, module, _, _, _, name in imports}
+
+
 #: the module below this one that each name is from
-_HOMES = {
-    # the contract
-    "hookspecs": "CommandSpec EngineSpec ObserverSpec PluginSpec hookimpl",
-    "ports.command": "CommandContext CommandOutcome",
-    # commands and observers of a plugin
-    "cli.command": "Argument Command Work",
-    "cli.inputs": "Inputs",
-    "cli.clusters": "named_clusters",
-    "cli.suggested": "pasteable",
-    "cli.shared": "CLUSTER DRY_RUN REPOSITORY YES",
-    "config.setting": "Setting",
-    "app.document": "Result",
-    "app.execution": "Execution",
-    "cli.paint": "Paint",
-    "cli.render.prometheus": "gauge",
-    "ports.request": "Access ClusterRequest RepositoryRequest",
-    "domain.run": "RunInfo RunOutcome RunPart",
-    "builtin.hosts.jobs.listing": "ScheduledJob scheduled_jobs",
-    "builtin.runs.records": "RunRecord Runs",
-    # how an engine describes itself
-    "domain.capability": "Capability DumpLayout EngineInfo Feature Right Supported Unsupported",
-    "domain.option": "Kind OptionSpec Value",
-    # arguments and results of hooks
-    "domain.cluster": "ClusterRef",
-    "ports.context": (
-        "Captures Depth Direction DumpOptions DumpProof DumpSink EngineContext NativeOutcome HealRequest "
-        "PutBack ExportOptions RestoreOptions RestoreOutcome RestoreSource SectionBytes TreeSink"
-    ),
-    "domain.selection": "Selection",
-    "ports.tree": "TreeSource",
-    "ports.host": "HostRef Place",
-    # the API server
-    "ports.kubernetes": (
-        "ApiConflict ApiForbidden ApiNotFound Json PERSISTENT_VOLUME_CLAIMS PODS PodRef Resource SECRETS"
-    ),
-    # facts that were read, or could not be read
-    "domain.reading": "Absent Forbidden Known Reading Unread why_not",
-    "kit.reading": "attempt short",
-    "kit.answers": "Answer split_answers",
-    "domain.identity": "Identity",
-    # discovery of clusters, and the checks of `doctor`
-    "domain.container": "Container ContainerUse",
-    "ports.discovery": "ClusterObject FoundCluster LocalCluster",
-    "kit.clusters": "list_clusters",
-    "domain.check": "Check Verdict",
-    "kit.programs": "check_programs",
-    # a restore drill
-    "ports.drill": "DrillOptions Inventory Rewording ScratchServer",
-    "domain.inventory": "DumpObject",
-    "kit.drill": "ServerKind helper_like in_a_pod on_this_machine",
-    "kit.scratch": "ScratchLocation scratch_folder",
-    # the answer of triage
-    "domain.report": (
-        "Assessment Authority Branch Diagnosis ForcedRelief Health Remediation Severity TriageReport"
-    ),
-    # plans, and the execution of a repair
-    "domain.plan": "Plan Reversal Step outdated",
-    "domain.repair": (
-        "Act ActState CAPTURE Entry HOLD MANIFEST RELEASE Record RepairPlan RepairRequest Target Treatment"
-    ),
-    "kit.steps": "Memo StepHandler walk",
-    "domain.restores": "KeptBy Restores last_restore",
-    "domain.kept": "KeptData KeptKind require_listed",
-    "kit.lease": "record_on_lease restores_on_lease",
-    "kit.workers": "Feed Piece Workers",
-    "kit.admission": "Provisions",
-    "kit.small_file": "read_small",
-    "kit.helperpod": (
-        "Helper Mount Scratch SecretMount end_helper helper_pod is_helper manifest start_helper"
-    ),
-    # commands and streams, with proof
-    "kit.streaming": "Captured Download Question capture capture_each download start_download upload",
-    "kit.sections": "SectionWriter require_end",
-    "kit.coprocess": "Coprocess coprocess",
-    "kit.orphans": "end_orphans",
-    "streams.proof": "Algorithm StreamProof TAIL_BYTES",
-    "streams.wrapper": "FED_DESCRIPTOR",
-    "domain.manifest": "Manifest Section",
-    # events, errors and text
-    "domain.events": "PhaseStarted Progress StepDone Warned",
-    "domain.errors": (
-        "DependencyError ExitCode HastewardError InvalidInput PermissionDenied Refused RunFailed Unproven"
-        " Held Overtaken SourceLost Untried"
-    ),
-    "kit.notes": "noted",
-    "domain.saved": "NotText text_of",
-    "domain.units": "size some_of",
-}
-#: the same by name
-HOMES = {name: home for home, names in _HOMES.items() for name in names.split()}
+HOMES = _homes()
 _OLD_NAMES = [old.rpartition(".")[2] for old in RENAMED if old.count(".") == 1]
 __all__ = ["__version__", *HOMES, *_OLD_NAMES]  # noqa: PLE0604 - strings, made from the lists above
 
