@@ -6,12 +6,12 @@ import contextlib
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.mariadb import hand
 from hasteward_lab.state import LabError
 
 if TYPE_CHECKING:
-    from hasteward_lab.kubelet.status import is_ready
-from hasteward_lab.lab import Lab
+    from hasteward_lab.lab import Lab
     from hasteward_lab.scenarios.model import Expect, Member, Write
 
 _SERVING = ("Synced", "Donor")
