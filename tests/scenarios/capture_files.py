@@ -15,7 +15,7 @@ from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.cluster import ClusterRef
 from hasteward.kit.helperpod import Helper, Mount, helper_pod
-from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.pipelines.escrow import Escrow
 from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run

@@ -18,7 +18,7 @@ from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import find, manifest_of, with_selection
 from hasteward.pipelines.export import export
 from hasteward.pipelines.repair.stopped import triage
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
 
@@ -103,7 +103,7 @@ def test_a_dump_of_another_format_is_refused(saved: Any, cluster: Any) -> None:
     change_manifest(saved, lambda document: document.update(format="toy-2"))
 
     with pytest.raises(Refused, match="toy-2"):
-        restore(saved.engine, saved.context(), cluster, saved.repository, RestoreRequest())
+        restore(saved.engine, saved.context(), cluster, saved.repository, RestoreParameters())
 
 
 def test_a_section_that_is_not_stored_cannot_be_asked_for(saved: Any) -> None:
@@ -187,7 +187,7 @@ def test_an_engine_that_acts_without_an_approved_plan_is_stopped(saved: Any, clu
 
     saved.engine.hooks.restore = hasty
     with pytest.raises(Refused, match="not approved"):
-        restore(saved.engine, saved.context(), cluster, saved.repository, RestoreRequest())
+        restore(saved.engine, saved.context(), cluster, saved.repository, RestoreParameters())
 
 
 def test_triage_is_the_engines_answer_and_writes_nothing(world: Any, cluster: Any) -> None:

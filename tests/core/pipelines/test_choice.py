@@ -14,7 +14,7 @@ from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.backup import BackupOptions, save_dump
 from hasteward.pipelines.export import export
 from hasteward.pipelines.extract import choose
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.testing import ToyWorld
 from hasteward.testing.toy.engine import ToyEngine
 
@@ -77,7 +77,7 @@ def test_a_flagged_backup_is_restored_by_id_only(world: Any) -> None:
 
     with pytest.raises(Refused, match="there is no better backup"):
         latest(world)
-    restore(world.engine, world.context(), world.cluster, world.repository, RestoreRequest(flagged))
+    restore(world.engine, world.context(), world.cluster, world.repository, RestoreParameters(flagged))
 
     assert warned(world, "backup.incomplete") in world.approval.plans[-1].notes
 
@@ -194,7 +194,7 @@ def test_a_snapshot_that_went_at_the_question_is_refused_before_anything_changes
 
     context = replace(world.context(), approve=prune_and_agree)
     with pytest.raises(Refused, match="was removed from the repository"):
-        restore(world.engine, context, world.cluster, world.repository, RestoreRequest())
+        restore(world.engine, context, world.cluster, world.repository, RestoreParameters())
 
     assert world.picture() == replace(before, snapshots=())
 

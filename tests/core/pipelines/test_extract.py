@@ -14,10 +14,10 @@ from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 from hasteward.kit.sections import SectionWriter
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import backups, find
+from hasteward.pipelines.escrow import Escrow
 from hasteward.pipelines.export import export
 from hasteward.pipelines.extract import choose, extract, is_capture, wanted_snapshot, wanted_snapshots
-from hasteward.pipelines.repair.escrow import Escrow
-from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import (
     DumpProof,
     DumpSink,
@@ -85,7 +85,7 @@ def pods(world: ToyWorld) -> list[str]:
 
 
 def restored(world: ToyWorld, snapshot: str = "latest") -> RestoreResult:
-    request = RestoreRequest(snapshot, RestoreOptions(instance=2))
+    request = RestoreParameters(snapshot, RestoreOptions(instance=2))
     return restore(ENGINE, world.context(), CLUSTER, world.repository, request)
 
 
@@ -136,7 +136,7 @@ def test_an_engine_that_makes_no_dump_of_files_says_how_to_get_at_them() -> None
                 world.context(),
                 CLUSTER,
                 world.repository,
-                RestoreRequest(reference, RestoreOptions(instance=2)),
+                RestoreParameters(reference, RestoreOptions(instance=2)),
             )
         assert refused.value.code == "snapshot.files"
         assert refused.value.hint == (

@@ -16,7 +16,7 @@ from hasteward.domain.reading import Known
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import backups, manifest_of
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
 from hasteward.testing import ToyEngine, ToyWorld
@@ -54,7 +54,7 @@ class Shared:
 
     def restore(self, who: str | HastewardError, snapshot: str = "latest", *, force: bool = False) -> bytes:
         self.who, self.world.servers.live = who, b"damaged"
-        request = RestoreRequest(
+        request = RestoreParameters(
             snapshot, RestoreOptions(force=force), command="hasteward restore ...", lineage=self.lineage
         )
         restore(self.engine, self.world.context(), self.cluster, self.world.repository, request)

@@ -15,7 +15,7 @@ from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.domain.verdict import subject
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository
 
@@ -30,7 +30,7 @@ def damaged(world: Any, cluster: Any) -> Any:
 
 
 def run_restore(world: Any, cluster: Any, **request: Any) -> Any:
-    return restore(world.engine, world.context(), cluster, world.repository, RestoreRequest(**request))
+    return restore(world.engine, world.context(), cluster, world.repository, RestoreParameters(**request))
 
 
 def test_the_newest_proven_backup_becomes_live(damaged: Any, cluster: Any, body: bytes) -> None:
@@ -100,7 +100,7 @@ def told(damaged: Any) -> list[str]:
 def test_without_a_prompt_the_read_starts_before_the_gates_are_checked(
     damaged: Any, cluster: Any, body: bytes, told: list[str]
 ) -> None:
-    request = RestoreRequest(agreed=True)
+    request = RestoreParameters(agreed=True)
     restore(damaged.engine, damaged.context(), cluster, damaged.repository, request)
 
     assert [call for call in told if call != "read.chunk"] == [

@@ -16,7 +16,7 @@ from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
 from hasteward.kit.journal import journal_name, start
 from hasteward.pipelines.repair.run import UndoResult, repair
-from hasteward.pipelines.repair.undo import capabilities, needed, undo
+from hasteward.pipelines.undo import capabilities, needed, undo
 from hasteward.ports.context import EngineContext, PutBack
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiForbidden

@@ -10,7 +10,7 @@ import pytest
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.catalog import backups
-from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.pipelines.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
 from hasteward.testing.conformance.base import Attempt, everything

@@ -9,7 +9,7 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.pipelines.backup import BackupOptions, BackupResult
-from hasteward.pipelines.repair.member import save_member
+from hasteward.pipelines.member import save_member
 from hasteward.plugins import Engine
 from hasteward_cnpg.plugin import plugin
 

@@ -11,7 +11,7 @@ from typing import Any
 import heal_kit
 import pytest
 
-from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.pipelines.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeRepository, Program, Result, World
 from hasteward.testing.conformance import ExtractConformance

@@ -17,7 +17,7 @@ from galera_kit import CLUSTER, ENGINE, Stage, World, three
 from local_servers import free_port, of_users
 
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.kubernetes import PodRef
 from hasteward.testing.clock import VirtualClock
@@ -179,7 +179,7 @@ class Steward:
         return backup(ENGINE, self.context(), CLUSTER, self.repository, BackupOptions())
 
     def restore(self, *databases: str, **options: Any) -> RestoreResult:
-        request = RestoreRequest("latest", RestoreOptions(databases=databases, **options))
+        request = RestoreParameters("latest", RestoreOptions(databases=databases, **options))
         return restore(ENGINE, self.context(), CLUSTER, self.repository, request)
 
 

@@ -25,8 +25,8 @@ from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.kit.answers import split_answers
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import backups, manifest_of
-from hasteward.pipelines.repair.undo import undo
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.pipelines.undo import undo
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import LEASES, PodRef
@@ -107,7 +107,7 @@ def test_copies_go_beside_the_original_and_into_a_bare_server(
     options: dict[str, Any] = {"db_type": "mariadb", "secret_file": str(tmp_path / "secret")}
     host = standalone_kit.local(tmp_path / "locks")
     bare = standalone_kit.Steward(host, HostRef(mariadb.prefix), options, steward.repository, runs=9)
-    asked = RestoreRequest(options=RestoreOptions(databases=("shop",), from_cluster=CLUSTER))
+    asked = RestoreParameters(options=RestoreOptions(databases=("shop",), from_cluster=CLUSTER))
     try:
         done = restore(
             standalone_kit.engine(), bare.context(), standalone_kit.CLUSTER, bare.repository, asked

@@ -10,8 +10,8 @@ from galera_sql import Database
 
 from hasteward import Refused, RestoreOptions, testing
 from hasteward.domain.errors import HastewardError, Unproven
-from hasteward.pipelines.repair.undo import undo
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.pipelines.undo import undo
 from hasteward.testing.faults import away
 
 
@@ -201,7 +201,7 @@ def test_a_table_that_the_plan_has_not_seen_is_kept_despite_no_keep_old(site: Si
 
     context, request = (
         replace(site.context(), check_lease=migrate),
-        RestoreRequest(options=RestoreOptions(keep_old=False)),
+        RestoreParameters(options=RestoreOptions(keep_old=False)),
     )
 
     (kept,) = restore(ENGINE, context, CLUSTER, site.repository, request).outcome.kept

@@ -21,9 +21,9 @@ from hasteward.domain.option import Value
 from hasteward.domain.selection import Selection
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
 from hasteward.pipelines.repair.run import UndoResult
-from hasteward.pipelines.repair.undo import undo
-from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
-from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.undo import undo
+from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.drill import DrillOptions
@@ -237,12 +237,12 @@ class Steward:
 
     def restore(self, *databases: str, snapshot: str = "latest", **options: Any) -> RestoreResult:
         known = {one.name: options.pop(one.name) for one in fields(RestoreOptions) if one.name in options}
-        request = RestoreRequest(snapshot, RestoreOptions(databases=databases, **known))
+        request = RestoreParameters(snapshot, RestoreOptions(databases=databases, **known))
         return restore(engine(), self.context(**options), CLUSTER, self.repository, request)
 
     def verify(self, **options: Any) -> VerifyResult:
         """Verify the newest backup, with these `DrillOptions`."""
-        request = VerifyRequest(options=DrillOptions(**options))
+        request = VerifyParameters(options=DrillOptions(**options))
         return verify(engine(), self.context(), CLUSTER, self.repository, request)
 
     def undo(self, run: str = "", **options: Value) -> UndoResult:

@@ -17,7 +17,7 @@ import standalone_kit
 
 from hasteward.domain.inventory import differences
 from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
 from hasteward_standalone.drill.inventory import TarInventory
 
 
@@ -40,7 +40,7 @@ def drill(keeper: Any) -> VerifyResult:
     """Verify the newest backup."""
     context = keeper.context()
     return verify(
-        standalone_kit.engine(), context, standalone_kit.CLUSTER, keeper.repository, VerifyRequest()
+        standalone_kit.engine(), context, standalone_kit.CLUSTER, keeper.repository, VerifyParameters()
     )
 
 

@@ -11,7 +11,7 @@ from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
 from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import RestoreOptions, Run
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository
@@ -26,7 +26,7 @@ def store(stage: Stage) -> FakeRepository:
 
 
 def run(stage: Stage, store: FakeRepository, **options: Any) -> RestoreResult:
-    request = RestoreRequest(options=RestoreOptions(**options))
+    request = RestoreParameters(options=RestoreOptions(**options))
     return restore(ENGINE, stage.context, CLUSTER, store, request)
 
 

@@ -16,7 +16,7 @@ from hasteward.domain.report import TriageReport
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
 from hasteward.pipelines.repair.run import RepairResult, repair
-from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
@@ -65,7 +65,7 @@ class Bao:
         return backup(ENGINE, self.context(**access), CLUSTER, store, BackupOptions(kind, instance))
 
     def restore(self, store: FakeRepository, *, force: bool = False, **access: str) -> RestoreResult:
-        request = RestoreRequest(options=RestoreOptions(force=force))
+        request = RestoreParameters(options=RestoreOptions(force=force))
         return restore(ENGINE, self.context(**access), CLUSTER, store, request)
 
     def until(self, holds: Callable[[TriageReport], bool], seconds: float = 60) -> TriageReport:

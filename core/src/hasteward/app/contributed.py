@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -10,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.errors import ExitCode, InvalidInput
-from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.approval import guarded
 from hasteward.ports.command import CommandContext, CommandOutcome
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -52,8 +51,7 @@ class ContributedRequest:
         """Call it, and check what it returns."""
         run.engine(self.cluster)
         cluster = self.cluster.cluster
-        with contextlib.ExitStack() as stack:
-            context = leased_on_approval(run.context(self.cluster), cluster, stack)
+        with guarded(run.context(self.cluster), lock=cluster) as context:
             given = CommandContext(context, cluster, lambda: run.repository(self.repository()), self.output)
             outcome = self.function(given)
         if not isinstance(outcome, CommandOutcome):

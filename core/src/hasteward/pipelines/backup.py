@@ -38,9 +38,9 @@ from hasteward.domain.snapshot import (
 )
 from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_tag, text_tag
 from hasteward.domain.units import some_of
-from hasteward.pipelines.catalog import encode, incomplete_in
-from hasteward.pipelines.leased import leased_on_approval, sharing_host
-from hasteward.pipelines.manifests import read_manifest
+from hasteward.pipelines.approval import guarded, sharing_host
+from hasteward.pipelines.catalog import incomplete_in
+from hasteward.pipelines.manifests import encode, read_manifest
 from hasteward.pipelines.owner import identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
@@ -92,6 +92,227 @@ class BackupResult:
     incomplete: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     changing: tuple[str, ...] = ()
+
+
+def backup(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+) -> BackupResult:
+    """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
+    engine.require(Capability.DUMP)
+    _require_selectable(engine, context, options.selection)
+    context = replace(context, databases=options.selection.databases)
+    found = read_identity(engine, context, cluster)
+    info = repository.open()
+    context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
+    context = sharing_host(engine, context, cluster, reading=True)
+    with guarded(context, lock=cluster) as leased:
+        identity = found.identifiers if found else {}
+        empty = found is not None and found.empty
+        result = save_dump(engine, leased, cluster, repository, options, identity=identity, empty=empty)
+    if found and isinstance(found.data, Unread) and not identity and not result.dry_run:
+        text = f"the snapshot does not identify its cluster: {why_not(found.data)}"
+        context.reporter.emit(Warned("backup.unidentified", text))
+    return result
+
+
+def _require_selectable(engine: Engine, context: EngineContext, selection: Selection) -> None:
+    if selection:
+        engine.require_features({Feature.SELECTION: selection.flag}, context.options)
+    if both := [name for name in selection.databases if not selection.holds(name)]:
+        raise InvalidInput(
+            f"--database and --exclude-database both name {both[0]}",
+            hint="omit one of them",
+            code="setting.conflict",
+        )
+
+
+def save_dump(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    options: BackupOptions,
+    *,
+    identity: Mapping[str, str] | None = None,
+    empty: bool = False,
+) -> BackupResult:
+    """Save the dump, for a caller that holds the Lease and has an approved plan.
+
+    `identity` are the cluster's identifiers, if the caller has read them already. `empty` means that its
+    server holds no user data.
+    """
+    layout, selection = engine.layout(context.options), options.selection
+    path = data_path(cluster, layout.file, options.instance)
+    tags = replace(
+        tags_of(context, cluster, options.type, layout.format),
+        reason=options.reason,
+        identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
+        selection=selection_tag(layout.selection + selection.included, layout.excluded + selection.excluded),
+        data=NO_DATA if empty else "",
+        host=text_tag(context.run.host),
+        version=__version__,
+        schedule=text_tag(options.schedule),
+        schedule_name=text_tag(options.schedule_name),
+    )
+    spec = engine.require(Capability.DUMP)
+    member = options.source if options.instance is None else options.instance
+
+    def earlier(names: Sequence[str]) -> Iterator[Manifest]:
+        wanted = SnapshotFilter(clusters=(cluster,), type=tags.type, path=path, selection=tuple(names))
+        for entry in entries(repository.snapshots()):
+            if entry.proven and not entry.damaged and wanted.matches(entry.snapshot):
+                yield read_manifest(repository, entry)
+
+    def produce(sink: _Sink) -> DumpProof:
+        able = layout.tree_format and hasattr(repository, "save_tree")
+        trees = _Trees(sink, layout.tree_format) if able else None
+        asked = DumpOptions(member, trees, selection, sink.flag_incomplete, earlier)
+        return spec.dump(context=context, cluster=cluster, sink=sink, options=asked)
+
+    for _ in range(_RESTARTS if member is None else 0):
+        try:
+            return save(context, repository, path, tags, produce, usual=options.usual_size)
+        except SourceLost as error:
+            context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
+    return save(context, repository, path, tags, produce, usual=options.usual_size)
+
+
+def tags_of(
+    context: EngineContext, cluster: ClusterRef, kind: SnapshotType, dump_format: str
+) -> SnapshotTags:
+    """The tags that every proven snapshot has."""
+    return SnapshotTags(
+        engine=cluster.engine,
+        cluster=cluster.name,
+        namespace=cluster.namespace,
+        type=kind,
+        job=context.run.job,
+        run=context.run.id,
+        format=dump_format,
+        proof=PROOF,
+    )
+
+
+def save(
+    context: EngineContext,
+    repository: Repository,
+    path: str,
+    tags: SnapshotTags,
+    produce: Callable[[_Sink], DumpProof],
+    *,
+    time: datetime | None = None,
+    usual: int | None = None,
+) -> BackupResult:
+    """Save what `produce` writes as a snapshot at `path`, which exists only if all of it was proven.
+
+    Its time is the start of the run, or `time` if the data is older. If the caller knows the `usual` size,
+    the earlier snapshots are listed only for a dump that is much smaller; they alone can raise the alarm.
+    """
+    time = time or context.run.started
+    tags = replace(tags, zone=tags.zone or context.run.zone)
+    begun = context.clock.monotonic()
+    with contextlib.ExitStack() as stack:
+        if usual is None:
+            repository.prefetch("snapshots")
+        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time, listing=usual is None)
+        proof = produce(sink)
+        if proof.planned_only:
+            return BackupResult("", "", path, proof.member, 0, 0, 0, 0.0, dry_run=True)
+        saved, manifest, listed = sink.commit(proof)
+        context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
+        if listed is None:
+            is_usual = usual is not None and not has_shrunk(saved.size, usual)
+            listed = () if is_usual else _listed(context, repository) or ()
+        seconds = context.clock.monotonic() - begun
+        shrunk_from = _shrunk_from(context, listed, tags, path, saved)
+        _warn_of_damage(context, listed)
+    if loading := sorted({*sink.incomplete} - {*sink.left_out, *sink.changing}):
+        context.reporter.emit(Warned("backup.incomplete", incomplete_in(saved.snapshot_id, loading)))
+    return BackupResult(
+        snapshot=saved.snapshot_id,
+        manifest=manifest.snapshot_id,
+        path=path,
+        member=proof.member,
+        size=saved.size,
+        added=saved.added,
+        sections=len(proof.sections),
+        seconds=round(seconds, 3),
+        shrunk_from=shrunk_from,
+        incomplete=sink.incomplete,
+        left_out=sink.left_out,
+        changing=sink.changing,
+    )
+
+
+def _listed(context: EngineContext, repository: Repository) -> Sequence[Snapshot] | None:
+    """The snapshots. The dump is proven, so a failure to list them is only a warning."""
+    try:
+        return repository.snapshots()
+    except HastewardError as error:
+        text = f"the size could not be compared with earlier backups: {error.message}"
+        context.reporter.emit(Warned("backup.not_compared", text))
+        return None
+
+
+def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
+    """Restic does not store data again that it believes to have, even if that is damaged."""
+    damage = known_damage(listed)
+    if damage and damage.packs:
+        text = (
+            f"a check has found damage in the repository on {damage.found:%Y-%m-%d}, and this snapshot"
+            " may need the damaged data too: `hasteward check` tells"
+        )
+        context.reporter.emit(Warned("repository.damaged", text))
+
+
+def _shrunk_from(
+    context: EngineContext, listed: Sequence[Snapshot], tags: SnapshotTags, path: str, saved: Saved
+) -> int | None:
+    """The usual size of its series, if the new dump is much smaller. The snapshot is kept: it is complete,
+    only suspicious.
+    """
+    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
+    alike = [one for one in entries(listed) if one.snapshot.tags.selection == tags.selection]
+    # the size of a stream of files includes their headers
+    is_tree = any(one.is_tree for one in listed if one.id == saved.snapshot_id)
+    alike = [one for one in alike if one.snapshot.is_tree == is_tree]
+    usual = usual_size(alike, wanted, saved.snapshot_id, from_tag(tags.identity))
+    if not has_shrunk(saved.size, usual):
+        return None
+    text = (
+        f"the dump has {saved.size} bytes, but {usual} are usual for {path}; if this is not expected,"
+        " check the database before older backups are removed"
+    )
+    context.reporter.emit(Warned("backup.shrunk", text))
+    return usual
+
+
+def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: DumpProof) -> Manifest:
+    return Manifest(
+        run=tags.run,
+        job=tags.job,
+        engine=tags.engine,
+        namespace=tags.namespace,
+        cluster=tags.cluster,
+        type=tags.type,
+        path=path,
+        format=tags.format,
+        size=sum(section.length for section in proof.sections),
+        sections=proof.sections,
+        member=proof.member,
+        server_version=proof.server_version,
+        started=context.run.started.isoformat(timespec="seconds"),
+        finished=context.clock.now().isoformat(timespec="seconds"),
+        tool_version=__version__,
+        catalog=proof.catalog,
+        identity=from_tag(tags.identity),
+        selection=selection_of(tags.selection),
+        zone=tags.zone,
+    )
 
 
 class _Sink:
@@ -265,216 +486,3 @@ def _parent(listed: Sequence[Snapshot], tags: SnapshotTags, path: str) -> str:
     sound = (one.snapshot for one in entries(listed) if not one.damaged)
     trees = [one for one in sound if one.is_tree and wanted.matches(one)]
     return max(trees, key=lambda one: (one.tags.selection == tags.selection, one.time)).id if trees else ""
-
-
-def backup(
-    engine: Engine,
-    context: EngineContext,
-    cluster: ClusterRef,
-    repository: Repository,
-    options: BackupOptions,
-) -> BackupResult:
-    """Back up `cluster`. If the repository cannot be opened, this raises before anything is changed."""
-    engine.require(Capability.DUMP)
-    _require_selectable(engine, context, options.selection)
-    context = replace(context, databases=options.selection.databases)
-    found = read_identity(engine, context, cluster)
-    info = repository.open()
-    context.reporter.emit(StepDone("repository", f"repository {info.id[:10]} at {info.location} is open"))
-    context = sharing_host(engine, context, cluster, reading=True)
-    with contextlib.ExitStack() as stack:
-        leased = leased_on_approval(context, cluster, stack)
-        identity = found.identifiers if found else {}
-        empty = found is not None and found.empty
-        result = save_dump(engine, leased, cluster, repository, options, identity=identity, empty=empty)
-    if found and isinstance(found.data, Unread) and not identity and not result.dry_run:
-        text = f"the snapshot does not identify its cluster: {why_not(found.data)}"
-        context.reporter.emit(Warned("backup.unidentified", text))
-    return result
-
-
-def _require_selectable(engine: Engine, context: EngineContext, selection: Selection) -> None:
-    if selection:
-        engine.require_features({Feature.SELECTION: selection.flag}, context.options)
-    if both := [name for name in selection.databases if not selection.holds(name)]:
-        raise InvalidInput(
-            f"--database and --exclude-database both name {both[0]}",
-            hint="omit one of them",
-            code="setting.conflict",
-        )
-
-
-def save_dump(
-    engine: Engine,
-    context: EngineContext,
-    cluster: ClusterRef,
-    repository: Repository,
-    options: BackupOptions,
-    *,
-    identity: Mapping[str, str] | None = None,
-    empty: bool = False,
-) -> BackupResult:
-    """Save the dump, for a caller that holds the Lease and has an approved plan.
-
-    `identity` are the cluster's identifiers, if the caller has read them already. `empty` means that its
-    server holds no user data.
-    """
-    layout, selection = engine.layout(context.options), options.selection
-    path = data_path(cluster, layout.file, options.instance)
-    tags = SnapshotTags(
-        engine=cluster.engine,
-        cluster=cluster.name,
-        namespace=cluster.namespace,
-        type=options.type,
-        job=context.run.job,
-        run=context.run.id,
-        format=layout.format,
-        proof=PROOF,
-        reason=options.reason,
-        identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
-        selection=selection_tag(layout.selection + selection.included, layout.excluded + selection.excluded),
-        data=NO_DATA if empty else "",
-        host=text_tag(context.run.host),
-        version=__version__,
-        schedule=text_tag(options.schedule),
-        schedule_name=text_tag(options.schedule_name),
-    )
-    spec = engine.require(Capability.DUMP)
-    member = options.source if options.instance is None else options.instance
-
-    def earlier(names: Sequence[str]) -> Iterator[Manifest]:
-        wanted = SnapshotFilter(clusters=(cluster,), type=tags.type, path=path, selection=tuple(names))
-        for entry in entries(repository.snapshots()):
-            if entry.proven and not entry.damaged and wanted.matches(entry.snapshot):
-                yield read_manifest(repository, entry)
-
-    def produce(sink: _Sink) -> DumpProof:
-        able = layout.tree_format and hasattr(repository, "save_tree")
-        trees = _Trees(sink, layout.tree_format) if able else None
-        asked = DumpOptions(member, trees, selection, sink.flag_incomplete, earlier)
-        return spec.dump(context=context, cluster=cluster, sink=sink, options=asked)
-
-    for _ in range(_RESTARTS if member is None else 0):
-        try:
-            return save(context, repository, path, tags, produce, usual=options.usual_size)
-        except SourceLost as error:
-            context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
-    return save(context, repository, path, tags, produce, usual=options.usual_size)
-
-
-def save(
-    context: EngineContext,
-    repository: Repository,
-    path: str,
-    tags: SnapshotTags,
-    produce: Callable[[_Sink], DumpProof],
-    *,
-    time: datetime | None = None,
-    usual: int | None = None,
-) -> BackupResult:
-    """Save what `produce` writes as a snapshot at `path`, which exists only if all of it was proven.
-
-    Its time is the start of the run, or `time` if the data is older. If the caller knows the `usual` size,
-    the earlier snapshots are listed only for a dump that is much smaller; they alone can raise the alarm.
-    """
-    time = time or context.run.started
-    tags = replace(tags, zone=tags.zone or context.run.zone)
-    begun = context.clock.monotonic()
-    with contextlib.ExitStack() as stack:
-        if usual is None:
-            repository.prefetch("snapshots")
-        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time, listing=usual is None)
-        proof = produce(sink)
-        if proof.planned_only:
-            return BackupResult("", "", path, proof.member, 0, 0, 0, 0.0, dry_run=True)
-        saved, manifest, listed = sink.commit(proof)
-        context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
-        if listed is None:
-            is_usual = usual is not None and not has_shrunk(saved.size, usual)
-            listed = () if is_usual else _listed(context, repository) or ()
-        seconds = context.clock.monotonic() - begun
-        shrunk_from = _shrunk_from(context, listed, tags, path, saved)
-        _warn_of_damage(context, listed)
-    if loading := sorted({*sink.incomplete} - {*sink.left_out, *sink.changing}):
-        context.reporter.emit(Warned("backup.incomplete", incomplete_in(saved.snapshot_id, loading)))
-    return BackupResult(
-        snapshot=saved.snapshot_id,
-        manifest=manifest.snapshot_id,
-        path=path,
-        member=proof.member,
-        size=saved.size,
-        added=saved.added,
-        sections=len(proof.sections),
-        seconds=round(seconds, 3),
-        shrunk_from=shrunk_from,
-        incomplete=sink.incomplete,
-        left_out=sink.left_out,
-        changing=sink.changing,
-    )
-
-
-def _listed(context: EngineContext, repository: Repository) -> Sequence[Snapshot] | None:
-    """The snapshots. The dump is proven, so a failure to list them is only a warning."""
-    try:
-        return repository.snapshots()
-    except HastewardError as error:
-        text = f"the size could not be compared with earlier backups: {error.message}"
-        context.reporter.emit(Warned("backup.not_compared", text))
-        return None
-
-
-def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
-    """Restic does not store data again that it believes to have, even if that is damaged."""
-    damage = known_damage(listed)
-    if damage and damage.packs:
-        text = (
-            f"a check has found damage in the repository on {damage.found:%Y-%m-%d}, and this snapshot"
-            " may need the damaged data too: `hasteward check` tells"
-        )
-        context.reporter.emit(Warned("repository.damaged", text))
-
-
-def _shrunk_from(
-    context: EngineContext, listed: Sequence[Snapshot], tags: SnapshotTags, path: str, saved: Saved
-) -> int | None:
-    """The usual size of its series, if the new dump is much smaller. The snapshot is kept: it is complete,
-    only suspicious.
-    """
-    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
-    alike = [one for one in entries(listed) if one.snapshot.tags.selection == tags.selection]
-    # the size of a stream of files includes their headers
-    is_tree = any(one.is_tree for one in listed if one.id == saved.snapshot_id)
-    alike = [one for one in alike if one.snapshot.is_tree == is_tree]
-    usual = usual_size(alike, wanted, saved.snapshot_id, from_tag(tags.identity))
-    if not has_shrunk(saved.size, usual):
-        return None
-    text = (
-        f"the dump has {saved.size} bytes, but {usual} are usual for {path}; if this is not expected,"
-        " check the database before older backups are removed"
-    )
-    context.reporter.emit(Warned("backup.shrunk", text))
-    return usual
-
-
-def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: DumpProof) -> Manifest:
-    return Manifest(
-        run=tags.run,
-        job=tags.job,
-        engine=tags.engine,
-        namespace=tags.namespace,
-        cluster=tags.cluster,
-        type=tags.type,
-        path=path,
-        format=tags.format,
-        size=sum(section.length for section in proof.sections),
-        sections=proof.sections,
-        member=proof.member,
-        server_version=proof.server_version,
-        started=context.run.started.isoformat(timespec="seconds"),
-        finished=context.clock.now().isoformat(timespec="seconds"),
-        tool_version=__version__,
-        catalog=proof.catalog,
-        identity=from_tag(tags.identity),
-        selection=selection_of(tags.selection),
-        zone=tags.zone,
-    )

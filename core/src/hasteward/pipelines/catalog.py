@@ -201,7 +201,7 @@ def _tell_partial(
     if missing := wanted[0].misses(newest):
         text = f"the newest backup, {newest.short_id}, leaves out {', '.join(missing)}"
         if newest.id != taken.id:
-            text += f", so an older one is used: {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"
+            text += f", so an older one is used: {dated(taken)}"
         tell(Warned("snapshot.partial", text))
 
 
@@ -235,7 +235,7 @@ def _instead_of(
         )
     taken = entry.snapshot
     text = f"a check has found snapshot {newest.short_id} to be damaged, so an older one is used"
-    tell(Warned("snapshot.damaged", f"{text}: {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"))
+    tell(Warned("snapshot.damaged", f"{text}: {dated(taken)}"))
     return entry
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -13,7 +12,7 @@ from hasteward.domain.manifest import Manifest
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, manifest_path
 from hasteward.pipelines.catalog import find, manifest_of, require_proven
 from hasteward.pipelines.elsewhere import require_held
-from hasteward.pipelines.holding import hold
+from hasteward.pipelines.holding import snapshot_hold
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, ExportOptions
@@ -23,7 +22,7 @@ _PROGRESS_SECONDS = 0.2
 _WHOLE = ExportOptions()
 
 
-class Output(Protocol):
+class ExportFile(Protocol):
     """The file to write. The caller makes it visible only after `export` has returned."""
 
     def write(self, data: memoryview, /) -> object:
@@ -47,7 +46,7 @@ def export(
     repository: Repository,
     reference: str,
     wanted: SnapshotFilter,
-    output: Output,
+    output: ExportFile,
     *,
     engine: Engine | None = None,
     options: ExportOptions = _WHOLE,
@@ -61,8 +60,8 @@ def export(
     entry = find(repository, reference, wanted, now=context.clock.now())
     if entry.proven:
         repository.prefetch("read_small", entry.manifest_id, manifest_path(entry.snapshot.path))
-    with ExitStack() as stack:
-        hold(repository, entry.snapshot, stack)()
+    with snapshot_hold(repository, entry.snapshot) as take_hold:
+        take_hold()  # there is no plan to confirm
         return _write(context, repository, entry, output, engine=engine, options=options)
 
 
@@ -70,7 +69,7 @@ def _write(
     context: EngineContext,
     repository: Repository,
     entry: SnapshotEntry,
-    output: Output,
+    output: ExportFile,
     *,
     engine: Engine | None,
     options: ExportOptions,
@@ -127,7 +126,7 @@ def _stored_bytes(source: StoredSections) -> Iterator[memoryview]:
 class _Meter:
     """Counts bytes and reports progress."""
 
-    def __init__(self, context: EngineContext, output: Output, about: int | None) -> None:
+    def __init__(self, context: EngineContext, output: ExportFile, about: int | None) -> None:
         self._context = context
         self._output = output
         self._about = about

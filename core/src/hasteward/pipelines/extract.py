@@ -7,7 +7,6 @@ the capture, because its data is not newer than that. It is made only once.
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import ExitStack
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -18,21 +17,20 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Event, PhaseStarted, StepDone
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import (
-    PROOF,
     Snapshot,
     SnapshotEntry,
     SnapshotFilter,
-    SnapshotTags,
     SnapshotType,
     data_path,
     newest_proven,
 )
-from hasteward.pipelines.backup import save
+from hasteward.pipelines.approval import guarded
+from hasteward.pipelines.backup import save, tags_of
 from hasteward.pipelines.catalog import Choose, backups, find, manifest_of
-from hasteward.pipelines.holding import held_on_approval
+from hasteward.pipelines.holding import snapshot_hold
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
-from hasteward.ports.context import EngineContext
+from hasteward.ports.context import Approve, EngineContext
 from hasteward.ports.repository import Repository
 
 #: the `reason` tag of a dump that was made from a capture
@@ -101,11 +99,10 @@ def choose(
     if not is_capture(engine, entry):
         return entry
     found = entry.snapshot
-    where = f"-e {cluster.engine} -c {cluster.name} -n {cluster.namespace} -i {instance}"
     raise InvalidInput(
         f"snapshot {found.short_id} holds the captured files of member {instance} ({found.path}),"
         f" but engine {engine.info.name} cannot turn them into a dump",
-        hint=f"hasteward export {where} --snapshot {found.short_id} --raw -o {files.file}",
+        hint=f"hasteward export {cluster.flags} -i {instance} --snapshot {found.short_id} --raw -o {files.file}",
         code="snapshot.files",
     )
 
@@ -123,7 +120,13 @@ def is_capture(engine: Engine, entry: SnapshotEntry) -> bool:
 
 
 def extract(
-    engine: Engine, context: EngineContext, cluster: ClusterRef, repository: Repository, entry: SnapshotEntry
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository,
+    entry: SnapshotEntry,
+    *,
+    confirm: Approve | None = None,
 ) -> SnapshotEntry | None:
     """The proven dump of a capture; made now if there is none. None if the plan was not approved."""
     spec = engine.require(Capability.EXTRACT)
@@ -148,21 +151,14 @@ def extract(
     context.reporter.emit(
         PhaseStarted("extract", f"making a dump of the files in capture {capture.short_id}")
     )
-    tags = SnapshotTags(
-        engine=cluster.engine,
-        cluster=cluster.name,
-        namespace=cluster.namespace,
-        type=SnapshotType.DIVERGED,
+    tags = replace(
+        tags_of(context, cluster, SnapshotType.DIVERGED, layout.format),
         job=capture.tags.job,
-        run=context.run.id,
-        format=layout.format,
-        proof=PROOF,
         reason=REASON,
         identity=capture.tags.identity,
         zone=capture.tags.zone,
     )
-    with ExitStack() as stack:
-        holding = held_on_approval(context, repository, capture, stack)
+    with guarded(context, confirm=confirm, hold=snapshot_hold(repository, capture)) as holding:
         result = save(
             context,
             repository,

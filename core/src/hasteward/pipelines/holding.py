@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager, ExitStack, nullcontext
-from dataclasses import replace
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import cache
 from typing import cast
 
 from hasteward.domain.errors import Refused
-from hasteward.domain.plan import Plan
 from hasteward.domain.snapshot import Snapshot
-from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import HoldingRepository, Repository
 
 
@@ -22,43 +19,29 @@ def holding(repository: Repository, snapshot_id: str) -> AbstractContextManager[
     return cast("HoldingRepository", repository).hold(snapshot_id)
 
 
-def hold(repository: Repository, snapshot: Snapshot, stack: ExitStack) -> Callable[[], None]:
-    """Begin to hold it until `stack` is closed. The result waits for that, and raises Refused if the snapshot
-    is gone.
+@contextmanager
+def snapshot_hold(
+    repository: Repository, snapshot: Snapshot, *, early: bool = False
+) -> Iterator[Callable[[], None]]:
+    """A function that holds the snapshot until the end of the block, and raises Refused if it is gone.
+
+    With `early`, restic begins now. That is only for a plan that needs no confirmation: a question that
+    nobody answers must not stop all prunes.
     """
-    is_held = stack.enter_context(holding(repository, snapshot.id))
+    with ExitStack() as stack:
+        begin = cache(lambda: stack.enter_context(holding(repository, snapshot.id)))
+        if early:
+            begin()
 
-    @cache
-    def require() -> None:
-        if not is_held() and all(listed.id != snapshot.id for listed in repository.snapshots()):
-            raise Refused(
-                f"snapshot {snapshot.short_id} was removed from the repository after this run had chosen it;"
-                " nothing was changed",
-                hint="hasteward get backups   # select another one with --snapshot ID",
-                code="snapshot.gone",
-            )
+        @cache
+        def take() -> None:
+            is_held = begin()
+            if not is_held() and all(listed.id != snapshot.id for listed in repository.snapshots()):
+                raise Refused(
+                    f"snapshot {snapshot.short_id} was removed from the repository after this run had chosen"
+                    " it; nothing was changed",
+                    hint="hasteward get backups   # select another one with --snapshot ID",
+                    code="snapshot.gone",
+                )
 
-    return require
-
-
-def held_on_approval(
-    context: EngineContext,
-    repository: Repository,
-    snapshot: Snapshot,
-    stack: ExitStack,
-    *,
-    agreed: bool = False,
-) -> EngineContext:
-    """`context` with an `approve` that also holds the snapshot. A question that nobody answers must not stop
-    all prunes, so it begins earlier only if the plan is `agreed`.
-    """
-    begin = cache(lambda: hold(repository, snapshot, stack))
-    if agreed:
-        begin()
-
-    def approve(plan: Plan) -> bool:
-        if approved := context.approve(plan):
-            begin()()
-        return approved
-
-    return replace(context, approve=approve)
+        yield take

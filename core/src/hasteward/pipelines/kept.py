@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 from typing import Literal
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.kept import KeptData, Unwanted, discard_plan
-from hasteward.pipelines.leased import leased_on_approval, sharing_host
+from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 
@@ -26,8 +25,7 @@ def discard(
     _require(engine, "discard")
     listed = list_kept(engine, context, cluster)
     chosen = unwanted.choose(listed, context.clock.now())
-    with contextlib.ExitStack() as stack:
-        leased = leased_on_approval(sharing_host(engine, context, cluster), cluster, stack)
+    with guarded(sharing_host(engine, context, cluster), lock=cluster) as leased:
         if chosen and leased.approve(discard_plan(cluster, chosen, listed)):
             engine.hooks.discard(context=leased, cluster=cluster, chosen=chosen)
     return chosen

@@ -7,13 +7,10 @@ import json
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
+from hasteward.domain.capability import DumpLayout
 from hasteward.domain.errors import Refused, Unproven
 from hasteward.domain.manifest import SCHEMA, Manifest, covers
-from hasteward.domain.snapshot import (
-    Snapshot,
-    SnapshotEntry,
-    manifest_path,
-)
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, manifest_path
 from hasteward.ports.repository import Repository
 
 if TYPE_CHECKING:
@@ -59,6 +56,17 @@ def require_proven(entry: SnapshotEntry) -> None:
             f"snapshot {snapshot.short_id} is unproven: it has no manifest",
             hint=f"hasteward export --snapshot {snapshot.short_id} -o dump.sql.gz   # to inspect it",
             code="snapshot.unproven",
+        )
+
+
+def require_format(snapshot: Snapshot, manifest: Manifest, engine: str, layout: DumpLayout) -> None:
+    """Raise Refused if the engine cannot restore the snapshot's format."""
+    if not layout.reads(manifest.format):
+        raise Refused(
+            f"snapshot {snapshot.short_id} has format {manifest.format};"
+            f" engine {engine} restores {layout.format}",
+            hint="hasteward get backups   # select one of this engine with --snapshot ID",
+            code="snapshot.format",
         )
 
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 from dataclasses import dataclass
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.pipelines.leased import leased_on_approval
+from hasteward.pipelines.approval import guarded
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, NativeOutcome
 
@@ -24,7 +23,6 @@ def native_backup(engine: Engine, context: EngineContext, cluster: ClusterRef) -
     """Request the backup under the cluster's Lease, so that no repair runs at the same time."""
     spec = engine.require(Capability.NATIVE)
     begun = context.clock.monotonic()
-    with contextlib.ExitStack() as stack:
-        context = leased_on_approval(context, cluster, stack)
-        outcome = spec.native(context=context, cluster=cluster)
+    with guarded(context, lock=cluster) as leased:
+        outcome = spec.native(context=leased, cluster=cluster)
     return NativeResult(outcome, round(context.clock.monotonic() - begun, 3))

@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.identity import Identity, IdentityMatch, describe, kinship
 from hasteward.domain.latest import Latest, latest
-from hasteward.domain.plan import Plan
 from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter
 from hasteward.domain.units import size
 from hasteward.kit.reading import attempt
+from hasteward.pipelines.dropped import dated
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.lineage import Lineage
@@ -43,7 +43,7 @@ def succession(successor: Snapshot, predecessor: Snapshot) -> str:
 
     def about(one: Snapshot) -> str:
         whose = f"; {describe(one.identifiers)}" if one.identifiers else ""
-        return f"{one.short_id} of {one.time:%Y-%m-%d %H:%M:%S} UTC ({size(one.size)}{whose})"
+        return f"{dated(one)} ({size(one.size)}{whose})"
 
     if successor.tags.identity == predecessor.tags.identity:
         return (
@@ -95,15 +95,13 @@ class Owner:
 
     def tell(self, context: EngineContext, taken: Snapshot) -> None:
         """Warn if the snapshot is not clearly of this cluster."""
-        about = f"snapshot {taken.short_id} of {taken.time:%Y-%m-%d %H:%M:%S} UTC"
+        about = f"snapshot {dated(taken)}"
         match self._kin(taken):
             case IdentityMatch.SAME:
                 return
             case IdentityMatch.OTHER:
-                code, text = (
-                    "snapshot.other_cluster",
-                    f"{about} is of another {self._cluster_and_differences(taken)}",
-                )
+                code = "snapshot.other_cluster"
+                text = f"{about} is of another {self.cluster}: {self._differences(taken)}"
             case IdentityMatch.CHANGED:
                 code = "snapshot.changed_cluster"
                 differences = self._differences(taken)
@@ -116,34 +114,18 @@ class Owner:
                 text = f"{about} does not identify its cluster; it is used because the name matches"
         context.reporter.emit(Warned(code, text))
 
-    def require_identity(self, context: EngineContext, taken: Snapshot) -> EngineContext:
-        """A context whose `approve` refuses a snapshot that may be of another cluster, because this one could
-        not be identified. The refusal comes after the engine's own gates, which usually know why the cluster
-        does not answer.
-        """
+    def require_identity(self, taken: Snapshot) -> None:
+        """Refuse a snapshot that may be of another cluster, because this one could not be identified."""
         known = self._kin(taken) in {IdentityMatch.SAME, IdentityMatch.CHANGED} or not taken.identifiers
-        if known or self.force or not isinstance(self.identity.data, Unread):
-            return context
-
-        def approve(plan: Plan) -> bool:
-            del plan
+        if not known and not self.force and isinstance(self.identity.data, Unread):
             raise self._refused(taken, f"this one could not be identified: {why_not(self.identity.data)}")
 
-        return replace(context, approve=approve)
-
-    def recording_origin(self, context: EngineContext, taken: Snapshot, lineage: Lineage) -> EngineContext:
-        """A context whose `approve` records the origin of the data, if it is another cluster. If the restore
-        is interrupted, or restores one database at a time, the same command can then continue without a
-        confirmation.
+    def record_origin(self, taken: Snapshot, lineage: Lineage) -> None:
+        """Record the origin of the data, if it is another cluster. If the restore is interrupted, or restores
+        one database at a time, the same command can then continue without a confirmation.
         """
-
-        def approve(plan: Plan) -> bool:
-            agreed = context.approve(plan)
-            if agreed and self._kin(taken) is IdentityMatch.OTHER:
-                lineage.remember(self.identity.identifiers, taken.identifiers)
-            return agreed
-
-        return replace(context, approve=approve)
+        if self._kin(taken) is IdentityMatch.OTHER:
+            lineage.remember(self.identity.identifiers, taken.identifiers)
 
     def _kin(self, snapshot: Snapshot) -> IdentityMatch:
         return kinship(self.identity.identifiers, snapshot.identifiers)
@@ -152,9 +134,6 @@ class Owner:
         mine, theirs = self.identity.identifiers, snapshot.identifiers
         differing = {kind: theirs[kind] for kind in theirs if mine.get(kind, theirs[kind]) != theirs[kind]}
         return f"{describe(differing)} there, {describe({kind: mine[kind] for kind in differing})} here"
-
-    def _cluster_and_differences(self, snapshot: Snapshot) -> str:
-        return f"{self.cluster}: {self._differences(snapshot)}"
 
     def _report_newer(self, context: EngineContext, chosen: Latest, entry: SnapshotEntry) -> None:
         """Warn if there is a newer snapshot with the same name that is not used."""
@@ -178,7 +157,7 @@ class Owner:
     def _refused(self, snapshot: Snapshot, why: str) -> Refused:
         return Refused(
             f"the repository holds no backup that is known to be of this {self.cluster}: the newest with its"
-            f" name, {snapshot.short_id} of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC, is of the cluster with"
+            f" name, {dated(snapshot)}, is of the cluster with"
             f" {describe(snapshot.identifiers)}, and {why}",
             hint=f"{self.command} --snapshot {snapshot.short_id}",
             code="snapshot.other_cluster",

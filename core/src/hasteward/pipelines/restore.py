@@ -1,8 +1,9 @@
-"""Restore a proven snapshot into a cluster."""
+"""Restore a proven snapshot into a cluster: choose, gates, plan, confirm, lock, act."""
 
 from __future__ import annotations
 
-import contextlib
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -18,11 +19,12 @@ from hasteward.domain.series import series_of
 from hasteward.domain.snapshot import SnapshotEntry, entries, manifest_path
 from hasteward.domain.units import duration, some_of
 from hasteward.pipelines import elsewhere
-from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, manifest_of, require_proven
+from hasteward.pipelines.approval import guarded, sharing_host
+from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose
 from hasteward.pipelines.dropped import OLDER
 from hasteward.pipelines.extract import choose, extract, is_capture
-from hasteward.pipelines.holding import held_on_approval
-from hasteward.pipelines.leased import leased_on_approval, sharing_host
+from hasteward.pipelines.holding import snapshot_hold
+from hasteward.pipelines.manifests import manifest_of, require_format, require_proven
 from hasteward.pipelines.owner import Owner, identify, succession
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
@@ -32,7 +34,7 @@ from hasteward.ports.repository import Repository
 
 
 @dataclass(frozen=True, slots=True)
-class RestoreRequest:
+class RestoreParameters:
     """`snapshot` is an id, ``latest`` or ``latest-verified``. `options.instance` selects the capture of that
     member.
 
@@ -64,11 +66,10 @@ def restore(
     context: EngineContext,
     cluster: ClusterRef,
     repository: Repository,
-    request: RestoreRequest,
+    request: RestoreParameters,
 ) -> RestoreResult:
-    """Restore `cluster`. The manifest is checked before the plan is approved.
-
-    A capture of a member's files is turned into a dump first, with a plan of its own.
+    """Restore `cluster`. The engine's hook checks its own gates and drafts the plan; steps 2 to 5 run when it
+    asks for approval, before it changes anything.
     """
     spec = engine.require(Capability.RESTORE)
     engine.require_features(elsewhere.features_of(request.options), context.options)
@@ -78,27 +79,179 @@ def restore(
     context = sharing_host(engine, context, cluster)
     named = (*request.options.databases, request.options.rename)
     context = replace(context, databases=tuple(filter(None, named)))
-    identity = identify(engine, context, cluster)
-    entry, context = _choose_snapshot(engine, context, cluster, repository, request, identity=identity)
+    run = _Restore(engine, context, cluster, repository, request, identify(engine, context, cluster))
+
+    # 1. choose
+    chosen = run.choose()
     begun = context.clock.monotonic()
-    if is_capture(engine, entry):
-        extracted = extract(engine, context, cluster, repository, entry)
-        if extracted is None:
-            return RestoreResult(entry.snapshot.id, RestoreOutcome(planned_only=True), 0.0, dry_run=True)
-        entry = extracted
-    with contextlib.ExitStack() as stack:
-        source = _open_source(engine, context, repository, entry, request, stack=stack)
-        context = _approve_after_proof(context, cluster, source, entry, request, identity=identity)
-        context = held_on_approval(context, repository, entry.snapshot, stack, agreed=request.agreed)
-        context = leased_on_approval(context, cluster, stack, also=context.check_lease)
-        try:
-            outcome = spec.restore(context=context, cluster=cluster, source=source, options=request.options)
-        except InvalidInput as error:
-            if error.code == "restore.no_such_file":
-                error.hint += _earlier_backup(repository, entry, request.command)
-            raise
+    entry = run.dump_of(chosen)
+    if entry is None:
+        return RestoreResult(chosen.snapshot.id, RestoreOutcome(planned_only=True), 0.0, dry_run=True)
+    with run.opened(entry) as source:
+
+        def confirm(plan: Plan) -> bool:
+            # 2. gates
+            manifest = source.manifest  # reading it checks it
+            lost = run.require_rows(entry, manifest)
+            run.require_identity(chosen)
+            # 3. plan
+            plan = run.completed(plan, entry, lost)
+            # 4. confirm
+            if confirmed := context.approve(plan):
+                run.record_origin(chosen)
+            return confirmed
+
+        # 5. lock
+        hold = snapshot_hold(repository, entry.snapshot, early=request.agreed)
+        with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
+            # 6. act
+            try:
+                outcome = spec.restore(
+                    context=leased, cluster=cluster, source=source, options=request.options
+                )
+            except InvalidInput as error:
+                if error.code == "restore.no_such_file":
+                    error.hint += _earlier_backup(repository, entry, request.command)
+                raise
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id)
+
+
+@dataclass(slots=True)
+class _Restore:
+    """The steps of one restore, in their order."""
+
+    engine: Engine
+    context: EngineContext
+    cluster: ClusterRef
+    repository: Repository
+    request: RestoreParameters
+    identity: Identity | None
+    #: set by `choose` if the snapshot is to be the target's own, and the engine identifies clusters
+    owner: Owner | None = None
+    #: why ``latest`` is not the newest backup; whoever confirms a plan must see it, too
+    older: tuple[str, ...] = ()
+
+    @property
+    def by_id(self) -> bool:
+        return self.request.snapshot not in {LATEST, LATEST_VERIFIED}
+
+    def choose(self) -> SnapshotEntry:
+        """The snapshot that the request means."""
+        context, request = self.context, self.request
+        command, options = request.command, request.options
+        chosen: Choose | None = None
+        if options.from_cluster:
+            elsewhere.require_backups(entries(self.repository.snapshots()), options.from_cluster)
+            chosen = partial(elsewhere.newest_of_one, command)
+        elif self.identity is not None:
+            origin = request.lineage.origin(self.identity.identifiers) if request.lineage else {}
+            self.owner = Owner(self.cluster, self.identity, options.force, command, origin)
+            chosen = partial(self.owner.choose, context)
+
+        def tell(event: Event) -> None:
+            context.reporter.emit(event)
+            if isinstance(event, Warned) and event.code == OLDER:
+                self.older += (event.text,)
+
+        entry = choose(
+            self.engine,
+            self.repository,
+            request.snapshot,
+            self.engine.layout(context.options),
+            cluster=options.from_cluster or self.cluster,
+            instance=options.instance,
+            selected=request.selection,
+            chosen=chosen,
+            tell=tell,
+            now=context.clock.now(),
+            databases=options.databases,
+            table=options.table,
+        )
+        if entry.predecessor and not self.by_id:
+            # also with --force, which is given for other reasons, too
+            raise Refused(
+                succession(entry.snapshot, entry.predecessor),
+                hint=f"for the data of the earlier cluster: {command} --snapshot"
+                f" {entry.predecessor.short_id}; for that of the new one: {command} --snapshot"
+                f" {entry.snapshot.short_id}",
+                code="snapshot.successor",
+            )
+        if self.owner and self.by_id:
+            self.owner.tell(context, entry.snapshot)
+        return entry
+
+    def dump_of(self, chosen: SnapshotEntry) -> SnapshotEntry | None:
+        """Captured files are turned into a dump, with a plan of its own; None if that is not approved."""
+        if not is_capture(self.engine, chosen):
+            return chosen
+
+        def confirm(plan: Plan) -> bool:
+            self.require_identity(chosen)
+            return self.context.approve(replace(plan, notes=(*plan.notes, *self.older)))
+
+        return extract(self.engine, self.context, self.cluster, self.repository, chosen, confirm=confirm)
+
+    @contextmanager
+    def opened(self, entry: SnapshotEntry) -> Iterator[StoredSections]:
+        """The snapshot's data. restic needs as long to open the repository as the engine for its gates, so
+        the manifest is requested now. So is the data, if no confirmation is needed. Nothing is done with it
+        before the gates.
+        """
+        repository, snapshot = self.repository, entry.snapshot
+        require_proven(entry)
+        if entry.manifest is None:
+            repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
+        with ExitStack() as stack:
+            chunks = None
+            if self.request.agreed and not snapshot.is_tree:
+                stall = self.context.tuning.stall_seconds
+                chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))
+            source = StoredTree if snapshot.is_tree else StoredSections
+            yield source(self.context, repository, snapshot, partial(self._checked_manifest, entry), chunks)
+
+    def _checked_manifest(self, entry: SnapshotEntry) -> Manifest:
+        manifest, snapshot = manifest_of(self.repository, entry), entry.snapshot
+        require_format(snapshot, manifest, self.engine.info.name, self.engine.layout(self.context.options))
+        elsewhere.require_held(manifest, self.request.options.databases, self.request.options.table)
+        text = f"snapshot {snapshot.short_id} of {manifest.started} is proven"
+        self.context.reporter.emit(StepDone("repository", text))
+        return manifest
+
+    def require_rows(self, entry: SnapshotEntry, manifest: Manifest) -> tuple[str, ...]:
+        """Refuse to empty tables whose rows are not in the backup. Returns what ``--force`` gives up."""
+        emptied = elsewhere.emptied(manifest, self.request.options)
+        if not emptied or (self.identity and self.identity.empty):
+            return ()
+        lost = f"the rows of {some_of(emptied)}"
+        if not self.request.options.force:
+            raise Refused(
+                f"snapshot {entry.snapshot.short_id} leaves out {lost}, and would replace them with none",
+                hint=f"{self.request.command} --snapshot {entry.snapshot.short_id} --force",
+                code="restore.empties",
+            )
+        return (f"{lost}, which are not in the backup",)
+
+    def require_identity(self, chosen: SnapshotEntry) -> None:
+        """It comes after the engine's own gates, which usually know why the cluster does not answer."""
+        if self.owner and not self.by_id:
+            self.owner.require_identity(chosen.snapshot)
+
+    def completed(self, plan: Plan, entry: SnapshotEntry, lost: tuple[str, ...]) -> Plan:
+        """The engine's plan with what only core knows."""
+        options = self.request.options
+        notes = [*plan.notes, *elsewhere.notes(entry.snapshot, self.cluster, options)]
+        if entry.forecast is not None and not options.table:
+            expected = f"{duration(entry.forecast)} for the whole backup"
+            notes.append(f"expected duration: {expected}, estimated from hasteward verify")
+        # the identifiers tell the cluster from a successor of the same name
+        identifiers = describe(self.identity.identifiers) if self.identity else ""
+        about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options))
+        return replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
+
+    def record_origin(self, chosen: SnapshotEntry) -> None:
+        if self.owner and self.request.lineage and not self.request.options.only_adds:
+            self.owner.record_origin(chosen.snapshot, self.request.lineage)
 
 
 def _earlier_backup(repository: Repository, taken: SnapshotEntry, command: str) -> str:
@@ -116,140 +269,3 @@ def _earlier_backup(repository: Repository, taken: SnapshotEntry, command: str) 
                 f" {command} --snapshot {snapshot.short_id}"
             )
     return ""
-
-
-def _choose_snapshot(
-    engine: Engine,
-    context: EngineContext,
-    cluster: ClusterRef,
-    repository: Repository,
-    request: RestoreRequest,
-    *,
-    identity: Identity | None,
-) -> tuple[SnapshotEntry, EngineContext]:
-    """The snapshot, and a context that refuses it if it may be of another cluster."""
-    command, options, lineage = request.command, request.options, request.lineage
-    by_id = request.snapshot not in {LATEST, LATEST_VERIFIED}
-    owner: Owner | None = None
-    chosen: Choose | None = None
-    if options.from_cluster:
-        elsewhere.require_backups(entries(repository.snapshots()), options.from_cluster)
-        chosen = partial(elsewhere.newest_of_one, command)
-    elif identity is not None:
-        origin = lineage.origin(identity.identifiers) if lineage else {}
-        owner = Owner(cluster, identity, options.force, command, origin)
-        chosen = partial(owner.choose, context)
-    older: list[str] = []
-
-    def tell(event: Event) -> None:
-        reporter.emit(event)
-        if isinstance(event, Warned) and event.code == OLDER:
-            older.append(event.text)
-
-    reporter, approve = context.reporter, context.approve
-    # whoever confirms the plan must see it, too
-    context = replace(context, approve=lambda plan: approve(replace(plan, notes=(*plan.notes, *older))))
-    entry = choose(
-        engine,
-        repository,
-        request.snapshot,
-        engine.layout(context.options),
-        cluster=options.from_cluster or cluster,
-        instance=options.instance,
-        selected=request.selection,
-        chosen=chosen,
-        tell=tell,
-        now=context.clock.now(),
-        databases=options.databases,
-        table=options.table,
-    )
-    if entry.predecessor and not by_id:
-        # also with --force, which is given for other reasons, too
-        raise Refused(
-            succession(entry.snapshot, entry.predecessor),
-            hint=f"for the data of the earlier cluster: {command} --snapshot {entry.predecessor.short_id};"
-            f" for that of the new one: {command} --snapshot {entry.snapshot.short_id}",
-            code="snapshot.successor",
-        )
-    if owner is None:
-        return entry, context
-    if lineage and not options.only_adds:
-        context = owner.recording_origin(context, entry.snapshot, lineage)
-    if by_id:
-        owner.tell(context, entry.snapshot)
-        return entry, context
-    return entry, owner.require_identity(context, entry.snapshot)
-
-
-def _approve_after_proof(
-    context: EngineContext,
-    cluster: ClusterRef,
-    source: StoredSections,
-    entry: SnapshotEntry,
-    request: RestoreRequest,
-    *,
-    identity: Identity | None,
-) -> EngineContext:
-    """A context whose `approve` first checks the manifest, and adds to the plan what only core knows."""
-
-    def approve(plan: Plan) -> bool:
-        emptied = elsewhere.emptied(source.manifest, request.options)
-        if emptied and not (identity and identity.empty):
-            lost = f"the rows of {some_of(emptied)}"
-            if not request.options.force:
-                raise Refused(
-                    f"snapshot {entry.snapshot.short_id} leaves out {lost}, and would replace them with none",
-                    hint=f"{request.command} --snapshot {entry.snapshot.short_id} --force",
-                    code="restore.empties",
-                )
-            plan = replace(plan, gives_up=(*plan.gives_up, f"{lost}, which are not in the backup"))
-        notes = [*plan.notes, *elsewhere.notes(entry.snapshot, cluster, request.options)]
-        if entry.forecast is not None and not request.options.table:
-            expected = f"{duration(entry.forecast)} for the whole backup"
-            notes.append(f"expected duration: {expected}, estimated from hasteward verify")
-        # the identifiers tell the cluster from a successor of the same name
-        identifiers = describe(identity.identifiers) if identity else ""
-        about = (str(cluster), identifiers, entry.snapshot.id, repr(request.options))
-        return context.approve(replace(plan, notes=tuple(notes), about=about))
-
-    return replace(context, approve=approve)
-
-
-def _open_source(
-    engine: Engine,
-    context: EngineContext,
-    repository: Repository,
-    entry: SnapshotEntry,
-    request: RestoreRequest,
-    *,
-    stack: contextlib.ExitStack,
-) -> StoredSections:
-    """The snapshot's data. restic needs as long to open the repository as the engine for its gates, so the
-    manifest is requested now. So is the data, if no confirmation is needed. Nothing is done with it before
-    the gates.
-    """
-    snapshot, chunks = entry.snapshot, None
-    require_proven(entry)
-    if entry.manifest is None:
-        repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
-    if request.agreed and not snapshot.is_tree:
-        stall = context.tuning.stall_seconds
-        chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))
-
-    def manifest() -> Manifest:
-        found, layout = manifest_of(repository, entry), engine.layout(context.options)
-        if not layout.reads(found.format):
-            raise Refused(
-                f"snapshot {snapshot.short_id} has format {found.format};"
-                f" engine {engine.info.name} restores {layout.format}",
-                hint="hasteward get backups   # select one of this engine with --snapshot ID",
-                code="snapshot.format",
-            )
-        elsewhere.require_held(found, request.options.databases, request.options.table)
-        context.reporter.emit(
-            StepDone("repository", f"snapshot {snapshot.short_id} of {found.started} is proven")
-        )
-        return found
-
-    source = StoredTree if snapshot.is_tree else StoredSections
-    return source(context, repository, snapshot, manifest, chunks)

@@ -26,10 +26,12 @@ from hasteward.domain.plan import Plan, Step
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotType
 from hasteward.domain.verdict import VerdictResult, subject, verdict_path
-from hasteward.pipelines.catalog import LATEST, find, read_manifest
+from hasteward.pipelines.approval import guarded
+from hasteward.pipelines.catalog import LATEST, find
 from hasteward.pipelines.damage import damaged
 from hasteward.pipelines.extract import wanted_snapshot
-from hasteward.pipelines.holding import held_on_approval
+from hasteward.pipelines.holding import snapshot_hold
+from hasteward.pipelines.manifests import read_manifest, require_format
 from hasteward.pipelines.owner import succession
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
@@ -57,7 +59,7 @@ _TELL_BYTES = 4 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class VerifyRequest:
+class VerifyParameters:
     """`snapshot` is as for a restore; `instance` selects the diverged dump of that member.
     `selection` is what ``latest`` should hold.
     """
@@ -88,17 +90,15 @@ def verify(
     context: EngineContext,
     cluster: ClusterRef,
     repository: Repository,
-    request: VerifyRequest,
+    request: VerifyParameters,
 ) -> VerifyResult:
     """Restore a snapshot into a scratch server, compare, and store the verdict."""
     begun = context.clock.monotonic()
     engine.require(Capability.DRILL)
     repository.open()
     layout = engine.layout(context.options)
-    wanted, tell = (
-        wanted_snapshot(layout, cluster, request.instance, request.selection),
-        context.reporter.emit,
-    )
+    wanted = wanted_snapshot(layout, cluster, request.instance, request.selection)
+    tell = context.reporter.emit
     entry = find(
         repository,
         request.snapshot,
@@ -110,17 +110,10 @@ def verify(
     if entry.predecessor and request.snapshot == LATEST:
         tell(Warned("snapshot.successor", succession(entry.snapshot, entry.predecessor)))
     manifest = read_manifest(repository, entry)
-    if not layout.reads(manifest.format):
-        raise Refused(
-            f"snapshot {entry.snapshot.short_id} has format {manifest.format};"
-            f" engine {engine.info.name} restores {layout.format}",
-            hint="hasteward get backups   (choose one of this engine: --snapshot ID)",
-            code="snapshot.format",
-        )
-    with ExitStack() as stack:
-        context = held_on_approval(context, repository, entry.snapshot, stack)
+    require_format(entry.snapshot, manifest, engine.info.name, layout)
+    with guarded(context, hold=snapshot_hold(repository, entry.snapshot)) as holding, ExitStack() as stack:
         record = _Record(context, repository, entry, stack)
-        result = _Drill(engine, context, cluster, repository, entry, manifest, record).run(request.options)
+        result = _Drill(engine, holding, cluster, repository, entry, manifest, record).run(request.options)
         seconds = round(context.clock.monotonic() - begun, 3)
         return replace(result, seconds=seconds, verdict=record.commit())
 

@@ -21,9 +21,9 @@ from hasteward.pipelines.backup import BackupOptions, BackupResult, backup, save
 from hasteward.pipelines.catalog import backups, manifest_of
 from hasteward.pipelines.repair.run import RepairResult, UndoResult, repair
 from hasteward.pipelines.repair.stopped import triage
-from hasteward.pipelines.repair.undo import undo
-from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
-from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.undo import undo
+from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, DumpProof, DumpSink, EngineContext, RestoreOptions, Run
 from hasteward.ports.drill import DrillOptions
@@ -163,12 +163,12 @@ class World:
 
     def restore(self, engine: Engine, options: RestoreOptions | None = None) -> RestoreResult:
         """Run ``hasteward restore`` with the latest backup."""
-        request = RestoreRequest(options=options or RestoreOptions(), agreed=True)
+        request = RestoreParameters(options=options or RestoreOptions(), agreed=True)
         return restore(engine, self.context(), self.cluster, self.repository, request)
 
     def verify(self, engine: Engine) -> VerifyResult:
         """Run ``hasteward verify`` with the latest backup."""
-        request = VerifyRequest(options=self.drill)
+        request = VerifyParameters(options=self.drill)
         return verify(engine, self.context(), self.cluster, self.repository, request)
 
     def repair(self, engine: Engine, request: RepairRequest) -> RepairResult:

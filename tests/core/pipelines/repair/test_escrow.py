@@ -11,7 +11,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.repair import Target
 from hasteward.domain.report import Remediation
-from hasteward.pipelines.repair.escrow import Escrow, steps
+from hasteward.pipelines.escrow import Escrow, steps
 from hasteward.plugins import Engine
 
 CLUSTER = ClusterRef("toy", "db", "box")

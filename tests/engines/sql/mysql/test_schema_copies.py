@@ -20,7 +20,7 @@ from hasteward import ExportOptions, InvalidInput, Refused, RestoreOptions, Sele
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.export import export
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 CLUSTER = standalone_kit.CLUSTER
@@ -73,7 +73,7 @@ def server(request: pytest.FixtureRequest, steward: Any) -> Iterator[Any]:
 
 
 def restored(steward: Any, *databases: str, **options: Any) -> Any:
-    request = RestoreRequest(options=RestoreOptions(databases=databases, **options))
+    request = RestoreParameters(options=RestoreOptions(databases=databases, **options))
     return restore(standalone_kit.engine(), steward.context(), CLUSTER, steward.repository, request).outcome
 
 

@@ -21,8 +21,8 @@ from local_servers import free_port
 from hasteward import ExportOptions, RestoreOptions
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.export import export
-from hasteward.pipelines.restore import RestoreRequest, RestoreResult, restore
-from hasteward.pipelines.verify import VerifyRequest, VerifyResult, verify
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 from hasteward_sql.postgresql.facts import spans
@@ -210,7 +210,7 @@ def conninfo(database: str) -> str:
 
 def drill(keeper: Any, **options: Any) -> VerifyResult:
     """Verify the newest backup."""
-    request = VerifyRequest(options=DrillOptions(**options))
+    request = VerifyParameters(options=DrillOptions(**options))
     return verify(
         standalone_kit.engine(), keeper.context(), standalone_kit.CLUSTER, keeper.repository, request
     )
@@ -219,7 +219,7 @@ def drill(keeper: Any, **options: Any) -> VerifyResult:
 def restore_from(keeper: Any, options: RestoreOptions) -> RestoreResult:
     """Restore into a cluster with another name than the one that the backups have."""
     staging = replace(standalone_kit.CLUSTER, name="staging")
-    request = RestoreRequest(options=options)
+    request = RestoreParameters(options=options)
     return restore(standalone_kit.engine(), keeper.context(), staging, keeper.repository, request)
 
 

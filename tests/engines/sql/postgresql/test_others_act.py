@@ -16,8 +16,8 @@ from hasteward import KeptKind, Plan, Refused, RestoreOptions, RunFailed
 from hasteward.domain.kept import Unwanted
 from hasteward.domain.verdict import VerdictResult
 from hasteward.pipelines.kept import discard, list_kept
-from hasteward.pipelines.restore import RestoreRequest, restore
-from hasteward.pipelines.verify import VerifyRequest, verify
+from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.pipelines.verify import VerifyParameters, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_sql.postgresql.facts.quoting import literal
 
@@ -157,7 +157,9 @@ def test_an_incomplete_database_is_backed_up_as_it_is_without_its_mark(
 
 @pytest.mark.long
 def test_the_backup_of_an_incomplete_database_verifies(incomplete: Postgres, keeper: Any) -> None:
-    request = VerifyRequest(keeper.backup().snapshot, options=DrillOptions(programs=str(incomplete.programs)))
+    request = VerifyParameters(
+        keeper.backup().snapshot, options=DrillOptions(programs=str(incomplete.programs))
+    )
 
     assert (
         verify(engine(), keeper.context(), CLUSTER, keeper.repository, request).result
@@ -222,7 +224,7 @@ def test_the_restore_of_another_login_ends_a_plan_and_is_the_last(
             replace(keeper.context(), approve=confirm_late),
             CLUSTER,
             keeper.repository,
-            RestoreRequest(),
+            RestoreParameters(),
         )
     with pytest.raises(Refused, match=rf"the last restore \(run {other.last} "):
         keeper.undo()
@@ -233,7 +235,7 @@ def test_undo_takes_the_last_restore_though_it_kept_nothing_and_began_in_the_sam
 ) -> None:
     keeper.backup()
     first = keeper.context()
-    restore(engine(), first, CLUSTER, keeper.repository, RestoreRequest())
+    restore(engine(), first, CLUSTER, keeper.repository, RestoreParameters())
     for run, change in (("second", "SELECT"), ("third", "DROP DATABASE app")):
         app.psql(change)
         restore(
@@ -241,7 +243,7 @@ def test_undo_takes_the_last_restore_though_it_kept_nothing_and_began_in_the_sam
             replace(first, run=replace(first.run, id=run)),
             CLUSTER,
             keeper.repository,
-            RestoreRequest(),
+            RestoreParameters(),
         )
 
     assert keeper.undo().run == "third"

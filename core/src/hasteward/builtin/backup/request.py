@@ -18,10 +18,10 @@ from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.domain.units import size
 from hasteward.kit.dead_scratch import remove_dead
-from hasteward.pipelines.backup import BackupOptions
+from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import incomplete_in
+from hasteward.pipelines.member import save_member
 from hasteward.pipelines.native import native_backup
-from hasteward.pipelines.repair.member import save_member
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -161,7 +161,8 @@ class BackupRequest:
         context = run.context(self.cluster)
         if not run.dry_run:
             remove_dead(context)  # there may never be another drill
-        result = save_member(engine, context, cluster, repository, options)
+        pipeline = backup if self.instance is None else save_member
+        result = pipeline(engine, context, cluster, repository, options)
         if not result.dry_run:
             after_writing(run, self.repository, repository, result.added)
         return BackupData(

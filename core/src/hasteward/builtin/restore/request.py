@@ -14,8 +14,8 @@ from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.restore.owned import owned_by
 from hasteward.domain.capability import Capability
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.pipelines import restore as operation
 from hasteward.pipelines.extract import choose, is_capture
+from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -85,7 +85,7 @@ class RestoreRequest:
         rights.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
         if engine.info.capture and self.options.instance is not None and not self.options.from_cluster:
             self._allowed_to_extract(run, engine, repository)
-        request = operation.RestoreRequest(
+        request = RestoreParameters(
             snapshot=self.snapshot,
             options=self.options,
             agreed=(run.confirmation.agreed or bool(run.confirmation.token)) and not run.dry_run,
@@ -94,7 +94,7 @@ class RestoreRequest:
             selection=self.selection,
         )
         with owned_by(self.owner, run, self.cluster) as context:
-            result = operation.restore(engine, context, cluster, repository, request)
+            result = restore(engine, context, cluster, repository, request)
         added = self.options.only_adds and self.options.keep_old and not result.dry_run
         undoes = (
             (result.outcome.kept or added) and not result.outcome.in_place and engine.supports("put_back")

@@ -9,7 +9,8 @@ from hasteward.app import rights
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.restore.owned import owned_by
-from hasteward.pipelines.repair.undo import capabilities, needed, undo
+from hasteward.domain.errors import InvalidInput
+from hasteward.pipelines.undo import capabilities, needed, undo
 from hasteward.ports.request import ClusterRequest
 
 if TYPE_CHECKING:
@@ -52,6 +53,13 @@ class UndoRequest:
     def perform(self, run: Execution) -> UndoData:
         """Undo it. Raises Refused after a step that cannot be undone."""
         engine, cluster = run.engine(self.cluster), self.cluster.cluster
+        if not capabilities(engine):
+            raise InvalidInput(
+                f"engine {engine.info.name} does not support undo: it cannot put back what a restore has"
+                " replaced, and makes no repairs",
+                hint="hasteward get backups   # restore an earlier one with --snapshot ID",
+                code="engine.unsupported",
+            )
         context = run.context(self.cluster)
         if len(capabilities(engine)) > 1 and context.via is None:
             rights.connect(context.kubernetes, cluster.namespace)

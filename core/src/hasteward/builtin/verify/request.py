@@ -13,7 +13,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, Unproven
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines import verify as operation
+from hasteward.pipelines.verify import VerifyParameters, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -85,10 +85,8 @@ class VerifyRequest:
         if self.cluster.via is None and not self.options.programs:
             rights.require(run, self.cluster, engine, Capability.DRILL, repository=repository)
             rights.require_scratch(run, self.cluster, self.options.namespace)
-        request = operation.VerifyRequest(self.snapshot, self.instance, self.options, self.selection)
-        result = operation.verify(
-            engine, run.context(self.cluster), self.cluster.cluster, repository, request
-        )
+        request = VerifyParameters(self.snapshot, self.instance, self.options, self.selection)
+        result = verify(engine, run.context(self.cluster), self.cluster.cluster, repository, request)
         return VerifyData(
             cluster=ClusterData.of(self.cluster.cluster),
             snapshot=result.snapshot,

@@ -1,4 +1,4 @@
-"""Repair: gates, escrow, execution, undo, and triage of stopped members.
+"""Repair: gates, execution, rollback, and triage of stopped members.
 
 The journal and the step handlers are in `hasteward.kit`, because engines use them too.
 """

@@ -9,6 +9,7 @@ needless.
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
@@ -19,8 +20,8 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import CAPTURE, Act, Entry, Record, RepairPlan, RepairRequest, Target, Treatment
 from hasteward.domain.report import TriageReport
 from hasteward.kit.journal import StoredJournal, StoredTreatment, start, unfinished
-from hasteward.pipelines.leased import leased_on_approval
-from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.pipelines.approval import guarded
+from hasteward.pipelines.escrow import Escrow
 from hasteward.pipelines.triage import triage_once
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, Direction, EngineContext, HealRequest
@@ -41,9 +42,14 @@ class RepairRun:
     def __post_init__(self) -> None:
         self.escrow = Escrow(self.engine, self.context, self.cluster, self.repository)
 
-    def under(self, context: EngineContext) -> None:
-        """Use `context`, which holds the Lease, from now on."""
-        self.context = self.escrow.context = context
+    @contextlib.contextmanager
+    def guarded(self) -> Iterator[None]:
+        """Within the block, the approval of a plan locks the cluster."""
+        before = self.context
+        with guarded(before, lock=self.cluster) as context:
+            self.context = self.escrow.context = context
+            yield
+        self.context = self.escrow.context = before
 
 
 def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> StoredJournal:
@@ -269,8 +275,7 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
     plan = replace(plan, steps=plan.steps or (Step("remove its journal; nothing else is left of it"),))
     if any(record.backward for record in journal.records):
         plan = replace(plan, notes=(*plan.notes, "then the repair is planned anew, and that plan is shown"))
-    with contextlib.ExitStack() as stack:
-        run.under(leased_on_approval(run.context, run.cluster, stack))
+    with run.guarded():
         if not run.context.approve(plan):
             return EarlierRun(agreed=False)
         journal = reread_journal(run, journal)

@@ -7,7 +7,6 @@ only undoes, if no treatment has passed its point of no return.
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
@@ -27,10 +26,10 @@ from hasteward.domain.repair import (
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.kit.helperpod import end_helper, left_helpers
 from hasteward.kit.journal import StoredJournal, unfinished
-from hasteward.pipelines.leased import leased_on_approval
-from hasteward.pipelines.repair import escrow
+from hasteward.pipelines import escrow
+from hasteward.pipelines.approval import guarded
+from hasteward.pipelines.escrow import Escrowed
 from hasteward.pipelines.repair.decision import Refusal, Rule
-from hasteward.pipelines.repair.escrow import Escrowed
 from hasteward.pipelines.repair.executor import (
     EarlierRun,
     RepairRun,
@@ -49,7 +48,7 @@ from hasteward.pipelines.repair.feasible import feasible
 from hasteward.pipelines.repair.gates import all_recovering, decide
 from hasteward.pipelines.repair.needs import try_needs
 from hasteward.pipelines.repair.stopped import (
-    Stopped,
+    StoppedMembers,
     continuation,
     describe_stop,
     members_stopped,
@@ -187,13 +186,11 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
         return _plan_and_run(run, None, seen=before)
     try_needs(context, run.cluster, plan)
     last = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
-    with contextlib.ExitStack() as stack:
-        run.under(leased_on_approval(context, run.cluster, stack))
+    with run.guarded():
         if not run.context.approve(describe_stop(run.cluster, plan, last)):
             return RepairResult(before, None, dry_run=True)
         with members_stopped(run, plan) as held:
             result = _start_stopped(run, held, context.approve, harmless=plan.harmless)
-    run.under(context)
     if result is not None:
         if held.stays:  # the start was not approved, but this was no dry run
             raise held.stays
@@ -203,7 +200,9 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
     return _plan_and_run(run, None, seen=with_hanging(_triage_started(run), held.report, held.members))
 
 
-def _start_stopped(run: RepairRun, held: Stopped, approve: Approve, *, harmless: bool) -> RepairResult | None:
+def _start_stopped(
+    run: RepairRun, held: StoppedMembers, approve: Approve, *, harmless: bool
+) -> RepairResult | None:
     """If no member serves, start the cluster from one of the stopped members: started again, they could not
     be read any more. None if there is no need for that.
     """
@@ -251,8 +250,7 @@ def _plan_and_run(
     """`carried` is the journal of an earlier run that has postponed acts, or a fence that has stayed for the
     reason `held`. `seen` is a current report, if there is one.
     """
-    with contextlib.ExitStack() as stack:
-        run.under(leased_on_approval(run.context, run.cluster, stack))
+    with run.guarded():
         before = seen or (_triage_started(run) if settled else _triage(run))
         decision = decide(before, run.request)
         if isinstance(decision, Refusal):
@@ -281,8 +279,7 @@ def _plan_and_run(
 
 def _finish_postponed(run: RepairRun, carried: StoredJournal) -> TriageReport | None:
     """Execute the acts that an earlier run postponed; None if the plan was not approved."""
-    with contextlib.ExitStack() as stack:
-        run.under(leased_on_approval(run.context, run.cluster, stack))
+    with run.guarded():
         if not run.context.approve(Plan(f"finish what run {carried.run} began", postponed_steps(carried))):
             return None
         return _execute(run, RepairPlan(()), carried)
@@ -445,8 +442,7 @@ def undo(
     engine.require(Capability.HEAL)
     journal = unfinished(context, cluster)
     if journal is None:
-        with contextlib.ExitStack() as stack:
-            leased = leased_on_approval(context, cluster, stack)
+        with guarded(context, lock=cluster) as leased:
             done = _offer_cleanup(leased, cluster, left_helpers(leased, cluster))
         return UndoResult("", (), dry_run=not done)
     if run and run != journal.run:
@@ -468,8 +464,7 @@ def undo(
     if force:
         plan = replace(plan, notes=("--force: its fences are lifted even if that loses data",))
     undoing = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
-    with contextlib.ExitStack() as stack:
-        undoing.under(leased_on_approval(context, cluster, stack))
+    with undoing.guarded():
         if not undoing.context.approve(plan):
             return UndoResult(journal.run, (), dry_run=True)
         journal = reread_journal(undoing, journal)

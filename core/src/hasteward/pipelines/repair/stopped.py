@@ -15,7 +15,6 @@ from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RELEASE, Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.kit.journal import StoredJournal, start
-from hasteward.pipelines.leased import leased_on_approval
 from hasteward.pipelines.repair.executor import RepairRun, advance, mention, new_record, roll_back
 from hasteward.pipelines.repair.needs import try_needs
 from hasteward.pipelines.triage import triage_once, triage_started
@@ -51,9 +50,8 @@ def triage_stopped(
     if not plan.treatments:
         return OfflineTriage(before)
     try_needs(context, cluster, plan)
-    with contextlib.ExitStack() as stack:
-        run = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
-        run.under(leased_on_approval(context, cluster, stack))
+    run = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
+    with run.guarded():
         if not run.context.approve(describe_stop(cluster, plan)):
             return OfflineTriage(before, agreed=False)
         with members_stopped(run, plan) as held:
@@ -142,7 +140,7 @@ def describe_stop(cluster: ClusterRef, plan: RepairPlan, last: str = "undo all o
 
 
 @dataclass(slots=True)
-class Stopped:
+class StoppedMembers:
     """The members are stopped, and `report` is what their data shows.
 
     If the caller sets `continued`, nothing is undone, and the caller has to close the journal. `stays`
@@ -161,8 +159,8 @@ class Stopped:
 
 
 @contextlib.contextmanager
-def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[Stopped]:
-    """Stop the members and triage. Afterwards everything is undone, unless `Stopped.continued` is set."""
+def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[StoppedMembers]:
+    """Stop the members and triage. Afterwards everything is undone, unless `StoppedMembers.continued` is set."""
     records = tuple(new_record(run, treatment) for treatment in plan.treatments)
     journal = start(run.context, run.cluster, records)
     held = None
@@ -174,7 +172,7 @@ def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[Stopped]:
         were = "were" if plan.harmless else "was"
         text = f"while {_members(plan)} {were} stopped: {report.authority_reason}"
         run.context.reporter.emit(StepDone("triage", text))
-        held = Stopped(journal, report)
+        held = StoppedMembers(journal, report)
         yield held
     except BaseException as error:
         if (held is None or not held.continued) and (stays := _let_go(run, journal)):

@@ -13,8 +13,8 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.kept import KeptData, Unwanted
 from hasteward.domain.plan import Plan
 from hasteward.pipelines.kept import discard, list_kept
-from hasteward.pipelines.repair.undo import undo
-from hasteward.pipelines.restore import RestoreRequest, restore
+from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.pipelines.undo import undo
 from hasteward.plugins import Engine, OptionalHook
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.testing.conformance.base import Conformance, kills
@@ -23,7 +23,7 @@ from hasteward.testing.world import World
 
 
 def _restore(world: World, engine: Engine, context: EngineContext) -> None:
-    restore(engine, context, world.cluster, world.repository, RestoreRequest())
+    restore(engine, context, world.cluster, world.repository, RestoreParameters())
 
 
 def _discard(world: World, engine: Engine) -> tuple[KeptData, ...]:

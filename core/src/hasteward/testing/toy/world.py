@@ -9,7 +9,7 @@ from typing import Any, Self
 from hasteward.domain.cluster import ClusterRef
 from hasteward.hookspecs import EngineSpec
 from hasteward.kit.sections import SectionWriter
-from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.pipelines.escrow import Escrow
 from hasteward.ports.context import DumpProof, DumpSink
 from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, Json, PodRef, Resource
 from hasteward.streams.proof import Algorithm

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
-from dataclasses import replace
-
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
 from hasteward.kit.journal import unfinished
-from hasteward.pipelines.leased import leased_on_approval, sharing_host
+from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.pipelines.repair.run import UndoResult
 from hasteward.pipelines.repair.run import undo as undo_repair
 from hasteward.plugins import Engine
@@ -56,30 +53,24 @@ def undo(
     """Undo `run`; without it, an unfinished repair, or if there is none, the last restore. With `force`, the
     fences of a repair are lifted whatever they protect.
     """
-    wanted = capabilities(engine) or (Capability.HEAL,)
-    for capability in wanted:
-        engine.require(capability)
-    if Capability.HEAL in wanted and (context.via is None or not engine.supports("put_back")):
+    if not engine.supports("put_back"):
+        return undo_repair(engine, context, cluster, run, force=force)
+    spec, repairs = engine.require(Capability.RESTORE), engine.supports(Capability.HEAL)
+    if repairs and context.via is None:
         result = _repair(engine, context, cluster, run, force=force)
         if result.run:
             return result
-    if not engine.supports("put_back"):
-        return UndoResult("", ())
     asked: list[Plan] = []
-    context = sharing_host(engine, context, cluster)
 
-    def approve(plan: Plan) -> bool:
+    def confirm(plan: Plan) -> bool:
         asked.append(plan)
         return context.approve(plan)
 
     try:
-        with contextlib.ExitStack() as stack:
-            leased = leased_on_approval(
-                replace(context, approve=approve), cluster, stack, also=context.check_lease
-            )
-            back = engine.hooks.put_back(context=leased, cluster=cluster, run=run)
+        with guarded(sharing_host(engine, context, cluster), confirm=confirm, lock=cluster) as leased:
+            back = spec.put_back(context=leased, cluster=cluster, run=run)
     except Refused as error:
-        if run or asked or Capability.HEAL not in wanted or error.code.startswith("undo."):
+        if run or asked or not repairs or error.code.startswith("undo."):
             raise
         # after a repair that left nothing, a refusal of the gates of a restore would be confusing
         text = f"no repair is unfinished; cannot tell whether there is a restore to undo: {error.message}"
@@ -91,10 +82,8 @@ def undo(
 def _repair(
     engine: Engine, context: EngineContext, cluster: ClusterRef, run: str, *, force: bool
 ) -> UndoResult:
-    """Undo an unfinished repair. If we may not look for one, but the engine can undo restores, assume there
-    is none.
-    """
-    may_miss = engine.supports("put_back") and not _repair_unfinished(context, cluster)
+    """Undo an unfinished repair. If we may not look for one, assume there is none."""
+    may_miss = not _repair_unfinished(context, cluster)
     try:
         return undo_repair(engine, context, cluster, run, force=force)
     except ApiForbidden as error:

@@ -1,5 +1,5 @@
-"""Backups that a repair makes before it changes anything: of the whole cluster, and of the data that only one
-member has.
+"""Backups that are made before a member is overwritten, by a repair or by hand: of the whole cluster, and of
+the data that only one member has.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.identity import to_tag
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.repair import Target
-from hasteward.domain.snapshot import PROOF, SnapshotTags, SnapshotType, data_path
-from hasteward.pipelines.backup import BackupOptions, BackupResult, save, save_dump
+from hasteward.domain.snapshot import SnapshotType, data_path
+from hasteward.pipelines.backup import BackupOptions, BackupResult, save, save_dump, tags_of
 from hasteward.pipelines.owner import identifiers
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpProof, DumpSink, EngineContext
@@ -114,18 +114,8 @@ class Escrow:
         self, ordinal: int, file: str, dump_format: str, produce: Callable[[DumpSink], DumpProof]
     ) -> str:
         """Implements `Captures`."""
-        tags = SnapshotTags(
-            engine=self.cluster.engine,
-            cluster=self.cluster.name,
-            namespace=self.cluster.namespace,
-            type=SnapshotType.DIVERGED,
-            job=self.context.run.job,
-            run=self.context.run.id,
-            format=dump_format,
-            proof=PROOF,
-            reason="escrow",
-            identity=to_tag(self._identity()),
-        )
+        tags = tags_of(self.context, self.cluster, SnapshotType.DIVERGED, dump_format)
+        tags = replace(tags, reason="escrow", identity=to_tag(self._identity()))
         with _if_full():
             saved = save(self.context, self.require(), data_path(self.cluster, file, ordinal), tags, produce)
         self.saved = saved

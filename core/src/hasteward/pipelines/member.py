@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
-
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import Warned
+from hasteward.pipelines.approval import guarded
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.leased import leased_on_approval
-from hasteward.pipelines.repair.escrow import Escrow
+from hasteward.pipelines.escrow import Escrow
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.repository import Repository
@@ -33,8 +31,7 @@ def save_member(
             raise
         text = f"{error.message}; its files are captured instead"
         context.reporter.emit(Warned("backup.files_instead", text))
-    with contextlib.ExitStack() as stack:
-        leased = leased_on_approval(context, cluster, stack)
+    with guarded(context, lock=cluster) as leased:
         captures = Escrow(engine, leased, cluster, repository)
         engine.hooks.capture(context=leased, cluster=cluster, captures=captures, instance=options.instance)
     return captures.saved or BackupResult("", "", "", "", 0, 0, 0, 0.0, dry_run=True)
