@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward.deprecated import RENAMED, Finder, NameFinder
 
-# The one list of public names. Type checkers read it, `HOMES` is made from its text, and the reference has its
-# order and its headings.
+# The one list of public names. Type checkers read it, `HOMES` is made from its text, and the reference has
+# its order and its headings.
 # isort: off
 if TYPE_CHECKING:
     # Hooks
@@ -216,11 +216,20 @@ if TYPE_CHECKING:
     from hasteward.domain.events import StepDone as StepDone
     from hasteward.domain.events import Progress as Progress
     from hasteward.domain.events import Warned as Warned
+    from hasteward.domain.retention_policy import ConfiguredRetention as ConfiguredRetention
+    from hasteward.domain.retention_policy import Policy as Policy
+    from hasteward.ports.protection import StoreProtection as StoreProtection
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.run import RunPart as RunPart
     from hasteward.builtin.runs.records import Runs as Runs
     from hasteward.builtin.runs.records import RunRecord as RunRecord
+    from hasteward.app.results import ClusterData as ClusterData
+    from hasteward.builtin.repositories.request import NamedRepository as NamedRepository
+    from hasteward.builtin.repositories.request import RepositoryData as RepositoryData
+    from hasteward.builtin.status.promises import BrokenData as BrokenData
+    from hasteward.builtin.status.promises import ClusterPolicyData as ClusterPolicyData
+    from hasteward.builtin.status.promises import Promises as Promises
     from hasteward.builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
     from hasteward.builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
 
@@ -240,7 +249,7 @@ if TYPE_CHECKING:
 
     # Text and small files
     from hasteward.cli.paint import Paint as Paint
-    from hasteward.cli.render.human import dry_run as dry_run
+    from hasteward.cli.human import dry_run as dry_run
     from hasteward.cli.render.prometheus import gauge as gauge
     from hasteward.cli.suggested import pasteable as pasteable
     from hasteward.domain.units import size as size
@@ -255,6 +264,7 @@ if TYPE_CHECKING:
     from hasteward.ports.command import CommandOutcome as CommandOutcome
 # isort: on
 
+#: The version of hasteward, as a string.
 __version__ = "0.2.0"
 
 sys.meta_path[:] = [NameFinder(), *sys.meta_path, Finder()]

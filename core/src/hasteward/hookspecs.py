@@ -21,9 +21,10 @@ from typing import TYPE_CHECKING, Any
 import pluggy
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
     from contextlib import AbstractContextManager
 
+    from hasteward import ClusterRequest, Execution, Inputs, NamedRepository, Promises
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from hasteward.domain.reading import Reading
     from hasteward.domain.repair import RepairPlan, Target
     from hasteward.domain.report import TriageReport
+    from hasteward.domain.retention_policy import ConfiguredRetention
     from hasteward.domain.run import RunInfo, RunOutcome
     from hasteward.ports.context import (
         Captures,
@@ -54,6 +56,7 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster, LocalCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.protection import StoreProtection
     from hasteward.ports.request import Access, RepositoryRequest, Worker
 
 PROJECT = "hasteward"
@@ -61,6 +64,7 @@ ENGINE_GROUP = "hasteward.engines"
 PLUGIN_GROUP = "hasteward.plugins"
 
 hookspec = pluggy.HookspecMarker(PROJECT)
+#: The decorator that marks a function or method as the hook of its name. Without it, the hook is not called.
 hookimpl = pluggy.HookimplMarker(PROJECT)
 
 
@@ -71,11 +75,7 @@ class CommandSpec:
     `target` (``module:name``) names its `Command`, which is imported only when it is used. `help` is its line
     in ``hasteward --help``, below the heading `section`. With ``observed=True``, observers are informed of
     its runs. It can also be called by its `aliases`, which have as many words, and is suggested to whoever
-    types one of `suggest_for`.
-
-    `target` can also name a function. It is called with the arguments after the command's name and returns
-    the exit status. With ``context=True`` it is about one cluster instead: it is called with a
-    `CommandContext` and returns a `CommandOutcome`, and `details` is the longer text of its ``--help``.
+    types one of `suggest_for`. `context` and `details` belong to older forms, whose target is a function.
     """
 
     name: str
@@ -131,6 +131,15 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
+    def repositories(self, run: Execution, access: Access) -> tuple[NamedRepository, ...]:
+        """All repositories that have a name of this plugin. ``get repositories`` lists them, and ``key
+        rotate`` does not replace a password in a Secret that another of them uses.
+
+        Raise a HastewardError if they cannot be listed: the first command then warns, the second fails.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def repository_missing(self, request: RepositoryRequest) -> str | None:
         """Called when no repository, or another one, is at a location. Return a hint on how to get the old
         one back, if there is a way. ``init`` then refuses to create a new one in its place.
@@ -138,9 +147,57 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
+    def store_protection(self, run: Execution, request: RepositoryRequest) -> StoreProtection | None:
+        """If the repository is in a store that can lock its files, return what checks and renews the locks.
+
+        ``init``, ``prune`` and ``doctor`` ask before they change anything. MUST NOT connect to anything.
+        Raise if something that the answer needs is missing, such as a library.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def configured_retention(self, inputs: Inputs) -> Sequence[ConfiguredRetention]:
+        """What is configured on this machine to be kept in the repository of a prune with these `inputs`.
+
+        Called for a prune by hand: each ``--keep`` option that was not given keeps at least as much. If the
+        hook raises, the prune does not begin.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def cluster_retention(
+        self, run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], by_policy: bool
+    ) -> Sequence[ConfiguredRetention]:
+        """What is declared to be kept of the clusters in Kubernetes, which `clusters` lists. Called where the
+        prune runs, which may be the Job of a claim.
+
+        With `by_policy`, the answers alone decide, and clusters that none names are left alone: MUST leave
+        out what is suspended or uncertain. Otherwise they count like those of `configured_retention`, and a
+        `HastewardError`, or no answer in 15 seconds, is a warning. Where answers differ, the most is kept.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def worker(self, run: Any, repositories: tuple[RepositoryRequest, ...]) -> Worker | None:
         """Called when one of the `repositories` of a request is on a claim that is not mounted here. Return
         what carries out the requests of `run`, the `Execution`, where it is mounted.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def promises(self, run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
+        """What this plugin has promised for the `clusters` that ``get status`` has found, and which of its
+        promises are broken. MUST NOT change anything. An error fails the command.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def restore_guard(self, run: Execution, cluster: ClusterRequest, owner: str) -> Callable[[], None] | None:
+        """Called before ``restore`` or ``undo`` plans, also in a dry run. `owner` is the value of
+        ``--object``, or "". Return a function to be called before each step in which a restore, or the undo
+        of one, replaces live data; it may be called often, and from several threads.
+
+        Both raise `Refused` to stop the run. Unlike in `before_run`, any other error stops it too.
         """
         raise NotImplementedError
 

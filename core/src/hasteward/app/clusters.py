@@ -67,6 +67,12 @@ class Search:
         return defaults | dict(self.options.get(engine.info.name, {}))
 
 
+def discovering(run: Execution) -> list[Engine]:
+    """The engines that can list their clusters, by name."""
+    engines = sorted(run.plugins.engines.items())
+    return [engine for _, engine in engines if engine.supports(Capability.DISCOVER)]
+
+
 def each(items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
     """Call `act`, which must not raise, for all items, up to `at_once` at a time. Returns the results in
     order. One at a time, they are called in the caller's thread.

@@ -145,6 +145,7 @@ class Execution:
             if worker := next(filter(None, offered), None):
                 names = tuple(one.name for one in repositories)
                 return self._workers.setdefault(names, worker).perform(request)
+            self.plugins.require("claims", "a repository on a PersistentVolumeClaim")
         return request.perform(self)
 
     # -- plugins and ports ---------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from hasteward.app.execution import Execution
 from hasteward.app.own_paths import named_in
@@ -283,7 +283,11 @@ class Inputs:
 
         if not re.match(r"[a-z][a-z0-9+.-]*:", location) or backend_of(location):
             return None
-        return next(filter(None, (one.repository(location) for one in self.execution.plugins.loaded)), None)
+        plugins = self.execution.plugins
+        if location.startswith("kubernetes:") and plugins.is_off("policies"):
+            # refused only when it is looked up, because many commands never open their repository
+            return cast("Lookup", lambda *_: plugins.require("policies", f"the repository {location}"))
+        return next(filter(None, (plugin.repository(location) for plugin in plugins.loaded)), None)
 
     def _declared(self, lookup: Lookup, access: Access) -> RepositoryRequest:
         """The request for a plugin's repository. Flags and tables override its password and credentials."""

@@ -7,8 +7,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.option import Value
 from hasteward.ports.kubernetes import Json, Resource
+
+#: with much earlier times, schedules cannot be computed
+_FIRST_YEAR = 1970
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +68,24 @@ class FoundCluster:
             created=datetime.fromisoformat(str(created)) if created else None,
         )
         return cls(ClusterRef(engine, namespace, name), declared_by)
+
+    @property
+    def annotations(self) -> Mapping[str, str]:
+        """All annotations of the cluster's object."""
+        return self.declared_by.annotations if self.declared_by else {}
+
+    def annotation(self, name: str) -> str:
+        """One of hasteward's annotations, named without its prefix; "" if it is missing."""
+        return self.annotations.get(LABEL_PREFIX + name, "").strip()
+
+
+def annotated_time(found: FoundCluster, name: str) -> datetime | None:
+    """The time in an annotation of the cluster's object; None if it is missing or invalid."""
+    try:
+        time = datetime.fromisoformat(found.annotation(name))
+    except ValueError:
+        return None
+    return time if time.tzinfo and time.year >= _FIRST_YEAR else None
 
 
 @dataclass(frozen=True, slots=True)

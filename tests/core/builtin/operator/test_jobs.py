@@ -13,13 +13,13 @@ from hasteward.app.summary import Summary, text_of
 from hasteward.app.world import World
 from hasteward.builtin.operator.job_body import JobSettings, resources_for
 from hasteward.builtin.operator.jobs import JOBS, JobRunner
+from hasteward.builtin.operator.objects.once import TAKEN
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.objects import policy_spec
 from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy, cluster_policy
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.serve import ServeRequest
 from hasteward.builtin.operator.task_records import HistoryLimits
-from hasteward.builtin.restore.owned import TAKEN
 from hasteward.cli.description import Description
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, InvalidInput

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
@@ -162,7 +163,7 @@ class KeyRotateRequest:
     """Replace the password in its file or Secret with a new one.
 
     `sharing` are the repositories that take their password from there, by name; None for one that cannot be
-    opened. BackupRepository objects that name the same Secret are found here.
+    opened. The repositories of plugins that use the same Secret are found here.
     """
 
     command: ClassVar[str] = "key rotate"
@@ -205,13 +206,17 @@ class KeyRotateRequest:
             )
 
     def _declared(self, run: Execution) -> Iterator[tuple[str, RepositoryRequest | None]]:
-        """The BackupRepository objects with the same Secret, as far as we may list them."""
+        """The repositories of plugins with the same Secret; None for one whose credentials cannot be read."""
         password, access = self.repository.password, self.repository.access
         if not isinstance(password, PasswordSecret):
             return
-        from hasteward.builtin.operator.policies.repository import with_secret
-
-        yield from with_secret(run.kubernetes(access), password.reference, access)
+        run.plugins.require("policies", f"finding the other users of the Secret {password.reference}")
+        for named in chain(*run.plugins.collect("repositories", run=run, access=access)):
+            if named.secret == password.reference:
+                try:
+                    yield named.name, named.request()
+                except HastewardError:
+                    yield named.name, None
 
     def _is_other(self, run: Execution, other: RepositoryRequest | None) -> bool:
         """Whether it may be another repository that needs the password. One can have several addresses."""

@@ -3,3 +3,75 @@
 Everything that it does to a database is a request to `app`, the same as that of a command. Its own decisions
 (what is due, what may run at the same time, when a cluster is repaired) depend only on what it has read.
 """
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hasteward.hookspecs import hookimpl
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from hasteward.app.execution import Execution
+    from hasteward.builtin.repositories.request import NamedRepository
+    from hasteward.builtin.status.promises import Promises
+    from hasteward.domain.retention_policy import ConfiguredRetention
+    from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.request import Access, ClusterRequest
+
+
+@hookimpl
+def restore_guard(run: Execution, cluster: ClusterRequest, owner: str) -> Callable[[], None] | None:
+    """A DatabaseRestore runs only once."""
+    if not owner:
+        return None
+    from hasteward.builtin.operator.objects.once import RestoreObject
+
+    target = RestoreObject(run.kubernetes(cluster.access), run.run.id, cluster.cluster.namespace, owner)
+    if not run.dry_run:
+        target.read()
+    return target.take
+
+
+# under another name, because importing the module `repositories` would replace the function
+@hookimpl(specname="repositories")
+def backup_repositories(run: Execution, access: Access) -> tuple[NamedRepository, ...]:
+    """The BackupRepositories, as far as we may list them."""
+    from hasteward.builtin.operator.policies.kinds import REPOSITORIES
+    from hasteward.domain.errors import HastewardError
+    from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound
+
+    if run.plugins.is_off("policies"):
+        return ()
+    kubernetes, bodies = run.kubernetes(access), []
+    try:
+        bodies = kubernetes.list(REPOSITORIES, "")
+    except HastewardError as error:
+        error.message = f"no BackupRepository is shown: {error.message}"
+        if not isinstance(error, ApiNotFound | ApiForbidden):
+            raise
+        run.recorder.detail(error.message)
+    if not bodies:
+        return ()  # without importing pydantic
+    from hasteward.builtin.operator.policies.repository import named_repository
+
+    return tuple(named_repository(body, kubernetes, access) for body in bodies)
+
+
+@hookimpl
+def promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
+    """What the BackupPolicies promise."""
+    from hasteward.builtin.operator.policies.broken import promises_of
+
+    return promises_of(run, access, clusters)
+
+
+@hookimpl
+def cluster_retention(
+    run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], by_policy: bool
+) -> tuple[ConfiguredRetention, ...]:
+    """That of the BackupPolicies, with the clusters' annotations."""
+    from hasteward.builtin.operator.policies.retention import retentions
+
+    return tuple(retentions(run, access, clusters, by_policy=by_policy))

@@ -26,7 +26,6 @@ from hasteward.builtin.operator.outcomes import (
     recent_backups,
     triage_report,
 )
-from hasteward.builtin.operator.policies.cluster_policy import annotated_time
 from hasteward.builtin.operator.policies.kinds import POLICIES
 from hasteward.builtin.operator.policies.promises import ANNOTATION, LAST, Records, annotation_of
 from hasteward.builtin.operator.policies.rules import PREFIX
@@ -38,7 +37,7 @@ from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.report import Health
 from hasteward.domain.run import RunPart
 from hasteward.ports.context import Reporter
-from hasteward.ports.discovery import ClusterObject, FoundCluster
+from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import POLICY, STATUS, Breach
@@ -122,7 +121,7 @@ class Announcer:
 
     def adopted(self, managed: ManagedCluster, since: datetime) -> None:
         """Show on the object of a cluster that the operator manages it, unless it shows that."""
-        if managed.since is None or managed.annotations.get(f"{PREFIX}managed") != "true":
+        if managed.since is None or managed.found.annotations.get(f"{PREFIX}managed") != "true":
             changes = {"managed": "true", "managed-since": stamp(since.replace(microsecond=0))}
             self._annotate(managed.found, changes)
 
@@ -207,7 +206,7 @@ class Announcer:
             healths = Counter(member.health for member in finished.data.members)
         self._metrics.reconciled(cluster.engine, succeeded=finished.error is None)
         self._metrics.triaged(cluster, state, healthy=healths[Health.HEALTHY], total=healths.total(), at=now)
-        before = self._results.get(cluster) or managed.annotations.get(f"{PREFIX}last-triage-result", "")
+        before = self._results.get(cluster) or managed.found.annotation("last-triage-result")
         self._results[cluster] = state
         if self._messenger and state is not State.UNKNOWN:
             text = (f"{cluster} is {state}", f"  {reason}", f"    next: {managed.request.command('triage')}")
@@ -249,7 +248,7 @@ class Announcer:
         version = managed.found.declared_by.version if managed.found.declared_by else ""
         written, then = self._recorded.get(cluster, ("", None))
         if then != version and ANNOTATION not in self._changes.get(cluster, {}):
-            written = managed.annotations.get(PREFIX + ANNOTATION, "[]")
+            written = managed.found.annotations.get(PREFIX + ANNOTATION, "[]")
         self._recorded[cluster] = text, version
         if text != written:
             self._annotate(managed.found, {ANNOTATION: text})
@@ -261,7 +260,7 @@ class Announcer:
     def is_recorded(self, managed: ManagedCluster) -> bool:
         """Whether the object of a cluster shows the records that were published last."""
         text, _ = self._recorded.get(managed.found.cluster, ("", ""))
-        return text == managed.annotations.get(PREFIX + ANNOTATION, "[]")
+        return text == managed.found.annotations.get(PREFIX + ANNOTATION, "[]")
 
     def judged(
         self, subject: Subject, about: ClusterObject | None, breaches: Iterable[Breach], now: datetime
@@ -329,7 +328,7 @@ class Announcer:
         """Show on the object of a cluster when a task of this kind last succeeded."""
         changes, cluster = annotations_of(task, outcome, managed.policy), managed.found.cluster
         if task.kind is TaskKind.BACKUP and outcome.facts.get("snapshot"):
-            written = (managed.annotations.get(PREFIX + name, "") for name in (RECENT, DAYS))
+            written = (managed.found.annotation(name) for name in (RECENT, DAYS))
             recent, days = self._recent.get(cluster) or written
             day = outcome.begun.astimezone(UTC).date()
             self._recent[cluster] = recent_backups(recent, task, outcome), backup_days(days, day)

@@ -6,9 +6,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from hasteward.app.clusters import Search
+from hasteward.app.clusters import Search, discovering
 from hasteward.app.execution import Execution
-from hasteward.builtin.operator.policies.cluster_policy import annotated_time
 from hasteward.builtin.operator.policies.kinds import POLICIES
 from hasteward.builtin.operator.policies.objects import not_installed, policy_spec
 from hasteward.builtin.operator.policies.promises import policy_in_effect
@@ -20,12 +19,11 @@ from hasteward.builtin.operator.policies.rules import (
     belongs_to,
     policy_name,
 )
-from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.option import Value
 from hasteward.plugins import Engine
-from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json
 from hasteward.ports.request import Access, ClusterRequest
 from hasteward.scheduling.tasks import Task
@@ -38,11 +36,6 @@ class ManagedCluster:
     found: FoundCluster
     request: ClusterRequest
     policy: ClusterPolicy
-
-    @property
-    def annotations(self) -> Mapping[str, str]:
-        """The annotations of the cluster's object."""
-        return self.found.declared_by.annotations if self.found.declared_by else {}
 
     @property
     def since(self) -> datetime | None:
@@ -63,11 +56,7 @@ class Clusters:
         self._run = run
         self._operator = operator
         self._search = Search(Access(), namespace, options)
-        self._engines = [
-            engine
-            for _, engine in sorted(run.plugins.engines.items())
-            if engine.supports(Capability.DISCOVER)
-        ]
+        self._engines = discovering(run)
         self._found: dict[str, list[tuple[Engine, FoundCluster]]] = {}
         self._by_namespace: dict[str, dict[ClusterRef, FoundCluster]] | None = None
         self._specs: dict[str, PolicySpec] = {}

@@ -10,12 +10,13 @@ from typing import Any
 
 from hasteward.app.summary import Summary, parse
 from hasteward.builtin.operator.job_body import CONTAINER, JobSettings, job_body
+from hasteward.builtin.operator.objects.once import TAKEN
 from hasteward.builtin.operator.outcomes import RECENT, largest_backup
 from hasteward.builtin.operator.pending import PendingJobs, pods_of
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.models import Restic
 from hasteward.builtin.operator.policies.objects import repository
-from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy
+from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import (
     TaskRecord,
@@ -24,7 +25,6 @@ from hasteward.builtin.operator.task_records import (
     outcome_of,
     saved_result,
 )
-from hasteward.builtin.restore.owned import TAKEN
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
@@ -80,9 +80,9 @@ class JobRunner:
         """
         if task.values.get("manifest") and self._is_damaged(task.repository):
             return replace(task, values={**task.values, "manifest": None})
-        if task.kind is not TaskKind.BACKUP or cluster is None or cluster.declared_by is None:
+        if task.kind is not TaskKind.BACKUP or cluster is None:
             return task
-        usual = largest_backup(cluster.declared_by.annotations.get(PREFIX + RECENT, ""))
+        usual = largest_backup(cluster.annotation(RECENT))
         if usual is None or self._is_damaged(task.repository):
             return task
         return replace(task, values={"usual_size": usual})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.clusters import each
 from hasteward.app.document import Result
 from hasteward.app.report import known
-from hasteward.builtin.operator.policies.kinds import REPOSITORIES, location_of
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import SnapshotType, entries
-from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound, Json
+from hasteward.ports.kubernetes import ApiForbidden
 from hasteward.ports.request import Access, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -57,6 +56,20 @@ class RepositoryData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class NamedRepository:
+    """A repository that the hook `repositories` lists. `name` is its value of ``--backups-path``, and
+    `request` looks up its password and credentials. `secret` is the Secret with its password, if there is
+    one, as ``NAMESPACE/NAME/KEY``. If the plugin knows its `state`, it is listed without being opened.
+    """
+
+    name: str
+    location: str
+    request: Callable[[], RepositoryRequest]
+    secret: str = ""
+    state: RepositoryData | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class RepositoriesData(Result):
     """The configured repositories in their order, then the others."""
 
@@ -75,8 +88,7 @@ class RepositoriesData(Result):
 class RepositoriesRequest:
     """Open each of `repositories`, a few at a time. An error stands for one whose settings are invalid.
 
-    With `access`, the BackupRepository objects of the Kubernetes cluster are listed too. If the operator has
-    written a status, it is shown, and the repository is not opened.
+    With `access`, those of plugins are listed too, such as the BackupRepositories of a Kubernetes cluster.
     """
 
     command: ClassVar[str] = "get repositories"
@@ -111,56 +123,35 @@ class RepositoriesRequest:
         return each(self.repositories, lambda one: _look(run, *one))
 
     def _declared(self, run: Execution) -> list[RepositoryData]:
-        """The BackupRepository objects that are not among `repositories`."""
+        """The repositories of plugins that are not among `repositories`."""
         if self.access is None:
             return []
-        kubernetes, access = run.kubernetes(self.access), self.access
-        try:
-            bodies = kubernetes.list(REPOSITORIES, "")
-        except (ApiNotFound, ApiForbidden) as error:
-            run.recorder.detail(f"no BackupRepository is shown: {error.message}")
-            return []
-        except Exception as failure:  # noqa: BLE001  a broken kubeconfig must not hide the other repositories
-            why = known(failure)
-            # without a Kubernetes cluster, this is normal
-            if not why.code.startswith("kubeconfig."):
-                run.warn("repositories.unlisted", f"no BackupRepository is shown: {why.message}")
-            return []
-        named = {one.name for one in self._requests}
-        others = [one for one in bodies if location_of(one["metadata"]["name"]) not in named]
-        return each(others, lambda body: _look_declared(run, body, access))
+        if run.plugins.is_off("policies"):
+            text = "no BackupRepository is shown: the operator's plugin policies is switched off"
+            run.warn("repositories.unlisted", text)
+        listed: list[NamedRepository] = []
+        for plugin in run.plugins.loaded:
+            try:
+                listed += plugin.call("repositories", run=run, access=self.access) or ()
+            except Exception as failure:  # noqa: BLE001  it must not hide the other repositories
+                why = known(failure)
+                # without a Kubernetes cluster, this is normal
+                if not why.code.startswith("kubeconfig."):
+                    run.warn("repositories.unlisted", why.message)
+        configured = {request.name for request in self._requests}
+        others = [named for named in listed if named.name not in configured]
+        return each(others, lambda named: named.state or _look_named(run, named))
 
 
-def _look_declared(run: Execution, body: Json, access: Access) -> RepositoryData:
-    from hasteward.adapters.restic.location import local_path, redact_location
-    from hasteward.builtin.operator.policies import objects
-    from hasteward.builtin.operator.policies.repository import request_of
+def _look_named(run: Execution, named: NamedRepository) -> RepositoryData:
+    from hasteward.adapters.restic.location import redact_location
 
-    name = location_of(body["metadata"]["name"])
     try:
-        location = objects.repository(body).restic.repository
-        said = objects.repository_status(body)
-        path = local_path(location)
-        if said.ready is None and (path is None or path.exists()):
-            return _look(run, name, request_of(body, run.kubernetes(access), access))
+        return _look(run, named.name, named.request())
     except ApiForbidden as error:
-        return RepositoryData(name, redact_location(location), "", State.KNOWN, error.message)
-    except HastewardError as error:
-        return RepositoryData(name, "", "", State.FAILED, error.message)
-    if said.ready is None:
-        why = "it is a path in the cluster, and no operator reports its state"
-        return RepositoryData(name, location, "", State.KNOWN, why)
-    return RepositoryData(
-        name=name,
-        location=redact_location(location),
-        id="",
-        state=State.READY if said.ready else State.FAILED,
-        reason=said.last_error or "",
-        backups=said.snapshot_count,
-        size=said.total_size,
-        checked=said.last_check,
-        damage_found=said.last_damage if said.damage else None,
-    )
+        return RepositoryData(named.name, redact_location(named.location), "", State.KNOWN, error.message)
+    except Exception as failure:  # noqa: BLE001  a broken one must not hide the others
+        return _look(run, named.name, known(failure))
 
 
 def _look(run: Execution, name: str, asked: RepositoryRequest | HastewardError) -> RepositoryData:

@@ -14,22 +14,18 @@ from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.builtin.fleet.results import FleetData
-from hasteward.builtin.operator.policies.cluster_policy import (
-    ClusterPolicyData,
-    annotated_time,
-    policies_for,
-    policy_data,
-)
-from hasteward.builtin.operator.policies.rules import PREFIX
-from hasteward.builtin.status.broken import BrokenData, broken_promises
+from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData, read_promises
 from hasteward.builtin.triage.request import data_of
 from hasteward.builtin.triage.verdict import State, verdict
 from hasteward.domain.capability import Capability
+from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.domain.events import Event, Warned
 from hasteward.domain.reading import Forbidden, Unread
 from hasteward.domain.report import Health
+from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import INSTALL_AN_ENGINE
+from hasteward.ports.discovery import annotated_time
 from hasteward.ports.kubernetes import PODS
 from hasteward.ports.request import Access
 
@@ -137,20 +133,18 @@ class StatusRequest:
         connect(run.kubernetes(self.access), self.namespace)
         search = Search(self.access, self.namespace, self.options)
         found, unread = search.all(run, engines)
-        policies, now = policies_for(run, self.access, [one for _, one in found]), run.clock.now()
-        if isinstance(policies, Unread):
-            run.recorder.detail(f"no policy is shown: {policies.reason}")
+        promises = read_promises(run, self.access, tuple(cluster for _, cluster in found))
+        now = run.clock.now()
 
-        def look(one: tuple[Engine, FoundCluster]) -> ClusterStatusData:
-            status = _published(one[1]) if self.published else _look(run, search, *one)
-            return replace(status, policy=policy_data(one[1], policies, now))
+        def look(row: tuple[Engine, FoundCluster, ClusterPolicyData | None]) -> ClusterStatusData:
+            engine, cluster, policy = row
+            status = _published(cluster) if self.published else _look(run, search, engine, cluster)
+            return replace(status, policy=policy)
 
-        return StatusData(
-            tuple(each(found, look, self.at_once)),
-            (*(self._unlisted(*one) for one in unread), *unable),
-            now,
-            *broken_promises(run.kubernetes(self.access), found, policies, now),
-        )
+        rows = [(engine, cluster, promises.policy_of(cluster)) for engine, cluster in found]
+        clusters = tuple(each(rows, look, self.at_once))
+        unlisted = (*(self._unlisted(engine, why) for engine, why in unread), *unable)
+        return StatusData(clusters, unlisted, now, promises.broken, promises.unjudged)
 
     def _engines(self, run: Execution) -> tuple[list[Engine], list[UnlistedData]]:
         """The engines that can list their clusters, and those that cannot."""
@@ -169,6 +163,8 @@ class StatusRequest:
                 able.append(engine)
             except InvalidInput as error:
                 unable.append(UnlistedData(name, asked=False, reason=error.message, next=""))
+        off = (entry.name for entry in plugins.off if entry.group == ENGINE_GROUP)
+        unable += [UnlistedData(name, asked=False, reason="it is switched off", next="") for name in off]
         return able, unable
 
     def _unlisted(self, engine: Engine, unread: Unread) -> UnlistedData:
@@ -178,8 +174,8 @@ class StatusRequest:
 
 
 def _published(found: FoundCluster) -> ClusterStatusData:
-    written = found.declared_by.annotations if found.declared_by else {}
-    ours = {name.removeprefix(PREFIX): text for name, text in written.items() if name.startswith(PREFIX)}
+    written = found.annotations.items()
+    ours = {name.removeprefix(LABEL_PREFIX): text for name, text in written if name.startswith(LABEL_PREFIX)}
     state, reason = ours.get("last-triage-result", ""), ours.get("last-triage-reason", "")
     if found.problem:
         state, reason = State.UNREAD, found.problem

@@ -16,12 +16,12 @@ from datetime import datetime
 
 from hasteward.app.document import stamp
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
+from hasteward.builtin.operator.objects.once import TAKEN
 from hasteward.builtin.operator.objects.reach import Known, Obstacle, reach
 from hasteward.builtin.operator.outcomes import FLAGGED, failure_of, result_of
 from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward.builtin.operator.policies.objects import read
 from hasteward.builtin.operator.statuses import condition
-from hasteward.builtin.restore.owned import TAKEN
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource

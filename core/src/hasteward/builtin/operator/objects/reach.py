@@ -111,8 +111,7 @@ def _target(spec: Spec, namespace: str, known: Known) -> ClusterRef | Obstacle:
 
 def _consents(source: ClusterRef, namespace: str, known: Known) -> bool:
     found = known.of(source.namespace).get(source)
-    annotations = found.declared_by.annotations if found and found.declared_by else {}
-    return namespace in re.split(r"[\s,]+", annotations.get(CONSENT, ""))
+    return found is not None and namespace in re.split(r"[\s,]+", found.annotations.get(CONSENT, ""))
 
 
 def _with_repository(cluster: ClusterRef, wanted: str | None, allowed: tuple[str, ...]) -> Reach | Obstacle:

@@ -13,7 +13,6 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from hasteward.app.document import stamp
-from hasteward.builtin.operator.policies.cluster_policy import annotated_time
 from hasteward.builtin.operator.policies.promised import promises
 from hasteward.builtin.operator.policies.rules import (
     PREFIX,
@@ -24,6 +23,7 @@ from hasteward.builtin.operator.policies.rules import (
     lost_policy,
 )
 from hasteward.domain.capability import Capability, Unsupported
+from hasteward.ports.discovery import annotated_time
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def policy_in_effect(
 
     `was_managed` says that it has managed this cluster, even if no annotation shows that any more.
     """
-    annotations = found.declared_by.annotations if found.declared_by else {}
+    annotations = found.annotations
     policy = cluster_policy(specs, annotations, str(found.cluster))
     if policy is not None:
         policy = _invalid(policy, found.problem) if found.problem else _supported(policy, engine, found)
@@ -98,9 +98,8 @@ def awaits_first_backup(promise: Promise, found: FoundCluster, policy: ClusterPo
 
 def cluster_records(found: FoundCluster) -> dict[Promise, PromiseRecord]:
     """The records in the annotation of a cluster; none if it is missing or invalid."""
-    annotations = found.declared_by.annotations if found.declared_by else {}
     try:
-        return records_of(json.loads(annotations.get(PREFIX + ANNOTATION, "[]")))
+        return records_of(json.loads(found.annotations.get(PREFIX + ANNOTATION, "[]")))
     except (ValueError, RecursionError):
         return {}
 

@@ -27,8 +27,7 @@ class Policies:
 
     def of(self, found: FoundCluster) -> ClusterPolicy | None:
         """The policy of a cluster, including its annotations; None if it has none."""
-        annotations = found.declared_by.annotations if found.declared_by else {}
-        return cluster_policy(self.specs, annotations, str(found.cluster))
+        return cluster_policy(self.specs, found.annotations, str(found.cluster))
 
 
 def read_policies(kubernetes: Kubernetes) -> Policies:

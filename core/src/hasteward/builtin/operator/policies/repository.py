@@ -1,23 +1,28 @@
-"""Convert a BackupRepository to a `RepositoryRequest`."""
+"""Convert a BackupRepository to a `RepositoryRequest` or a `NamedRepository`."""
 
 from __future__ import annotations
 
 import base64
 import binascii
-import contextlib
+import os
 import re
-from collections.abc import Iterator
 
 from hasteward.adapters.restic.environment import credentials_for
-from hasteward.adapters.restic.location import backend_of
+from hasteward.adapters.restic.location import backend_of, local_path, redact_location
 from hasteward.adapters.stores.files import groups_for
 from hasteward.builtin.operator.policies import objects
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES, location_of
-from hasteward.builtin.operator.policies.models import RCLONE_PROGRAMS, SecretRef
+from hasteward.builtin.operator.policies.models import (
+    RCLONE_PROGRAMS,
+    BackupRepositoryStatus,
+    Restic,
+    SecretRef,
+)
+from hasteward.builtin.repositories.request import NamedRepository, RepositoryData, State
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import NotText, text_of
-from hasteward.ports.kubernetes import SECRETS, ApiForbidden, ApiNotFound, Json, Kubernetes
+from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Json, Kubernetes
 from hasteward.ports.request import Access, PasswordSecret, RepositoryRequest
 
 _NAME = re.compile("[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
@@ -35,14 +40,10 @@ def repository_request(kubernetes: Kubernetes, name: str, access: Access | None 
 def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None) -> RepositoryRequest:
     """The same for a BackupRepository that was read before."""
     name, restic = str(body["metadata"]["name"]), objects.repository(body).restic
-    secret = restic.password_secret_ref
     credentials = restic.env_secret_ref
     return RepositoryRequest(
         restic.repository,
-        PasswordSecret(
-            f"{secret.namespace}/{secret.name}/{secret.key}",
-            f"passwordSecretRef of BackupRepository {name}",
-        ),
+        PasswordSecret(_password_secret(restic), f"passwordSecretRef of BackupRepository {name}"),
         credentials=_credentials(kubernetes, credentials, name, backend_of(restic.repository)),
         access=access or Access(),
         name=location_of(name),
@@ -52,26 +53,41 @@ def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None)
     )
 
 
-def with_secret(
-    kubernetes: Kubernetes, reference: str, access: Access
-) -> Iterator[tuple[str, RepositoryRequest | None]]:
-    """The BackupRepositories whose password is ``NAMESPACE/NAME/KEY``, as ``kubernetes:NAME``; none if they
-    may not be listed. None stands for one whose credentials cannot be read.
-    """
+def named_repository(body: Json, kubernetes: Kubernetes, access: Access) -> NamedRepository:
+    """A BackupRepository for the hook `repositories`. No Secret is read yet."""
+    name, location, secret = location_of(body["metadata"]["name"]), "", ""
     try:
-        bodies = kubernetes.list(REPOSITORIES, "")
-    except (ApiNotFound, ApiForbidden):
-        return
-    for body in bodies:
-        try:
-            secret = objects.repository(body).restic.password_secret_ref
-        except InvalidInput:
-            continue
-        if f"{secret.namespace}/{secret.name}/{secret.key}" == reference:
-            request = None
-            with contextlib.suppress(HastewardError):
-                request = request_of(body, kubernetes, access)
-            yield location_of(body["metadata"]["name"]), request
+        restic = objects.repository(body).restic
+        location, secret = restic.repository, _password_secret(restic)
+        state = _state(name, location, objects.repository_status(body))
+    except HastewardError as error:
+        state = RepositoryData(name, "", "", State.FAILED, error.message)
+    return NamedRepository(name, location, lambda: request_of(body, kubernetes, access), secret, state)
+
+
+def _state(name: str, location: str, status: BackupRepositoryStatus) -> RepositoryData | None:
+    """What the operator has written; None if the repository must be opened to tell."""
+    if status.ready is None:
+        path, why = local_path(location), "it is a path in the cluster, and no operator reports its state"
+        # unlike `Path.exists`, this does not raise for a folder that we may not enter
+        is_here = path is None or os.access(path, os.F_OK)
+        return None if is_here else RepositoryData(name, location, "", State.KNOWN, why)
+    return RepositoryData(
+        name=name,
+        location=redact_location(location),
+        id="",
+        state=State.READY if status.ready else State.FAILED,
+        reason=status.last_error or "",
+        backups=status.snapshot_count,
+        size=status.total_size,
+        checked=status.last_check,
+        damage_found=status.last_damage if status.damage else None,
+    )
+
+
+def _password_secret(restic: Restic) -> str:
+    secret = restic.password_secret_ref
+    return f"{secret.namespace}/{secret.name}/{secret.key}"
 
 
 def _get(kubernetes: Kubernetes, name: str) -> Json:

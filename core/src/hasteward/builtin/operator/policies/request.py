@@ -6,10 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.clusters import Search
+from hasteward.app.clusters import Search, discovering
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
-from hasteward.domain.capability import Capability
 from hasteward.ports.request import Access
 
 if TYPE_CHECKING:
@@ -88,11 +87,6 @@ class PoliciesRequest:
 
     def _clusters(self, run: Execution) -> tuple[list[FoundCluster], list[str]]:
         """The clusters of all engines, and the errors of those that could not list them."""
-        able = [
-            engine
-            for _, engine in sorted(run.plugins.engines.items())
-            if engine.supports(Capability.DISCOVER)
-        ]
-        found, unread = Search(self.access, self.namespace, self.options).all(run, able)
+        found, unread = Search(self.access, self.namespace, self.options).all(run, discovering(run))
         why = [f"the clusters of {engine.info.name} are not known: {one.reason}" for engine, one in unread]
         return [cluster for _, cluster in found], why

@@ -13,6 +13,7 @@ from difflib import get_close_matches
 from enum import StrEnum
 from functools import lru_cache
 
+from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.retention_policy import Policy as Retention
 from hasteward.domain.selection import WHOLE, Selection
@@ -22,7 +23,7 @@ from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
 _parse = lru_cache(maxsize=4096)(Schedule.parse)
 
 #: the prefix of all annotations
-PREFIX = "clinic.hasteward.prplanit.com/"
+PREFIX = LABEL_PREFIX
 #: disables a schedule, also that of the BackupPolicy
 NEVER = "never"
 _KEPT = Retention()

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
-from hasteward.builtin.operator.policies.cluster_policy import annotated_time
+from hasteward.builtin.operator.policies.cluster_policy import policies_for, policy_data
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.promised import gaps, promises
 from hasteward.builtin.operator.policies.promises import (
@@ -19,8 +18,10 @@ from hasteward.builtin.operator.policies.promises import (
     policy_in_effect,
     records_of,
 )
+from hasteward.builtin.status.promises import BrokenData, Promises
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Known, Reading, Unread
+from hasteward.ports.discovery import annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
 from hasteward.scheduling.promise import (
     GRACE,
@@ -34,25 +35,22 @@ from hasteward.scheduling.promise import (
 )
 
 if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
     from hasteward.builtin.operator.policies.reading import Policies
     from hasteward.builtin.operator.policies.rules import ClusterPolicy
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.request import Access
 
 
-@dataclass(frozen=True, slots=True)
-class BrokenData(Result):
-    """A broken promise of a policy. `cluster` is null if it is about `repository` alone.
-
-    `promise` is backup, native, copy, verify, prune or check; policy if the policy does not apply any more,
-    or only in part; status if the operator cannot write to the object. `obstacle` is the code of the cause.
-    """
-
-    cluster: ClusterData | None
-    repository: str
-    promise: str
-    obstacle: str
-    message: str
+def promises_of(run: Execution, access: Access, clusters: Sequence[FoundCluster]) -> Promises:
+    """Read the BackupPolicies, and judge the clusters by them."""
+    policies, now = policies_for(run, access, clusters), run.clock.now()
+    if isinstance(policies, Unread):
+        run.recorder.detail(f"no policy is shown: {policies.reason}")
+    annotated = [(run.plugins.engine(found.cluster.engine), found) for found in clusters if found.annotations]
+    broken, unjudged = broken_promises(run.kubernetes(access), annotated, policies, now)
+    return Promises(lambda found: policy_data(found, policies, now), broken, unjudged)
 
 
 def broken_promises(

@@ -1,0 +1,76 @@
+"""Ask the plugins what is promised for the clusters, and whether it is kept."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+
+from hasteward.app.document import Result
+from hasteward.app.execution import Execution
+from hasteward.app.results import ClusterData
+from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.request import Access
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterPolicyData(Result):
+    """The policy of a cluster. `name` is empty if the cluster no longer has one. `managed` says whether an
+    operator carries it out.
+
+    `last_backup`, `last_native_backup` (made by the database's operator) and `last_verified` are annotations
+    that hasteward's operator has written. `next_run` is when `next_command` is due, null if nothing is due or
+    it is not known. `problems` are invalid values.
+    """
+
+    name: str = ""
+    mode: str = ""
+    suspended: bool = False
+    managed: bool = False
+    last_backup: datetime | None = None
+    last_native_backup: datetime | None = None
+    last_verified: datetime | None = None
+    next_run: datetime | None = None
+    next_command: str = ""
+    problems: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class BrokenData(Result):
+    """A broken promise of a policy. `cluster` is null if it is about `repository` alone.
+
+    `promise` is backup, native, copy, verify, prune or check; policy if the policy does not apply any more,
+    or only in part; status if the operator cannot write to the object. `obstacle` is the code of the cause.
+    """
+
+    cluster: ClusterData | None
+    repository: str
+    promise: str
+    obstacle: str
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
+class Promises:
+    """The answer to the hook `promises`. `policy_of` describes the policy of a cluster, if it has one; of
+    several plugins, the first is shown. With anything `broken`, ``get status`` ends as unhealthy. `unjudged`
+    says why prunes and checks could not be judged.
+    """
+
+    policy_of: Callable[[FoundCluster], ClusterPolicyData | None] = lambda _: None
+    broken: tuple[BrokenData, ...] = ()
+    unjudged: str = ""
+
+
+def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
+    """The answers of all plugins as one. Raises InvalidInput if a BackupPolicy would go unjudged."""
+    for found in clusters:
+        # a managed cluster that has lost its policy is a broken promise too
+        if found.annotation("policy") or found.annotation("managed") == "true":
+            run.plugins.require("policies", f"judging the policy of {found.cluster}")
+    answers: list[Promises] = run.plugins.collect("promises", run=run, access=access, clusters=clusters)
+    return Promises(
+        lambda found: next(filter(None, (answer.policy_of(found) for answer in answers)), None),
+        tuple(promise for answer in answers for promise in answer.broken),
+        "; ".join(answer.unjudged for answer in answers if answer.unjudged),
+    )
