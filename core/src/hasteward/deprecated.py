@@ -22,7 +22,7 @@ RENAMED = {
 #: ``*`` stands for any module of the package that has no row of its own
 MOVED = {
     "adapters.notices.http": "builtin.notices.http",
-    "adapters.notices.programs": "builtin.notices.programs",
+    "adapters.notices.programs": "app.hook_programs",
     "adapters.restic.affected": "builtin.check.affected",
     "adapters.restic.check": "builtin.check.restic",
     "adapters.restic.copy": "builtin.copy.restic",
@@ -59,6 +59,10 @@ MOVED = {
     "builtin.containers.*": "builtin.hosts.containers.*",
     "builtin.first_config.*": "builtin.hosts.first_config.*",
     "builtin.jobs.*": "builtin.hosts.jobs.*",
+    "builtin.notices.around": "builtin.backup.around",
+    "builtin.notices.closing": "builtin.backup.closing",
+    "builtin.notices.news": "app.news",
+    "builtin.notices.programs": "app.hook_programs",
     "builtin.operator.backoff": "scheduling.backoff",
     "builtin.operator.http": "scheduling.http",
     "builtin.operator.metrics": "scheduling.metrics",
@@ -87,6 +91,7 @@ MOVED = {
     "cli.commands.run": "builtin.hosts.jobs.command",
     "cli.commands.serve": "builtin.operator.command",
     "cli.commands.version": "builtin.about.version",
+    "cli.containers": "builtin.hosts.containers.labelled",
     "cli.jobs": "builtin.hosts.jobs.tables",
     "cli.render.*": "builtin.*.text",
     "cli.render.human": "cli.human",
@@ -119,9 +124,19 @@ MOVED = {
 #: a name that its module has lost since 4866807c -> what it is called now; both below ``hasteward``, and with
 #: the names that the modules have today
 MOVED_NAMES = {
+    "builtin.fleet.retire.RetireContainer": "builtin.fleet.retire.RetireAndForget",
+    "builtin.notices.http.checked_url": "adapters.ping.checked_url",
+    "builtin.notices.http.ping_url": "adapters.ping.ping_url",
+    "builtin.notices.services.checked_urls": "app.news.checked_urls",
+    "builtin.operator.claims.messages.Detail": "app.relay.Detail",
+    "builtin.operator.claims.messages.Hidden": "app.relay.Hidden",
+    "builtin.operator.serve.ServeData": "app.results.ServeData",
     "builtin.prune.configured.ConfiguredRetention": "domain.retention_policy.ConfiguredRetention",
     "builtin.restore.owned.TAKEN": "builtin.operator.objects.once.TAKEN",
     "cli.shared.OBSERVING": "cli.legacy.OBSERVING",
+    "pipelines.catalog.encode": "pipelines.manifests.encode",
+    "pipelines.catalog.manifest_of": "pipelines.manifests.manifest_of",
+    "pipelines.catalog.require_proven": "pipelines.manifests.require_proven",
     "pipelines.export.Output": "pipelines.export.ExportFile",
     "pipelines.repair.stopped.Stopped": "pipelines.repair.stopped.StoppedMembers",
     "pipelines.restore.RestoreRequest": "pipelines.restore.RestoreParameters",

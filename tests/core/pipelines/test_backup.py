@@ -14,8 +14,9 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, RunFailed, Unproven
 from hasteward.domain.snapshot import SnapshotFilter, SnapshotTags, SnapshotType
 from hasteward.pipelines.backup import BackupOptions, backup, save
-from hasteward.pipelines.catalog import backups, find, manifest_of
+from hasteward.pipelines.catalog import backups, find
 from hasteward.pipelines.export import export
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.ports.context import DumpProof
 from hasteward.streams.proof import TRAILER_LENGTH
 from hasteward.testing import ToyWorld

@@ -15,8 +15,9 @@ from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.report import Authority, TriageReport
 from hasteward.domain.snapshot import SnapshotFilter, SnapshotTags, SnapshotType
 from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import find, manifest_of, with_selection
+from hasteward.pipelines.catalog import find, with_selection
 from hasteward.pipelines.export import export
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.repair.stopped import triage
 from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.pipelines.sections import StoredSections

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from hasteward import hookimpl
+from hasteward import Identity, Known, Plan, Unread, hookimpl
+from hasteward.adapters.lineage import StoredLineage
 from hasteward.domain.capability import Capability, DumpLayout, EngineInfo
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
@@ -305,3 +307,39 @@ def test_files_in_the_format_of_a_dump_do_not_make_a_capture_of_every_dump() -> 
     world.backup(world.engine)
 
     assert world.restore(world.engine).outcome.restored == ("box",)
+
+
+class Identified(ToyEngine):
+    identity = Identity({"system": "1"}, Known(value=True, source="toy"))
+
+    @hookimpl
+    def identify(self, context: Any, cluster: Any) -> Identity:
+        return self.identity
+
+
+def test_no_dump_is_made_of_a_capture_that_may_be_of_another_cluster() -> None:
+    toy = Identified()
+    world = ToyWorld(engine=toy).with_capture(FILES)
+    toy.identity = Identity(data=Unread("it is down"))
+    request = RestoreParameters(options=RestoreOptions(instance=2))
+
+    with pytest.raises(Refused, match="this one could not be identified"):
+        restore(world.engine, world.context(), CLUSTER, world.repository, request)
+
+    assert world.approval.plans == []
+
+
+def test_the_origin_of_a_capture_is_recorded_only_when_its_restore_is_confirmed(tmp_path: Path) -> None:
+    toy, lineage = Identified(), StoredLineage(tmp_path / "restored.json")
+    world = ToyWorld(engine=toy)
+    request = RestoreParameters(captured(world), RestoreOptions(instance=2), lineage=lineage)
+    toy.identity = replace(toy.identity, identifiers={"system": "2"})
+
+    def only_the_dump(plan: Plan) -> bool:
+        return plan.title == "make a dump of the files"
+
+    restore(world.engine, replace(world.context(), approve=only_the_dump), CLUSTER, world.repository, request)
+    assert lineage.origin({"system": "2"}) == {}
+
+    restore(world.engine, world.context(), CLUSTER, world.repository, request)
+    assert lineage.origin({"system": "2"}) == {"system": "1"}

@@ -15,7 +15,8 @@ from hasteward.domain.identity import Identity
 from hasteward.domain.reading import Known
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions

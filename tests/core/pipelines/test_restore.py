@@ -220,3 +220,18 @@ def test_a_snapshot_of_another_cluster_is_not_restored_here(damaged: Any, cluste
 
     with pytest.raises(InvalidInput, match="not of"):
         run_restore(damaged, replace(cluster, name="other"), snapshot=data.id[:8])
+
+
+def test_hold_and_lease_come_after_the_confirmation_and_before_the_swap(damaged: Any, cluster: Any) -> None:
+    damaged.kubernetes.writes.clear()
+    seen = []
+
+    def look(_plan: Any = None) -> bool:
+        seen.append((bool(damaged.repository.held), bool(damaged.kubernetes.writes), damaged.servers.live))
+        return True
+
+    context = replace(damaged.context(), approve=look, check_lease=look)
+    restore(damaged.engine, context, cluster, damaged.repository, RestoreParameters())
+
+    assert (seen[0], set(seen[1:])) == ((False, False, OLD), {(True, True, OLD)})
+    assert damaged.repository.held == []

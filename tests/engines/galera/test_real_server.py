@@ -24,7 +24,8 @@ from hasteward.domain.errors import Refused, Unproven
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.kit.answers import split_answers
 from hasteward.pipelines.backup import BackupOptions, backup
-from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.pipelines.undo import undo
 from hasteward.ports.context import EngineContext, RestoreOptions

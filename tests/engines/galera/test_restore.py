@@ -98,7 +98,7 @@ def test_a_member_that_cannot_count_stops_a_restore(site: Site) -> None:
 
 
 def test_where_the_member_was_before_and_after_is_kept_with_the_backup(site: Site) -> None:
-    from hasteward.pipelines.catalog import manifest_of
+    from hasteward.pipelines.manifests import manifest_of
 
     manifest = manifest_of(site.repository, site.proven()[0])
 

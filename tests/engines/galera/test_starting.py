@@ -16,7 +16,7 @@ from galera_start import Dead
 from hasteward import testing
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.catalog import manifest_of
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.repair import run as operation
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.ports.context import Depth

@@ -11,7 +11,7 @@ from vault_kit import CLUSTER, ENGINE, TOKEN, Stage, World, archive
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.snapshot import SnapshotType, entries
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.catalog import manifest_of
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.testing.kubernetes import Loss, StreamFault
 from hasteward.testing.repository import FakeRepository
 

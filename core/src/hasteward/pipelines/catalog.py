@@ -22,13 +22,8 @@ from hasteward.domain.snapshot import (
 )
 from hasteward.domain.tags import selection_tag
 from hasteward.pipelines.dropped import OLDER, dated, history_of, with_required
-from hasteward.pipelines.manifests import encode, manifest_of, read_manifest, require_proven
+from hasteward.pipelines.manifests import read_manifest
 from hasteward.ports.repository import Repository
-
-__all__ = [
-    "LATEST", "LATEST_VERIFIED", "Choose", "Selections", "backups", "called", "encode", "find", "flagged_in",
-    "incomplete_in", "manifest_of", "read_manifest", "require_proven", "with_selection",
-]  # fmt: skip
 
 LATEST = "latest"
 #: the newest one that a drill has verified

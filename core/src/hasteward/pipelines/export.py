@@ -10,9 +10,10 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Progress, Warned
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, manifest_path
-from hasteward.pipelines.catalog import find, manifest_of, require_proven
+from hasteward.pipelines.catalog import find
 from hasteward.pipelines.elsewhere import require_held
 from hasteward.pipelines.holding import snapshot_hold
+from hasteward.pipelines.manifests import manifest_of, require_proven
 from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, ExportOptions

@@ -26,8 +26,9 @@ from hasteward.domain.snapshot import (
 )
 from hasteward.pipelines.approval import guarded
 from hasteward.pipelines.backup import save, tags_of
-from hasteward.pipelines.catalog import Choose, backups, find, manifest_of
+from hasteward.pipelines.catalog import Choose, backups, find
 from hasteward.pipelines.holding import snapshot_hold
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import Approve, EngineContext
@@ -102,7 +103,8 @@ def choose(
     raise InvalidInput(
         f"snapshot {found.short_id} holds the captured files of member {instance} ({found.path}),"
         f" but engine {engine.info.name} cannot turn them into a dump",
-        hint=f"hasteward export {cluster.flags} -i {instance} --snapshot {found.short_id} --raw -o {files.file}",
+        hint=f"hasteward export {cluster.flags} -i {instance} --snapshot {found.short_id} --raw"
+        f" -o {files.file}",
         code="snapshot.files",
     )
 
@@ -128,7 +130,10 @@ def extract(
     *,
     confirm: Approve | None = None,
 ) -> SnapshotEntry | None:
-    """The proven dump of a capture; made now if there is none. None if the plan was not approved."""
+    """The proven dump of a capture; made now if there is none. None if the plan was not approved.
+
+    `confirm` is as in `guarded`.
+    """
     spec = engine.require(Capability.EXTRACT)
     layout = engine.layout(context.options)
     capture = entry.snapshot

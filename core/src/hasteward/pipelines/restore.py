@@ -101,7 +101,7 @@ def restore(
                 run.record_origin(chosen)
             return confirmed
 
-        # 5. lock
+        # 5. lock, as soon as `confirm` has returned True
         hold = snapshot_hold(repository, entry.snapshot, early=request.agreed)
         with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
             # 6. act

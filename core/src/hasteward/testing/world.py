@@ -18,7 +18,8 @@ from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, data_path
 from hasteward.kit.helperpod import is_helper
 from hasteward.kit.journal import journal_name
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup, save
-from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.repair.run import RepairResult, UndoResult, repair
 from hasteward.pipelines.repair.stopped import triage
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore

@@ -26,7 +26,7 @@ from hasteward.cli.paint import Paint
 from hasteward.cli.render import prometheus
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.snapshot import SnapshotTags, manifest_path
-from hasteward.pipelines.catalog import encode
+from hasteward.pipelines.manifests import encode
 from hasteward.testing.repository import FakeRepository
 
 DAY = timedelta(days=1)

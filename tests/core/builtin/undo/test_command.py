@@ -39,6 +39,28 @@ class Filling(ToyEngine):
         return replace(super().restore(context, cluster, source, options), in_place=True)
 
 
+class WithoutPutBack(ToyEngine):
+    put_back = None  # type: ignore[assignment]
+
+
+def test_an_engine_without_undo_says_so_before_it_connects(cli: Any) -> None:
+    cli.entries[0] = Entry("toy", ENGINE_GROUP, WithoutPutBack(lacks=(Capability.HEAL,)))
+
+    done = cli("undo", *CLUSTER)
+
+    assert (done.code, cli.connected) == (3, 0)
+    assert "engine toy does not support undo" in done.err
+
+
+def test_an_engine_that_undoes_only_repairs_says_so(cli: Any) -> None:
+    cli.entries[0] = Entry("toy", ENGINE_GROUP, WithoutPutBack())
+
+    done = cli("undo", *CLUSTER)
+
+    assert done.code == 0
+    assert "engine toy undoes only repairs, not restores" in done.err
+
+
 def test_no_undo_is_suggested_for_a_database_that_was_filled_in_place(cli: Any) -> None:
     cli.entries[0] = Entry("toy", ENGINE_GROUP, Filling())
     cli("backup", *CLUSTER, *STORE)

@@ -21,7 +21,8 @@ from mysql_kit import MySQL, needs_mysql
 
 from hasteward import Manifest, Unproven
 from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.manifests import manifest_of
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 

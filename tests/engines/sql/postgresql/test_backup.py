@@ -14,7 +14,8 @@ from standalone_kit import PASSWORD, HostRef, Watched
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.manifests import manifest_of
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.collect.replica import unlogged_tables
 from hasteward_sql.postgresql.dump.failures import explained

@@ -16,7 +16,8 @@ from standalone_kit import PASSWORD, HostRef, Watched
 from hasteward import Refused, RunFailed, Warned
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.manifests import manifest_of
 from hasteward_sql.postgresql.dump.sql import HEADER
 from hasteward_sql.postgresql.facts.inventory import DumpInventory
 from hasteward_sql.postgresql.facts.quoting import literal

@@ -17,7 +17,8 @@ from standalone_kit import Watched
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import Progress
 from hasteward.domain.snapshot import SnapshotFilter
-from hasteward.pipelines.catalog import backups, manifest_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.manifests import manifest_of
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 

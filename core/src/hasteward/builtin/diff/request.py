@@ -11,7 +11,8 @@ from hasteward.app.document import Result
 from hasteward.builtin.diff.rules import Change, changes, named, recorded, sections
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, entries
-from hasteward.pipelines.catalog import called, manifest_of
+from hasteward.pipelines.catalog import called
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:

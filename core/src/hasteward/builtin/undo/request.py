@@ -70,6 +70,8 @@ class UndoRequest:
             # the check for a restore failed, so "nothing to undo" could be false
             unseen.message = f"cannot tell whether there is a restore to undo: {unseen.message}"
             raise unseen
+        if not result.run and not engine.supports("put_back"):
+            run.warn("undo.not_seen", f"engine {engine.info.name} undoes only repairs, not restores")
         return UndoData(
             cluster=ClusterData.of(cluster),
             run=result.run,

@@ -160,7 +160,7 @@ class StoppedMembers:
 
 @contextlib.contextmanager
 def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[StoppedMembers]:
-    """Stop the members and triage. Afterwards everything is undone, unless `StoppedMembers.continued` is set."""
+    """Stop the members and triage. Afterwards everything is undone, unless `continued` is set."""
     records = tuple(new_record(run, treatment) for treatment in plan.treatments)
     journal = start(run.context, run.cluster, records)
     held = None

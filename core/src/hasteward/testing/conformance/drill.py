@@ -8,7 +8,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.inventory import DumpObject, differences
 from hasteward.domain.snapshot import SnapshotEntry
 from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.catalog import manifest_of
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.plugins import Engine
 from hasteward.ports.drill import Inventory
 from hasteward.ports.kubernetes import PODS, PodRef

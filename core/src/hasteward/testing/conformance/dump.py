@@ -9,7 +9,7 @@ from hasteward.domain.capability import Capability, Supported, Unsupported
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.manifest import covers
 from hasteward.domain.snapshot import SnapshotEntry
-from hasteward.pipelines.catalog import manifest_of
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.testing.conformance.base import Conformance, everything

@@ -8,7 +8,7 @@ import pytest
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import HastewardError, Refused
-from hasteward.pipelines.catalog import manifest_of
+from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import RestoreOptions
