@@ -15,10 +15,10 @@ PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 BENCH_ARGS ?=
 SOURCES := core/src $(wildcard engines/*/src) console/src tests/lab/src $(wildcard tests/downstream/*/src) \
 	tests/compatibility/hasteward-ledger/src tools/whole.py
-PYTHON := core engines console tests tools $(wildcard bench)
+PYTHON := core engines console docs/conf.py tests tools $(wildcard bench)
 SCRIPTS := $(filter-out %.py %__pycache__,$(wildcard tools/*))
 
-.PHONY: help setup demo test test-wide test-long lint type bench fmt release clean
+.PHONY: help setup demo test test-wide test-long lint type docs bench fmt release clean
 
 help:  ## this list
 	@echo "hasteward: make VERB"
@@ -57,6 +57,12 @@ lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
 
 type: setup-type  ## mypy, strict
 	@mypy $(SOURCES)
+
+docs: setup-docs  ## the manual as a site in dist/manual; fails on a broken link, a page that is not listed, a missing docstring
+	@tools/docs --check
+	@rm -rf dist/manual
+	@sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir docs --doctree-dir .make/doctrees . dist/manual
+	@echo "open dist/manual/index.html"
 
 bench: setup  ## ratios against the raw tools, and time to healthy; no test (BENCH_ARGS=--write keeps the pages)
 	@command -v mydumper >/dev/null || { echo 'make bench needs mydumper: apt-get install mydumper' >&2; exit 4; }

@@ -23,6 +23,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: azure/setup-helm@v4
+      - run: make docs
       - name: Build and sign
         env:
           RELEASE_KEY: ${{ secrets.RELEASE_KEY }}

@@ -187,6 +187,7 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster as FoundCluster
     from hasteward.ports.discovery import ClusterObject as ClusterObject
     from hasteward.ports.discovery import LocalCluster as LocalCluster
+    from hasteward.ports.discovery import NamedCluster as NamedCluster
     from hasteward.domain.container import Container as Container
     from hasteward.domain.container import ContainerUse as ContainerUse
     from hasteward.domain.check import Check as Check
@@ -222,6 +223,7 @@ if TYPE_CHECKING:
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.run import RunPart as RunPart
+    from hasteward.app.news import Message as Message
     from hasteward.builtin.runs.records import Runs as Runs
     from hasteward.builtin.runs.records import RunRecord as RunRecord
     from hasteward.app.results import ClusterData as ClusterData

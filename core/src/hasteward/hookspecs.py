@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING, Any
 import pluggy
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
     from contextlib import AbstractContextManager
 
-    from hasteward import ClusterRequest, Execution, Inputs, NamedRepository, Promises
+    from hasteward import ClusterRequest, Execution, Inputs, Message, NamedRepository, Promises
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
     )
-    from hasteward.ports.discovery import FoundCluster, LocalCluster
+    from hasteward.ports.discovery import FoundCluster, LocalCluster, NamedCluster
     from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.protection import StoreProtection
@@ -87,6 +87,9 @@ class CommandSpec:
     section: str = "Other commands"
     aliases: tuple[str, ...] = ()
     suggest_for: tuple[str, ...] = ()
+    #: the name of a flag of its `Command`. If an earlier plugin has a command of this name, the two become one,
+    #: and this flag chooses ours, as in ``serve --local``
+    mode: str = ""
 
 
 class PluginSpec:
@@ -113,11 +116,25 @@ class PluginSpec:
 
     @hookspec
     def observers(
-        self, options: Mapping[str, Value], log: Callable[[str], None]
+        self, options: Mapping[str, Value], log: Callable[[str], None], run: RunInfo
     ) -> Mapping[str, ObserverSpec]:
-        """Observers for one run of the command line, by name. `options` are the values of the plugin's own
-        options; `log` prints a line with ``--verbose``. Raise InvalidInput for a wrong value: the run then
-        does not begin.
+        """Observers for one `run`, by name, wherever it was started: on the command line, as a job, in the
+        operator or in the console. `options` are the values of the plugin's own options; `log` prints a line
+        with ``--verbose``. Raise InvalidInput for a wrong value: the run then does not begin.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def send(self, url: str, message: Message, seconds: float) -> bool:
+        """Send a message of a host or of the operator within `seconds`, if `url` is one of this plugin's; else
+        return False. Installed plugins are asked before ours. Raise RunFailed, without the URL: it is a secret.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def clusters(self, inputs: Inputs) -> Iterable[NamedCluster]:
+        """Clusters that ``--cluster``, jobs and the console know by name, as those of the configuration file.
+        `inputs.settings` has the options of plugins. Called for every command that names a cluster.
         """
         raise NotImplementedError
 

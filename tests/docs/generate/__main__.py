@@ -8,8 +8,10 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 
+import api
 from answers import json_answers, schema_file
 from conformance import conformance
 from contract import hooks
@@ -61,6 +63,7 @@ def files() -> Iterator[tuple[str, str]]:
         "metrics.md": metrics,
         "conformance.md": conformance,
         "resources.md": resources,
+        **{file: partial(api.page, module) for module, file in api.PAGES.items()},
     }
     for name, maker in makers.items():
         title, *rest = maker()

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.errors import ExitCode, InvalidInput
-from hasteward.pipelines.approval import guarded
 from hasteward.ports.command import CommandContext, CommandOutcome
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -49,9 +48,8 @@ class ContributedRequest:
 
     def perform(self, run: Execution) -> ContributedData:
         """Call it, and check what it returns."""
-        run.engine(self.cluster)
         cluster = self.cluster.cluster
-        with guarded(run.context(self.cluster), lock=cluster) as context:
+        with run.leased(self.cluster) as context:
             given = CommandContext(context, cluster, lambda: run.repository(self.repository()), self.output)
             outcome = self.function(given)
         if not isinstance(outcome, CommandOutcome):
@@ -61,4 +59,4 @@ class ContributedRequest:
                 code="plugin.command",
             )
         about, details = ClusterData.of(cluster), dict(outcome.details)
-        return ContributedData(about, outcome.text, details, run.dry_run, run.recorder.plan, outcome.status)
+        return ContributedData(about, outcome.text, details, run.dry_run, run.plan, outcome.status)

@@ -22,9 +22,9 @@ def camel(name: str) -> str:
 
 
 class Result:
-    """The base class of everything that is printed as JSON.
+    """The base class of a command's result, which is a dataclass: ``--output json`` prints its fields.
 
-    Pydantic reads the configuration when it generates the JSON Schema.
+    Their names become camelCase. Pydantic generates the JSON Schema from their types.
     """
 
     __slots__ = ()

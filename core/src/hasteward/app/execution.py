@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import secrets
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
@@ -17,10 +18,11 @@ from hasteward.adapters.system import zone_tag
 from hasteward.app import output_file
 from hasteward.app.document import dumps
 from hasteward.app.lines import Line, ProgressLine, WarningLine
+from hasteward.app.observed import observers_of
 from hasteward.app.own_paths import own_paths
 from hasteward.app.recorder import Recorder
 from hasteward.app.report import envelope, errors_of, known, report
-from hasteward.app.results import Envelope
+from hasteward.app.results import Envelope, PlanData
 from hasteward.app.world import Lazy, Secret, World, is_out_of_reach
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import (
@@ -36,9 +38,8 @@ from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.domain.saved import others_may_read
-from hasteward.hookspecs import PLUGIN_GROUP
 from hasteward.pipelines.observing import Observers
-from hasteward.plugins import Engine, Observer, Plugins, load
+from hasteward.plugins import Engine, Observer, Plugins, built_in
 from hasteward.ports.context import Depth, EngineContext, Run
 from hasteward.ports.host import Host
 from hasteward.ports.kubernetes import Kubernetes
@@ -105,7 +106,7 @@ class Execution:
         confirmation: Confirmation,
         *,
         recorder: Callable[[Execution], Recorder] | None = None,
-        observers: Callable[[], Iterable[Observer]] = tuple,
+        observers: Callable[[], Iterable[Observer]] | None = None,
         about: Callable[[], tuple[str, str, str]] = lambda: ("", "", ""),
         run_id: str = "",
     ) -> None:
@@ -121,6 +122,10 @@ class Execution:
         self._progress_told = float("-inf")
         #: for observers; "" if the user of this process has asked for the run
         self.asked_by = ""
+        #: for observers; see `RunInfo`
+        self.part_of = ""
+        #: for the observers of an engine: the options of the cluster, if the run is not the process's command
+        self.engine_options: Mapping[str, Value] = {}
         #: the file for the run report; "" if there is none
         self.report_file = ""
         #: where the repository's password came from; "" if there are several repositories
@@ -141,8 +146,7 @@ class Execution:
         """
         repositories = () if getattr(request, "on_this_machine", False) else _repositories_of(request)
         if any(map(is_out_of_reach, repositories)):
-            offered = (one.worker(self, repositories) for one in self.plugins.loaded)
-            if worker := next(filter(None, offered), None):
+            for worker in self.plugins.collect("worker", run=self, repositories=repositories):
                 names = tuple(one.name for one in repositories)
                 return self._workers.setdefault(names, worker).perform(request)
             self.plugins.require("claims", "a repository on a PersistentVolumeClaim")
@@ -248,6 +252,15 @@ class Execution:
         paths = partial(own_paths, request.own_paths, self._opened)
         return replace(context, run=run, tuning=request.tuning, depth=depth, via=request.via, own_paths=paths)
 
+    def leased(self, request: ClusterRequest) -> AbstractContextManager[EngineContext]:
+        """The context for a command that changes a cluster. Its `approve` also takes the cluster's Lease,
+        until the end of the ``with`` block.
+        """
+        from hasteward.pipelines.approval import guarded
+
+        self.engine(request)
+        return guarded(self.context(request), lock=request.cluster)
+
     def reading(self, access: Access, options: Mapping[str, Value]) -> EngineContext:
         """The context for hooks that look for clusters."""
         return EngineContext(
@@ -266,6 +279,11 @@ class Execution:
     def dry_run(self) -> bool:
         """Whether only the plan is wanted."""
         return self.confirmation.dry_run
+
+    @property
+    def plan(self) -> PlanData | None:
+        """The last plan that was given to `approve`. A dry run prints it only as a part of its result."""
+        return self.recorder.plan
 
     def approve(self, plan: Plan) -> bool:
         """Show the plan, and return whether to carry it out. Raises Refused if it replaces something and was
@@ -311,16 +329,40 @@ class Execution:
         """The cause of a warning has ended, so its return is news."""
         self._warned.discard((code, text))
 
+    def start(
+        self,
+        act: Callable[[], tuple[Any, ExitCode]],
+        *,
+        prepare: Callable[[], None] = lambda: None,
+        may_idle: bool = False,
+    ) -> Finished:
+        """The way in which every front starts a run: `prepare` finds out what it is about, the observers may
+        veto it, `act` does the work, and the observers and the report get its end.
+
+        With `may_idle`, `act` calls `begin` itself, once it knows that there is something to do.
+        """
+
+        def in_order() -> tuple[Any, ExitCode]:
+            prepare()
+            if not may_idle and (self._is_observed() or self._also):
+                self.begin()
+            return act()
+
+        return self.carry_out(in_order)
+
+    def _is_observed(self) -> bool:
+        """As its command declares. A program's own request, which has none, is observed."""
+        # ours first, because the search for other plugins takes longer than a quick command
+        spec = built_in().command(self.command) or self.plugins.command(self.command)
+        return spec is None or spec.observed
+
     def begin(self) -> None:
         """Call `before_run` of the observers, then `run_started`. Raises the `Refused` of the first veto."""
-        about = self._about()
-        self._info = RunInfo(self.run.id, self.command, self.begun, *about, self.dry_run, self.asked_by)
-        entries = [one for one in self.world.entry_points() if one.group == PLUGIN_GROUP]
-        found = load(entries)
-        for broken in found.broken:
-            text = f"the plugin {broken.name} cannot be loaded and is not notified: {broken.reason}"
-            self.warn("plugin.broken", text)
-        self._observers = Observers([*found.observers, *self._also()], self._info, self.warn)
+        self._info = RunInfo(
+            self.run.id, self.command, self.begun, *self._about(), self.dry_run, self.asked_by, self.part_of
+        )
+        found = observers_of(self._info, self.world, self.plugins, self.recorder, self.engine_options)
+        self._observers = Observers([*found, *(self._also() if self._also else ())], self._info, self.warn)
         self.recorder.on_phase = self._observers.phase
         self._observers.before_run()
         self.recorder.on_line = self._tell
@@ -337,7 +379,7 @@ class Execution:
             self._observers.event(self.recorder.clean(dumps(line)))
 
     def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
-        """Execute `act`. Any exception becomes the error of the result."""
+        """Execute `act`, as `start` does but without a call of `begin`. Any exception becomes the error of the result."""
         data: Any = None
         error: HastewardError | None = None
         try:

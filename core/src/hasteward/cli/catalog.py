@@ -69,7 +69,12 @@ class Catalog:
         elif not isinstance(command := self.target(spec), Command):
             return None
         engine = "" if spec in built_in().commands or not command.about_cluster else self._engine_of(spec)
-        return replace(command, help=spec.help, observed=spec.observed, engine=engine)
+        if problem := next((option.problem for option in command.options if option.problem), ""):
+            raise InvalidInput(
+                f"the command {name!r} of a plugin cannot be loaded: {problem}", code="plugin.command"
+            )
+        settings = (*map(setting_of, command.options), *command.settings)
+        return replace(command, settings=settings, help=spec.help, observed=spec.observed, engine=engine)
 
     def _engine_of(self, spec: CommandSpec) -> str:
         return next((name for name, one in self.plugins().engines.items() if spec in one.commands), "")
@@ -106,6 +111,10 @@ class Catalog:
         for one in (*CLUSTER, *REPOSITORY, *own, *BASIC, *plugin_settings(self.plugins())):
             found.setdefault(one.name, one)
         return list(found.values())
+
+    def file_settings(self) -> list[Setting]:
+        """What a configuration file may have: also the keys of our plugins that are switched off."""
+        return [*self.every_setting(), *Catalog(self.plugins().dormant).every_setting()]
 
     def engine_options(self, name: str) -> Mapping[str, tuple[Setting, ...]]:
         """The options that each engine adds to a command: by default to every command on one cluster."""

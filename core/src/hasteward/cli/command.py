@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
     from hasteward.config.resolve import Settings
+    from hasteward.domain.option import OptionSpec
 
 #: formats a result for people, one line at a time
 Text = Callable[[Any, "Paint"], Iterable[str]]
@@ -76,14 +77,14 @@ class Answer:
 class Command:
     """A command. Keep its module quick to import: ``--help`` and the configuration file need it.
 
-    `run` takes the `Inputs` and returns the `Work` to do; it changes nothing itself. A command that only the
-    command line has may return its `Answer` at once.
+    `run` takes the `Inputs` and returns the `Work` to do; it changes nothing itself. (Only core's own
+    commands answer at once.) `details`, `examples` and `exit_codes` are shown in its ``--help``.
 
-    `settings` are its own options and the shared ones, such as `CLUSTER` and `REPOSITORY`. `notes` replaces
-    the help text of an option that means something more specific here. `data` is the class of its result, and
-    `metrics` the function that converts it for ``--output prometheus``; both can be given as ``module:name``.
-    With `job`, it can be a job of the configuration file. `help`, `observed` and `engine` are set from the
-    `CommandSpec` and the plugin.
+    `options` are its own, and `settings` those that it shares with other commands, such as `CLUSTER` and
+    `REPOSITORY`. `notes` replaces the help text of an option that means something more specific here. `data`
+    is the class of its result, and `metrics` the function that converts it for ``--output prometheus``; both
+    can be given as ``module:name``. With `job`, it can be a job of the configuration file. `help`, `observed`
+    and `engine` are set from the `CommandSpec` and the plugin.
     """
 
     run: Callable[[Inputs], Work | Answer]
@@ -118,6 +119,7 @@ class Command:
     without_file: bool = False
     #: it takes a cluster's options only to choose among its backups, so the cluster may be gone
     backups_only: bool = False
+    options: tuple[OptionSpec, ...] = ()
 
     @property
     def about_cluster(self) -> bool:

@@ -24,7 +24,7 @@ def plan(data: PlanData, paint: Paint) -> list[str]:
 
 
 def dry_run(data: PlanData | None, paint: Paint, *, token: bool = False) -> Iterable[str]:
-    """The plan of a dry run. `token` is for a command that has ``--confirm``."""
+    """The lines with the plan of a dry run, for a result's text. Set `token` if it has ``--confirm``."""
     if data is not None:
         yield from plan(data, paint)
         if data.gives_up:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Paint:
-    """Colours text, if it is `on`."""
+    """Colours the text of a result; unless it is `on`, its methods return the text unchanged."""
 
     on: bool = False
 

@@ -12,7 +12,7 @@ __all__ = ["Kind", "Known", "Setting", "Value", "engine_settings"]
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A setting.
+    """An option as core resolves it, such as `YES`. A plugin declares its own with `OptionSpec`.
 
     `env` are its variables; the first one that is set counts. `in_file` is False if it must be given for each
     run. `negated` adds a ``--no-`` flag to a boolean. `bare` is the value if the flag has no argument.

@@ -35,7 +35,7 @@ class Check:
 
     @classmethod
     def diagnosed(cls, name: str, found: Diagnosis) -> Self:
-        """The same as a diagnosis of triage."""
+        """A check that reports a diagnosis of triage."""
         verdict = Verdict.PROBLEM if found.severity is Severity.CRITICAL else Verdict.WARNING
         return cls(name, "; ".join((found.summary, *found.evidence)), verdict, found.remedy)
 

@@ -16,7 +16,9 @@ _LONGEST_NAME = 63
 
 @dataclass(frozen=True, slots=True)
 class Container:
-    """`variables` are only the names: their values may be secrets. `volumes` are the paths at which named
+    """A container of Docker or podman, as the hook `in_container` sees it.
+
+    `variables` are only the names: their values may be secrets. `volumes` are the paths at which named
     volumes are mounted for writing.
     """
 
@@ -32,7 +34,7 @@ class Container:
         return self.labels.get(LABEL_PREFIX + name, "").strip()
 
     def items(self, name: str) -> tuple[str, ...]:
-        """The same for a list, which is separated by commas."""
+        """The value of one of our labels, split at commas."""
         return tuple(filter(None, map(str.strip, self.label(name).split(","))))
 
     @property

@@ -58,7 +58,12 @@ class ExitCode(IntEnum):
 
 
 class HastewardError(Exception):
-    """The base class. `code` is stable and meant for scripts."""
+    """The base class of the errors that end a run with a message and an `exit_code`.
+
+    `message` says in one sentence what is wrong, and `hint` names the next command. `code` is stable and
+    meant for scripts; by default it is that of the class. `retryable` means that the same run may succeed
+    later.
+    """
 
     exit_code: ExitCode = ExitCode.FAILED
     code: str = "run.failed"

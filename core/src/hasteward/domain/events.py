@@ -50,4 +50,5 @@ class Planned:
     plan: Plan
 
 
+#: What a run reports while it works. An engine emits all but the plan, which `approve` does.
 Event = PhaseStarted | Progress | StepDone | Warned | Planned

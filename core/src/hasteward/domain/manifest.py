@@ -55,7 +55,7 @@ class Manifest:
     """The JSON document of a ``type=manifest`` snapshot.
 
     `size` is in bytes; times are RFC 3339 in UTC. The engine decides what `catalog` holds (names, counts),
-    but never a secret. `identity` are the cluster's identifiers (see `domain.identity`); manifests of old
+    but never a secret. `identity` are the cluster's identifiers (see `Identity`); manifests of old
     versions have none. `selection` and `zone` are as in the snapshot's tags. `tree` is restic's id of the
     tree, if restic read the files itself; there are no `sections` then.
     """

@@ -22,6 +22,7 @@ class Kind(StrEnum):
     COMMAND = "command"
 
 
+#: The value of an option, parsed as its `Kind`; None if it is not set and has no default.
 Value = str | int | float | bool | tuple[str, ...] | None
 
 
@@ -39,6 +40,9 @@ class OptionSpec:
 
     Several engines can declare the same option; the value is parsed for the engine that ``--engine`` selects.
     They must agree on whether it is a flag, a list or a single value.
+
+    Return it from the hook `options`. One that only your own command has goes into `Command.options`, and its
+    value is in `Inputs.settings`.
     """
 
     name: str

@@ -20,7 +20,7 @@ class Reversal(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One step, in the order of execution."""
+    """One step of a `Plan`. `text` is the line that people read before they confirm it."""
 
     text: str
     reversal: Reversal = Reversal.READ_ONLY

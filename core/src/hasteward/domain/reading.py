@@ -40,6 +40,7 @@ class Forbidden(Unread):
     """Not read because a permission is missing."""
 
 
+#: A fact that was asked for, such as ``Reading[int]``: known, proven absent, or not read. Match on all three.
 Reading = Known[T_co] | Absent | Unread
 
 

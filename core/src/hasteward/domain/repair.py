@@ -13,9 +13,9 @@ from enum import StrEnum
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.report import Remediation
 
-#: undoes the earlier, reversible act whose `id` is in the argument ``of``
+#: The kind of `Act` that undoes the earlier, reversible act whose `id` is in the argument ``of``.
 RELEASE = "release"
-#: saves the member's data to the repository, and proves it
+#: The kind of `Act` that saves the member's data to the repository, and proves it.
 CAPTURE = "capture"
 #: Stops a member whose data would be overwritten if its server started again. It destroys nothing, but from
 #: here on the treatment can only be finished, so this is the only forward-only act allowed before a capture.
@@ -27,7 +27,9 @@ MANIFEST = "manifest"
 
 @dataclass(frozen=True, slots=True)
 class RepairRequest:
-    """`instance` is the ordinal of the member to overwrite; None means every member that needs a repair.
+    """What a user asks of a repair. Engines need it only in tests, for `repairs` and ``World.repair``.
+
+    `instance` is the ordinal of the member to overwrite; None means every member that needs a repair.
     `promote` is the ordinal of the member whose data stays; only one of the two can be given.
 
     `escrow` is False with ``--no-escrow``. `discard_branch` is the member whose own commits are discarded
@@ -61,8 +63,9 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Act:
-    """One act, in the order of execution. `id` is unique within its treatment; `args` must not
-    hold a secret.
+    """One act, in the order of execution. `id` is unique within its treatment; `args` must not hold a secret.
+
+    `kind` selects its `StepHandler`, and `text` is its line in the plan.
     """
 
     id: str

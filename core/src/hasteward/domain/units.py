@@ -16,7 +16,7 @@ def counted(number: int, noun: str) -> str:
 
 
 def size(count: int | None) -> str:
-    """``1.4 GiB``; ``?`` if unknown."""
+    """A number of bytes for people, such as ``1.4 GiB``; ``?`` if it is unknown."""
     if count is None:
         return "?"
     if count < _STEP:

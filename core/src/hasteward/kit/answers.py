@@ -14,14 +14,16 @@ _MARK = re.compile(r"@@ ([a-z]+) (\d+)")
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The exit status and the output of one command."""
+    """The exit status and the output of one command of a script; see `split_answers`."""
 
     exit_status: int
     text: str
 
 
 def split_answers(text: str) -> dict[str, Answer]:
-    """The answers by name, without empty lines around them. Text before the first mark is ignored.
+    """Split the output of a script of several commands, in which each command's output follows a line ``@@
+    NAME EXIT-STATUS``. NAME has only lower-case letters. Text before the first such line is ignored, and so
+    are empty lines around an answer.
 
     Lines are split at newlines only: `str.splitlines` would also split at characters that occur in values.
     """

@@ -213,7 +213,7 @@ def _container(helper: Helper, mounts: list[Json]) -> Json:
 
 
 def manifest(namespace: str, helper: Helper, run: str) -> Json:
-    """The pod's manifest. It contains no secrets."""
+    """The Kubernetes manifest of a helper pod, for `start_helper` and `MANIFEST`. It contains no secrets."""
     volumes, mounts = _volumes(helper)
     spec: Json = {
         "restartPolicy": "Never",

@@ -21,7 +21,7 @@ exit 0
 
 
 def check_programs(context: EngineContext, place: Place, *wanted: str) -> Check:
-    """The check `programs`. Alternatives are separated by ``|``, as in ``gunzip|gzip``."""
+    """A `Check` that the programs exist in `place`. ``gunzip|gzip`` accepts either of the two."""
     try:
         answer = capture(short(context), place, ["sh", "-c", _MISSING, "sh", *wanted])
     except HastewardError as error:

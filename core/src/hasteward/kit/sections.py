@@ -81,7 +81,10 @@ class _BufferedSink:
 
 
 class SectionWriter:
-    """Appends proven sections to a sink; `sections` becomes part of the manifest."""
+    """Appends proven sections to a sink; `sections` becomes part of the manifest.
+
+    `algorithm` must be one that the pod offers: take `Captured.algorithm` of any `capture` there.
+    """
 
     def __init__(self, context: EngineContext, sink: DumpSink, algorithm: Algorithm) -> None:
         self._context = context

@@ -9,7 +9,10 @@ _LARGEST = 1024 * 1024
 
 
 def read_small(path: Path) -> bytes:
-    """Its content. Raises OSError, also for a dump or a device that was named by mistake."""
+    """The content of a small file of this machine, such as a password.
+
+    Raises OSError, also for a dump or a device that was named by mistake.
+    """
     with path.open("rb") as file:
         content = file.read(_LARGEST + 1)
     if len(content) > _LARGEST:

@@ -16,6 +16,7 @@ from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RELEASE, Act, ActState, Entry, Record
 from hasteward.ports.context import Direction, EngineContext, HealRequest
 
+#: What `StepHandler.prepare` has noted for the undo. The journal stores it, so it must hold no secret.
 Memo = Mapping[str, str]
 
 _TRIES = 5

@@ -61,7 +61,7 @@ class _Asked(TypedDict, total=False):
 
 @dataclass(frozen=True, slots=True)
 class Captured:
-    """The complete output of a short command."""
+    """The complete output of a short command. `algorithm` is the digest that its pod or host offers."""
 
     stdout: bytes
     stderr: str

@@ -156,14 +156,16 @@ def _unflagged(_databases: Sequence[str]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class DumpOptions:
-    """`instance` is the ordinal of the member to dump; None lets the engine choose. `trees` is given if the
+    """What the hook `dump` is asked for.
+
+    `instance` is the ordinal of the member to dump; None lets the engine choose. `trees` is given if the
     engine's layout has a `tree_format`, and the repository can store trees.
 
     Core records `selection`. The engine MUST raise InvalidInput for a selected database that does not exist,
     and warn of an exclusion that matches nothing. Escrows and captures are always whole.
 
-    A database with a user's name that a restore has marked as loading MUST be dumped, without the mark.
-    Name these with `flag_incomplete` before the first byte: ``latest`` and retention then pass over them.
+    A database with a user's name that a restore has marked as loading MUST be dumped, without the mark. Name
+    these with `flag_incomplete` before the first byte: ``latest`` and retention then pass over them.
 
     `earlier` gives the manifests of the cluster's proven backups that may hold these names of the layout's
     selection, newest first. Each costs a read of the repository.
@@ -229,8 +231,10 @@ class RestoreSource(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class RestoreOptions:
-    """`databases` limits the restore to these (empty: all). `keep_old` keeps the replaced data beside the
-    new. `force` overrides the gates that allow it.
+    """What the hook `restore` is asked for.
+
+    `databases` limits the restore to these (empty: all). `keep_old` keeps the replaced data beside the new.
+    `force` overrides the gates that allow it.
 
     `as_superuser` loads the dump with all rights of the database. Without it, an engine MUST load the content
     with only the rights that it needs, or refuse.

@@ -29,7 +29,7 @@ class HostRef:
         return self.name or " ".join(self.prefix) or "this host"
 
 
-#: a container in a pod, or a host
+#: Where a program runs: a container in a pod, or the host of ``context.via``.
 Place = PodRef | HostRef
 
 

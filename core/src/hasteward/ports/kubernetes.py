@@ -10,12 +10,13 @@ from typing import Any, Protocol
 
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput, PermissionDenied
 
+#: An object of the Kubernetes API, as its parsed JSON.
 Json = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """A kind of object, as it appears in the URL."""
+    """A kind of Kubernetes object, as in its URL: ``Resource("apps", "v1", "statefulsets")``."""
 
     group: str
     version: str
@@ -27,8 +28,11 @@ class Resource:
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
 
+#: Pods, for the methods of ``context.kubernetes``.
 PODS = Resource("", "v1", "pods")
+#: Secrets, for the methods of ``context.kubernetes``.
 SECRETS = Resource("", "v1", "secrets")
+#: PersistentVolumeClaims, for the methods of ``context.kubernetes``.
 PERSISTENT_VOLUME_CLAIMS = Resource("", "v1", "persistentvolumeclaims")
 CONFIG_MAPS = Resource("", "v1", "configmaps")
 EVENTS = Resource("", "v1", "events")
@@ -145,7 +149,9 @@ class ExecStream(Protocol):
 
 
 class Kubernetes(Protocol):
-    """An authenticated client of the API server. Every method can raise the Api* errors of this module."""
+    """An authenticated client of the API server. Every method can raise `ApiNotFound`, `ApiForbidden`,
+    `ApiConflict`, or another `HastewardError` if the server does not answer.
+    """
 
     def get(self, resource: Resource, namespace: str, name: str) -> Json:
         """Read one object."""

@@ -14,6 +14,7 @@ _TRAILER = re.compile(rb"([0-9a-f]{32}) ([a-z0-9-]{1,11}) *([0-9 ]{3}) +([0-9a-z
 #: a trailer is recognised even if so many characters of its nonce are wrong
 _DAMAGED = 4
 PIECE_BYTES = 256 * 1024
+#: How many bytes at the end of a dump are searched for its end marker.
 TAIL_BYTES = 512
 TRAILER_LENGTH = NONCE_BYTES * 2 + 1 + 11 + 1 + 3 + 1 + 64 + 1
 

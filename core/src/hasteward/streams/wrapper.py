@@ -134,7 +134,7 @@ FED = "while IFS= read -r l <&8 &&"
 _FEED = f"""i=; {FED} [ "$l" != . ]; do i="$i$l
 "; done
 """
-#: where the program of an upload reads that text; its standard input is the data
+#: The file from which the program of an `upload` reads the text of `feed`; its standard input is the data.
 FED_DESCRIPTOR = "/dev/fd/7"
 
 #: On this machine nothing can be lost on the way, so there is no digest, and nobody has to be watched.

@@ -24,7 +24,7 @@ class _OfCluster(Protocol):
 
 
 def gauge(name: str, meaning: str, samples: Samples) -> Iterator[str]:
-    """A metric with all its values."""
+    """The lines of the Prometheus gauge ``hasteward_NAME``; `samples` are pairs of labels and a value."""
     yield f"# HELP hasteward_{name} {meaning}"
     yield f"# TYPE hasteward_{name} gauge"
     for labels, value in samples:

@@ -89,6 +89,7 @@ FORCE = Setting(
     default=False,
     in_file=False,
 )
+#: For `Command.settings`: ``--yes``, which confirms a plan that has `Plan.gives_up`.
 YES = Setting(
     "yes",
     Kind.BOOLEAN,
@@ -106,6 +107,7 @@ CONFIRM = Setting(
     form="[0-9a-f]{16}",
     in_file=False,
 )
+#: For `Command.settings`: ``--dry-run``, with which `approve` returns False.
 DRY_RUN = Setting(
     "dry_run",
     Kind.BOOLEAN,
@@ -138,7 +140,8 @@ _DELETE_TIMEOUT = Setting(
     metavar="SECONDS",
 )
 
-#: for every command that works on one cluster, even if one of them has no effect there
+#: For `Command.settings`: the options of a command on one cluster, `DRY_RUN` among them. `Inputs.cluster`
+#: reads them.
 CLUSTER = (
     ENGINE,
     NAME,

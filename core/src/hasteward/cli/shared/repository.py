@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward.cli.shared.cluster import ACCESS, STALL_TIMEOUT
 from hasteward.config.setting import Kind, Setting
 
-#: for every command that opens the repository
+#: For `Command.settings`: the options that select and open a repository. `Inputs.repository` reads them.
 REPOSITORY = (
     Setting(
         "backups_path",

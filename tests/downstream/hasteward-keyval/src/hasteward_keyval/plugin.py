@@ -80,7 +80,7 @@ class KeyvalEngine(EngineSpec):
     @hookimpl
     def commands(self) -> tuple[CommandSpec, ...]:
         text = "Delete what a restore of a keyval cluster has kept."
-        return (CommandSpec("keyval-tidy", text, "hasteward_keyval.tidy:tidy", context=True, observed=True),)
+        return (CommandSpec("keyval-tidy", text, "hasteward_keyval.tidy:COMMAND", observed=True),)
 
 
 plugin = KeyvalEngine()

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import hasteward as hw
 
-LAST = hw.Setting("last", hw.Kind.INTEGER, "Only the newest N.", env=("HASTEWARD_LAST",), metavar="N")
+LAST = hw.OptionSpec("last", "Only the newest N.", hw.Kind.INTEGER, metavar="N")
 
 
 @dataclass(frozen=True)
@@ -38,7 +38,8 @@ def _text(data: Weight, paint: hw.Paint) -> Iterable[str]:
 COMMAND = hw.Command(
     lambda inputs: hw.Work(Weigh(inputs.repository(), inputs.settings.integer("last")), _text),
     "A snapshot weighs what a restore of it would write, not what it takes in the repository.",
-    settings=(LAST, *hw.REPOSITORY),
+    options=(LAST,),
+    settings=hw.REPOSITORY,
     data=Weight,
     metrics=lambda data: hw.gauge("weight_bytes", "Size of the snapshots.", [({}, data.size)]),
     examples=("hasteward get weights --backups-path /backups --last 3",),
