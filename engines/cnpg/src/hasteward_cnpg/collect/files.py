@@ -166,7 +166,8 @@ class Place:
     directory: str
 
 
-def _run(context: EngineContext, place: Place, script: str, *arguments: str) -> str:
+def output_of(context: EngineContext, place: Place, script: str, *arguments: str) -> str:
+    """What a script prints at `place`. Raises RunFailed if it fails."""
     argv = ["env", "LC_ALL=C", "TZ=UTC", "sh", "-c", script, "sh", *arguments]
     answer = capture(context, place.pod, argv)
     if answer.exit_status != 0:
@@ -189,7 +190,7 @@ def read_files(context: EngineContext, place: Place) -> Reading[FileFacts]:
 
 
 def _files(context: EngineContext, place: Place, source: str) -> Reading[FileFacts]:
-    look = parse_look(_run(context, place, LOOK, place.directory))
+    look = parse_look(output_of(context, place, LOOK, place.directory))
     if look.running:
         return Unread(f"{source}: {IN_USE}")
     if look.worker:
@@ -209,7 +210,7 @@ def _walk(context: EngineContext, place: Place, look: Look) -> FileFacts:
     control = control_of(look)
     start = start_of(control, look)
     first = segment_name(start.timeline, start.at, control.segment_bytes)
-    output = _run(context, place, WALK, place.directory, str(start.timeline), str(start.at), first)
+    output = output_of(context, place, WALK, place.directory, str(start.timeline), str(start.at), first)
     return FileFacts(control, parse_end(start, output, control.segment_bytes), look.free, look.standby)
 
 
@@ -224,7 +225,7 @@ def _count(
     end = Lsn(part.end.position - 1)
     first, last = (segment_name(part.timeline, at, segment_bytes) for at in (part.start, end))
     arguments = (place.directory, str(part.timeline), str(part.start), str(part.end), first, last)
-    return _run(context, place, COUNT, *arguments, *segments_with(position, end, segment_bytes))
+    return output_of(context, place, COUNT, *arguments, *segments_with(position, end, segment_bytes))
 
 
 def read_tally(

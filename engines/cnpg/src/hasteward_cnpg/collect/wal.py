@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from hasteward import EngineContext, Reading, RunFailed, attempt, capture
-from hasteward_cnpg.collect.files import Place
+from hasteward import EngineContext, Reading, attempt
+from hasteward_cnpg.collect.files import Place, output_of
 from hasteward_cnpg.evidence.wal import WalFacts
 from hasteward_cnpg.facts.wal import parse_wal
-from hasteward_sql.postgresql.collect.client import one_line
 
 #: $1 data directory, if PGDATA is not set. A slot's state file is the only source while the server is down.
 WAL = r"""
@@ -30,13 +29,5 @@ echo "@@end"
 
 def read_wal(context: EngineContext, place: Place) -> Reading[WalFacts]:
     """The WAL at `place`, whether its server runs or not."""
-
-    def look() -> WalFacts:
-        argv = ["env", "LC_ALL=C", "TZ=UTC", "sh", "-c", WAL, "sh", place.directory]
-        answer = capture(context, place.pod, argv)
-        if answer.exit_status != 0:
-            message = one_line(answer.stderr) or "no message"
-            raise RunFailed(f"listing the WAL in {place.pod} exited with {answer.exit_status}: {message}")
-        return parse_wal(answer.stdout.decode("utf-8", "replace"))
-
-    return attempt(f"the WAL of {place.pod.name}", look)
+    source = f"the WAL of {place.pod.name}"
+    return attempt(source, lambda: parse_wal(output_of(context, place, WAL, place.directory)))

@@ -19,6 +19,7 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.analyse import Analysis, Uncertainty
+from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.collect.capacity import free_memory
 from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import LEAST_MEMORY, human, producer_limit
@@ -43,7 +44,7 @@ def choose(
     """The requested member, else a replica that is up to date and has enough memory, else the primary."""
     if instance is not None:
         return _asked_for(context, cluster, evidence, f"{cluster.name}-{instance}")
-    triage = f"hasteward triage -e {cluster.engine} -c {cluster.name} -n {cluster.namespace}"
+    triage = f"hasteward triage {cluster.flags}"
     split = next((q for q in analysis.questions if q.kind is Uncertainty.TWO_PRIMARIES), None)
     if split is not None and analysis.authority is not Authority.PROVABLE:
         raise Refused(
@@ -53,7 +54,7 @@ def choose(
         )
     skipped: list[str] = []
     for assessment in analysis.assessments:
-        server = _known(evidence, assessment.member)
+        server = server_of(evidence.member(assessment.member))
         if server is None or not server.in_recovery:
             continue
         if assessment.health is not Health.HEALTHY:
@@ -72,7 +73,7 @@ def choose(
         )
         return _choice(assessment.member, why, free, server)
     named = analysis.primary or analysis.designated
-    primary = _known(evidence, named)
+    primary = server_of(evidence.member(named))
     if primary is None:
         raise RunFailed(
             f"no member of {cluster.namespace}/{cluster.name} can be dumped: {analysis.reason}",
@@ -90,7 +91,7 @@ def staleness(evidence: Evidence, analysis: Analysis, choice: Choice) -> str:
     last = f" (last replayed transaction {choice.server.last_replay})" if choice.server.last_replay else ""
     if held := _held_back(choice.server):
         return f"{choice.member} {held}{last}"
-    designated = _known(evidence, analysis.designated)
+    designated = server_of(evidence.member(analysis.designated))
     if designated is not None and (designated.receiver is None or designated.receiver.status != "streaming"):
         return f"the designated primary {analysis.designated} does not stream from its source{last}"
     return ""
@@ -106,11 +107,11 @@ def primary_instead(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, analysis: Analysis, because: str
 ) -> Choice:
     """The primary, because a replica lacks some data. Raises RunFailed if it cannot be read."""
-    server = _known(evidence, analysis.primary)
+    server = server_of(evidence.member(analysis.primary))
     if server is None:
         raise RunFailed(
             f"only the primary can be dumped ({because}), and it cannot be read: {analysis.reason}",
-            hint=f"hasteward triage -e {cluster.engine} -c {cluster.name} -n {cluster.namespace}",
+            hint=f"hasteward triage {cluster.flags}",
             code="dump.no_primary",
         )
     free = _memory(context, cluster, analysis.primary)
@@ -135,11 +136,6 @@ def _asked_for(context: EngineContext, cluster: ClusterRef, evidence: Evidence, 
                 hint=f"kubectl describe pod {name} -n {cluster.namespace}",
                 code="dump.member_unread",
             )
-
-
-def _known(evidence: Evidence, name: str) -> ServerFacts | None:
-    member = evidence.member(name)
-    return member.server.value if member is not None and isinstance(member.server, Known) else None
 
 
 def _memory(context: EngineContext, cluster: ClusterRef, member: str) -> Reading[int]:

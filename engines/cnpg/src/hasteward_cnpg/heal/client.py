@@ -97,6 +97,11 @@ class ClusterClient:
         if member in {facts.current_primary, facts.target_primary}:
             raise self.overtaken(f"{member} has become the primary")
 
+    def check_same_pod(self, context: EngineContext, member: str, record: Record) -> None:
+        """Refused unless the member's pod is the one that the plan is about."""
+        if self.uid(context, member) != record.preconditions["pod"]:
+            raise self.refused("pod_changed", f"pod {member} was replaced since the plan was made")
+
     def check_still_primary(self, context: EngineContext, member: str) -> None:
         """Raises Overtaken if the member is not the primary, or about to be replaced."""
         facts = read_cluster(context, self.cluster)

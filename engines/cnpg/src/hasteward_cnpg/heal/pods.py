@@ -22,6 +22,7 @@ from hasteward_cnpg.analyse import Standing, analyse
 from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect import collect, read_cluster
 from hasteward_cnpg.facts.objects import mapping, parse_pod
+from hasteward_cnpg.heal.base import Step
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient
 from hasteward_cnpg.resources import UNRECOVERABLE
 
@@ -30,7 +31,7 @@ _REPORT_SECONDS = 15.0
 
 
 @dataclass(frozen=True, slots=True)
-class Restart:
+class Restart(Step):
     """Deletes a pod; the operator recreates it on the same volumes, which also ends a back-off."""
 
     client: ClusterClient
@@ -40,8 +41,7 @@ class Restart:
         self.client.planned_donor(context, record)
         if self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
-        if self.client.uid(context, act.member) != record.preconditions["pod"]:
-            raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
+        self.client.check_same_pod(context, act.member, record)
         self.client.check_operator(context)
         return {}
 
@@ -57,12 +57,9 @@ class Restart:
         context.check_lease()
         self.client.delete(context, act.member)
 
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Cannot be undone."""
-
 
 @dataclass(frozen=True, slots=True)
-class MarkUnrecoverable:
+class MarkUnrecoverable(Step):
     """Asks the operator to delete a member without data and to clone it again."""
 
     client: ClusterClient
@@ -99,20 +96,12 @@ class MarkUnrecoverable:
         except ApiNotFound:
             return
 
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Cannot be undone."""
-
 
 @dataclass(frozen=True, slots=True)
-class HelperPod:
+class HelperPod(Step):
     """A helper pod with exclusive use of the member's volumes."""
 
     client: ClusterClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation: the step contains the whole manifest."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Creates the pod if it does not exist. Refused if another pod uses the volumes."""
@@ -143,15 +132,10 @@ class HelperPod:
 
 
 @dataclass(frozen=True, slots=True)
-class Rejoin:
+class Rejoin(Step):
     """Waits until a member streams."""
 
     client: ClusterClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
         """Returns why the wait was postponed, or None. If it times out, triage reports the state at the end.
@@ -215,6 +199,3 @@ class Rejoin:
         if why or self.client.streams(context, member):
             return why
         return "its WAL receiver keeps restarting"
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing to undo."""

@@ -47,8 +47,7 @@ class PrimaryClient(ClusterClient):
     def check_primary(self, context: EngineContext, record: Record) -> None:
         """Refused if the cluster has changed since the plan, or the server runs again."""
         self.check_role(context)
-        if self.uid(context, self.member) != record.preconditions["pod"]:
-            raise self.refused("pod_changed", f"pod {self.member} was replaced since the plan was made")
+        self.check_same_pod(context, self.member, record)
         if self.accepts_writes(context):
             raise self.refused("member_well", f"{self.member} accepts writes again: it needs no repair")
 

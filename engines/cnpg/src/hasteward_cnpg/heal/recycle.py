@@ -27,6 +27,7 @@ from hasteward_cnpg.facts.files import segment_name
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS, MARK_SAVED, REMOVE_OLDER
 from hasteward_cnpg.facts.shell import SERVES, script
+from hasteward_cnpg.heal.base import Step
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
 from hasteward_cnpg.heal.data import run_script
 from hasteward_cnpg.heal.primary import PrimaryClient
@@ -111,7 +112,7 @@ class SaveReady:
 
 
 @dataclass(frozen=True, slots=True)
-class MarkSaved:
+class MarkSaved(Step):
     """Marks the saved segments as archived, so that PostgreSQL removes them."""
 
     client: PrimaryClient
@@ -130,20 +131,12 @@ class MarkSaved:
         argv = script(MARK_SAVED, DATA_DIRECTORY, act.args["last"])
         run_script(context, pod, argv, what="marking the saved WAL")
 
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Cannot be undone."""
-
 
 @dataclass(frozen=True, slots=True)
-class Recycle:
+class Recycle(Step):
     """Makes a checkpoint on the running primary, so that it removes WAL that is no longer retained."""
 
     client: ClusterClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Repeated until there is space for a segment, because the slots advance only after a while. The
@@ -170,22 +163,14 @@ class Recycle:
         free, segment = _free(context, pod), read_server(short(context), pod).segment_bytes
         return "" if free >= segment else f"{human(free)} free"
 
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing to undo."""
-
 
 @dataclass(frozen=True, slots=True)
-class DropCopies:
+class DropCopies(Step):
     """Drops the standbys' copies of slots that were given up. The operator does not: it makes the original
     again, without a position, and leaves the copies of such a slot as they are.
     """
 
     client: ClusterClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """A standby that does not answer must not keep the primary down. Triage finds its copy later."""
@@ -217,6 +202,3 @@ class DropCopies:
                 server.timeline, Lsn.parse(_sql(context, pod, OLDEST_SQL)), server.segment_bytes
             )
             run_script(context, pod, script(REMOVE_OLDER, DATA_DIRECTORY, oldest), what="removing old WAL")
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Cannot be undone."""

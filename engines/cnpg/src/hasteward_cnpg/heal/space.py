@@ -35,6 +35,7 @@ from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.objects import mapping, name_of, parse_fences, parse_pod
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVER
 from hasteward_cnpg.facts.shell import script
+from hasteward_cnpg.heal.base import Step
 from hasteward_cnpg.heal.client import POLL_SECONDS
 from hasteward_cnpg.heal.data import run_tool
 from hasteward_cnpg.heal.pods import HelperPod
@@ -121,15 +122,10 @@ class FencePrimary(Fence):
 
 
 @dataclass(frozen=True, slots=True)
-class SpareClaim:
+class SpareClaim(Step):
     """Creates the claim of the temporary volume, of the same storage class as the member's own."""
 
     client: PrimaryClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation: the step contains the manifest."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Creates it if it does not exist."""
@@ -159,16 +155,11 @@ class _NoRoom(RunFailed):
 
 
 @dataclass(frozen=True, slots=True)
-class _WalStep:
+class _WalStep(Step):
     """Base of the steps in the helper pod. `isolation` are the handlers of `_ISOLATION`."""
 
     client: PrimaryClient
     isolation: Mapping[str, StepHandler]
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
 
     def isolate(self, context: EngineContext, record: Record) -> PodRef:
         """The helper pod. The steps are repeated, because any of them may have been undone."""
@@ -289,15 +280,10 @@ class Checkpoint(_WalStep):
 
 
 @dataclass(frozen=True, slots=True)
-class Serve:
+class Serve(Step):
     """Waits until the primary accepts writes."""
 
     client: PrimaryClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """A container that has failed several times is restarted only after up to five minutes."""
@@ -323,6 +309,3 @@ class Serve:
                 hint = f"hasteward triage {self.client.cluster.flags} --deep"
                 raise RunFailed(text, hint=hint, code="heal.not_serving")
             context.clock.sleep(POLL_SECONDS)
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing to undo."""

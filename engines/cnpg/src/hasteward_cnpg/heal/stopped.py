@@ -32,6 +32,7 @@ from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import parse_fences
 from hasteward_cnpg.facts.timeline import MARK
+from hasteward_cnpg.heal.base import Step
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient, Donor
 from hasteward_cnpg.heal.data import Capture, VolumeMaintenance, entry_of, run_script
 from hasteward_cnpg.heal.pods import HelperPod
@@ -174,8 +175,7 @@ class StopServer(Fence):
             why = f"{record.preconditions['primary']} has become the primary since the plan was made"
             raise self.client.refused("primary_changed", why)
         self.client.check_operator(context)
-        if self.client.uid(context, act.member) != record.preconditions["pod"]:
-            raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
+        self.client.check_same_pod(context, act.member, record)
         text = annotation(context, self.client, FENCED_INSTANCES)
         names, note = parse_fences(text or "")
         fenced = "*" in names or (act.member in names and not is_new(record))
@@ -299,7 +299,7 @@ def helper_place(act: Act) -> Place:
 
 
 @dataclass(frozen=True, slots=True)
-class ClusterStep:
+class ClusterStep(Step):
     """Base of the steps that are not about one member."""
 
     client: Client
@@ -309,9 +309,6 @@ class ClusterStep:
         del act
         self.client.check_fences(context, record)
         return {}
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing to undo."""
 
 
 def place_of(client: Client, record: Record, member: str) -> Place:

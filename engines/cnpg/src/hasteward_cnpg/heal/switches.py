@@ -127,8 +127,7 @@ class Fence:
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Refused if the member was changed or fenced since the plan. Records the annotation."""
         self.client.planned_donor(context, record)
-        if self.client.uid(context, act.member) != record.preconditions["pod"]:
-            raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
+        self.client.check_same_pod(context, act.member, record)
         if record.preconditions["follows"] == "no" and self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
         text = annotation(context, self.client, FENCED_INSTANCES)

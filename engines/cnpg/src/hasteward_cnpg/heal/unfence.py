@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from hasteward import Act, EngineContext, Json, Memo, Record
 from hasteward_cnpg.facts.objects import parse_cluster
+from hasteward_cnpg.heal.base import Step
 from hasteward_cnpg.heal.client import ClusterClient
 from hasteward_cnpg.heal.switches import update_cluster
 from hasteward_cnpg.resources import FENCED_INSTANCES
@@ -26,20 +27,12 @@ def lift_fence(context: EngineContext, client: ClusterClient, member: str) -> No
 
 
 @dataclass(frozen=True, slots=True)
-class Unfence:
+class Unfence(Step):
     """Lets a member start once the data that was fenced has been replaced."""
 
     client: ClusterClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The fences of other members stay."""
         del record, memo
         lift_fence(context, self.client, act.member)
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Cannot be undone."""

@@ -9,16 +9,12 @@ from collections.abc import Sequence
 from hasteward import ClusterRef, EngineContext, Known, Refused, short
 from hasteward_cnpg.analyse import Analysis, Uncertainty
 from hasteward_cnpg.collect.capacity import volumes_each
+from hasteward_cnpg.diagnose.commands import triage
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql.restore.gates import space_needed
 from hasteward_sql.postgresql.restore.target import Item
-
-
-def triage_command(cluster: ClusterRef) -> str:
-    """The command that shows the evidence for a refusal."""
-    return f"hasteward triage -e {cluster.engine} -c {cluster.name} -n {cluster.namespace}"
 
 
 def check_cluster(
@@ -32,7 +28,7 @@ def check_cluster(
     if member is None or not isinstance(member.server, Known):
         raise Refused(
             f"no member of {cluster.namespace}/{cluster.name} is proven to be its primary: {analysis.reason}",
-            hint=triage_command(cluster),
+            hint=triage(cluster),
             code="restore.no_primary",
         )
     return member.name, member.server.value, notes
@@ -70,7 +66,7 @@ def _check_authority(cluster: ClusterRef, analysis: Analysis, *, force: bool) ->
     rule = "a restore needs proof that the primary has the latest data"
     if down_only:
         rule += "; --force only ignores members that are down"
-    raise Refused(f"{analysis.doubt}; {rule}", hint=triage_command(cluster), code="restore.authority")
+    raise Refused(f"{analysis.doubt}; {rule}", hint=triage(cluster), code="restore.authority")
 
 
 def check_space(
