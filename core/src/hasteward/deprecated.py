@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 import sys
 from collections.abc import Sequence
-from functools import cache, partial
+from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 
@@ -168,7 +168,6 @@ def homes_of(old: str) -> list[str]:
     return [f"hasteward.{home.replace('*', module)}" for home in homes.split()]
 
 
-@cache
 def released_name(kind: type) -> str:
     """``module:name`` of a class as 4866807c knows it, which may be at the other end of a claim's Job."""
     top, _, path = f"{kind.__module__}.{kind.__qualname__}".partition(".")

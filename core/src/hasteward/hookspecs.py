@@ -87,9 +87,9 @@ class CommandSpec:
     section: str = "Other commands"
     aliases: tuple[str, ...] = ()
     suggest_for: tuple[str, ...] = ()
-    #: the name of a flag of its `Command`. If an earlier plugin has a command of this name, the two become one,
-    #: and this flag chooses ours, as in ``serve --local``
-    mode: str = ""
+    #: commands of one name become one if each has a mode: the flag that chooses it, as in ``serve --local``,
+    #: or "" for the first
+    mode: str | None = None
 
 
 class PluginSpec:
@@ -126,13 +126,14 @@ class PluginSpec:
 
     @hookspec
     def send(self, url: str, message: Message, seconds: float) -> bool:
-        """Send a message of a host or of the operator within `seconds`, if `url` is one of this plugin's; else
-        return False. Installed plugins are asked before ours. Raise RunFailed, without the URL: it is a secret.
+        """Send a message of a host or of the operator within `seconds`, if `url` is one of this plugin's;
+        else return False. Installed plugins are asked before ours. Raise RunFailed, without the URL: it is a
+        secret.
         """
         raise NotImplementedError
 
     @hookspec
-    def clusters(self, inputs: Inputs) -> Iterable[NamedCluster]:
+    def named_clusters(self, inputs: Inputs) -> Iterable[NamedCluster]:
         """Clusters that ``--cluster``, jobs and the console know by name, as those of the configuration file.
         `inputs.settings` has the options of plugins. Called for every command that names a cluster.
         """

@@ -31,8 +31,9 @@ from hasteward.hookspecs import (
 )
 
 if TYPE_CHECKING:
+    from hasteward.domain.run import RunInfo
     from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.request import Access, RepositoryRequest, Worker
+    from hasteward.ports.request import Access, RepositoryRequest
 
 #: finds the address, the password and the credentials of a repository that has a name
 Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
@@ -98,11 +99,10 @@ class _Hooks:
     def __getattr__(self, name: str) -> Any:
         if not _implements(self._manager, name):
             return getattr(self._plugin, name)
-        hook = getattr(self._manager.hook, name)
 
         def call(*args: Any, **kwargs: Any) -> Any:
-            results = hook(**dict(zip(hook.spec.argnames, args, strict=False)), **kwargs)
-            return results[0] if results else None
+            _self, *names = inspect.signature(getattr(EngineSpec, name)).parameters if args else ("self",)
+            return _call(self._manager, name, dict(zip(names, args, strict=False)) | kwargs)
 
         return call
 
@@ -229,17 +229,21 @@ class Plugin:
         self.is_built_in = isinstance(entry, _BuiltIn)
         self._manager = manager
         #: the names of the hooks that it implements
-        self.hooks = tuple(sorted(name for name in vars(manager.hook) if _implements(manager, name)))
+        self.hooks = tuple(
+            sorted(hook.name for hook in manager.get_hookcallers(manager.get_plugin(entry.name)) or ())
+        )
         self.commands: tuple[CommandSpec, ...] = tuple(self.call("commands") or ())
         self.options: tuple[OptionSpec, ...] = tuple(self.call("options") or ())
 
     def call(self, hook: str, **kwargs: Any) -> Any:
         """Its answer to a hook; None if it does not implement it."""
-        return next(iter(getattr(self._manager.hook, hook)(**kwargs)), None) if hook in self.hooks else None
+        return _call(self._manager, hook, kwargs) if hook in self.hooks else None
 
-    def observers(self, options: Mapping[str, Value], log: Callable[[str], None]) -> list[Observer]:
+    def observers(
+        self, options: Mapping[str, Value], log: Callable[[str], None], run: RunInfo | None = None
+    ) -> list[Observer]:
         """Its observers for one run."""
-        made = self.call("observers", options=options, log=log) or {}
+        made = self.call("observers", options=options, log=log, run=run) or {}
         return [observer(name, one, getattr(one, "patience", OBSERVER_SECONDS)) for name, one in made.items()]
 
     def repository(self, location: str) -> Lookup | None:
@@ -250,15 +254,11 @@ class Plugin:
         """How to get a deleted or replaced repository back; "" if it knows no way."""
         return str(self.call("repository_missing", request=request) or "")
 
-    def worker(self, run: Any, repositories: tuple[RepositoryRequest, ...]) -> Worker | None:
-        """What carries out requests where these repositories are mounted, if the plugin knows a way."""
-        return cast("Worker | None", self.call("worker", run=run, repositories=repositories))
-
 
 @dataclass(frozen=True, slots=True)
 class Plugins:
     """All installed plugins. `clashes` are the commands that were left out, because their names are taken.
-    Those that are switched `off` are not even imported.
+    Those that are switched `off` are not loaded.
     """
 
     engines: Mapping[str, Engine]
@@ -288,6 +288,29 @@ class Plugins:
                     code="plugin.disabled",
                 )
 
+    def require_command(self, words: str) -> None:
+        """The same for a command, or a group of commands, that was not found."""
+        for plugin in self.dormant().loaded:
+            if any(f"{spec.name} ".startswith(f"{words} ") for spec in plugin.commands):
+                self.require(plugin.name, f"the command {words!r}")
+
+    def require_known(self) -> None:
+        """Raise InvalidInput if a name that should switch something off is misspelt."""
+        if unknown := switched_off().difference(*map(_names_of, self.off)):
+            raise InvalidInput(
+                f"{DISABLE_VARIABLE}: there is no plugin or group {min(unknown)!r}",
+                hint=f"env -u {DISABLE_VARIABLE} hasteward plugins",
+                code="plugin.unknown",
+            )
+
+    def dormant(self) -> Plugins:
+        """What our plugins that are off declare, to refuse it by name. Others are never imported."""
+        return _built_in(tuple(entry.value for entry in self.off if isinstance(entry, _BuiltIn)), frozenset())
+
+    def command(self, name: str) -> CommandSpec | None:
+        """The command with this name."""
+        return next((spec for spec in self.commands if spec.name == name), None)
+
     @property
     def options(self) -> dict[str, tuple[OptionSpec, ...]]:
         """The options of each engine, by its name."""
@@ -297,6 +320,7 @@ class Plugins:
         """The engine called `name`; otherwise InvalidInput with the names that are installed."""
         if name in self.engines:
             return self.engines[name]
+        self.require(name.lower(), f"a cluster of engine {name}")
         broken = next((b for b in self.broken if b.name == name), None)
         if broken is not None:
             raise InvalidInput(
@@ -416,6 +440,9 @@ def _distinct_commands(plugins: Iterable[Plugin]) -> tuple[tuple[CommandSpec, ..
     for plugin in plugins:
         for spec in plugin.commands:
             group = spec.name.rpartition(" ")[0]
+            if spec.mode and (base := commands.get(spec.name)) and base.mode is not None:
+                commands[spec.name] = replace(base, help=f"{base.help} {spec.help}")
+                continue
             if taken := spec.name if spec.name in owners else group if group in commands else "":
                 reason = f"its command {spec.name!r} is left out: {owners[taken]} already has {taken!r}"
                 clashes.append(Broken(plugin.name, plugin.origin, reason))
@@ -445,7 +472,11 @@ class _Manager(pluggy.PluginManager):
         return None if name.startswith("__") else super().parse_hookimpl_opts(plugin, name)
 
     def parse_hookspec_opts(self, module_or_class: Any, name: str) -> pluggy.HookspecOpts | None:
-        return super().parse_hookspec_opts(module_or_class, name) if name in vars(self.hook) else None
+        return (
+            super().parse_hookspec_opts(module_or_class, name)
+            if hasattr(self.hook, name) and not name.startswith("__")
+            else None
+        )
 
 
 def _managed(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.PluginManager:
@@ -457,7 +488,6 @@ def _managed(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.Pl
     if contract is EngineSpec:
         for hook in manager.get_hookcallers(plugin) or ():
             _check_engine_hook(hook)
-            _pass_by_name(hook)
     return manager
 
 
@@ -470,16 +500,22 @@ def _check_engine_hook(hook: pluggy.HookCaller) -> None:
         raise InvalidInput(f"the engine implements the hook {hook.name}() more than once")
 
 
-def _pass_by_name(hook: pluggy.HookCaller) -> None:
-    """Engines get their arguments by name. By itself, pluggy passes them by position, and so passes none to a
-    keyword-only parameter or to ``**kwargs``.
-    """
-    implementation: Any = hook.get_hookimpls()[0]
-    offered = hook.spec.argnames if hook.spec else ()
-    parameters = inspect.signature(implementation.function).parameters
-    takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
-    implementation.argnames = ()
-    implementation.kwargnames = tuple(name for name in offered if takes_all or name in parameters)
+def _call(manager: pluggy.PluginManager, name: str, arguments: Mapping[str, Any]) -> Any:
+    """The answer of the manager's one plugin, which gets the arguments that it names."""
+    hook = getattr(manager.hook, name)
+    function = hook.get_hookimpls()[-1].function
+    if arguments and any(
+        map(_is_by_name, inspect.signature(function, follow_wrapped=False).parameters.values())
+    ):
+        # pluggy passes nothing to a keyword-only parameter or to ``**kwargs``
+        parameters = inspect.signature(function).parameters
+        takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
+        return function(**{key: value for key, value in arguments.items() if takes_all or key in parameters})
+    return next(iter(hook(**arguments)), None)
+
+
+def _is_by_name(parameter: inspect.Parameter) -> bool:
+    return parameter.kind in {parameter.KEYWORD_ONLY, parameter.VAR_KEYWORD}
 
 
 def _implements(manager: pluggy.PluginManager, hook: str) -> bool:

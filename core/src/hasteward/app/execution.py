@@ -379,7 +379,7 @@ class Execution:
             self._observers.event(self.recorder.clean(dumps(line)))
 
     def carry_out(self, act: Callable[[], tuple[Any, ExitCode]]) -> Finished:
-        """Execute `act`, as `start` does but without a call of `begin`. Any exception becomes the error of the result."""
+        """Execute `act`; any exception becomes the error of the result. Fronts call `start`."""
         data: Any = None
         error: HastewardError | None = None
         try:

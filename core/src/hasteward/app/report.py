@@ -50,6 +50,12 @@ def known(error: Exception) -> HastewardError:
     """Convert any exception to an error with a code and an exit status."""
     if isinstance(error, HastewardError):
         return error
+    if isinstance(error, ModuleNotFoundError) and error.name and not error.name.startswith("hasteward"):
+        return DependencyError(
+            f"this needs the Python library {error.name.partition('.')[0]}, which is not installed",
+            hint="install hasteward and its plugins with their dependencies",
+            code="library.missing",
+        )
     text = " ".join(str(error).split())
     internal = HastewardError(
         f"internal error: {type(error).__name__}: {text}".rstrip(": "),

@@ -110,3 +110,8 @@ class ClusterData(Result):
     def of(cls, cluster: ClusterRef) -> ClusterData:
         """Convert a reference."""
         return cls(cluster.engine, cluster.namespace, cluster.name)
+
+
+@dataclass(frozen=True, slots=True)
+class ServeData(Result):
+    """The operator has no result."""

@@ -54,27 +54,34 @@ def run(
     confirmation: Confirmation | None = None,
     reporter: Reporter | None = None,
     observers: Iterable[Observer] = (),
+    part_of: str = "program",
+    asked_by: str = "",
+    run_id: str = "",
 ) -> Finished:
     """Carry out a request. Errors are not raised, but returned in the result.
 
     `reporter` receives every event immediately. Several runs can be active in different threads.
+    Installed plugins observe the run and can veto it, as do `observers`. `part_of` and `asked_by` are passed
+    to them in `RunInfo`; `run_id` is by default a new one.
     """
-    cluster = getattr(request, "cluster", None)
-    about = getattr(request, "about", ("", "", ""))
+    cluster, also = getattr(request, "cluster", None), tuple(observers)
+    about, options = getattr(request, "about", ("", "", "")), getattr(request, "engine_options", {})
     if isinstance(cluster, ClusterRequest):
-        about = (cluster.cluster.engine, cluster.cluster.namespace, cluster.cluster.name)
+        ref, options = cluster.cluster, cluster.options
+        about = ref.engine, ref.namespace, ref.name
     execution = Execution(
         request.command,
         world or World(),
         confirmation or Confirmation(),
         recorder=lambda made: _ForwardingRecorder(made, reporter),
-        observers=lambda: observers,
+        observers=(lambda: also) if also else None,
         about=lambda: about,
+        run_id=run_id,
     )
+    execution.part_of, execution.asked_by, execution.engine_options = part_of, asked_by, options
 
     def act() -> tuple[Any, ExitCode]:
-        execution.begin()
-        data = request.perform(execution)
-        return data, data.status
+        data = execution.perform(request)
+        return data, getattr(data, "status", ExitCode.OK)
 
-    return execution.carry_out(act)
+    return execution.start(act)

@@ -22,6 +22,7 @@ from hasteward.ports.request import Access, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.known import KnownRepositories
+    from hasteward.config.resolve import Settings
     from hasteward.domain.snapshot import Snapshot
     from hasteward.ports.repository import Repository, RepositoryInfo
 
@@ -252,6 +253,8 @@ class World:
     output: output_file.Files = output_file
     #: these are the real adapters, so a part of a run may be done by another process, which makes its own
     child_processes: bool = False
+    #: those of the command that this process carries out; the options of plugins come from them, for all runs
+    settings: Settings | None = None
 
     def plugins(self) -> Plugins:
         """All installed engines and plugins, including broken ones."""

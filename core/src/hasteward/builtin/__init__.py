@@ -1,4 +1,8 @@
-"""The features of hasteward. Each is a plugin, on the hooks that every other plugin has."""
+"""The features of hasteward. Each is a plugin, on the hooks that every other plugin has.
+
+The folders `operator`, `hosts`, `s3` and `notices` are optional groups. Nothing else imports them, and their
+names switch them off in ``HASTEWARD_DISABLE_PLUGINS``.
+"""
 
 #: loaded before the installed plugins; ``hasteward --help`` lists their commands in this order
 DEFAULT_PLUGINS = (
@@ -33,6 +37,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.operator",
     "hasteward.builtin.hosts.serve",
     "hasteward.builtin.notices",
+    "hasteward.builtin.notices.mail",
     "hasteward.builtin.doctor",
     "hasteward.builtin.engines",
     "hasteward.builtin.install_restic",

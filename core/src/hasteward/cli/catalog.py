@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from hasteward.cli.command import Command, imported
+from hasteward.cli.command import Command, imported, with_mode
 from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY, SHARED
 from hasteward.config.setting import Setting, engine_settings, setting_of
 from hasteward.domain.errors import InvalidInput
@@ -60,8 +60,15 @@ class Catalog:
 
     def _import(self, name: str) -> Command | None:
         spec = self.spec(name)
-        if spec is None:
+        if spec is None or (command := self._declared(spec)) is None:
             return None
+        for plugin in () if spec.mode is None else self.plugins().loaded:
+            for other in plugin.commands:
+                if other.name == name and other.mode and other.target != spec.target:
+                    command = with_mode(command, other.mode, self._declared(other) or command)
+        return command
+
+    def _declared(self, spec: CommandSpec) -> Command | None:
         if spec.context:
             from hasteward.cli.contributed import with_context
 
@@ -71,7 +78,7 @@ class Catalog:
         engine = "" if spec in built_in().commands or not command.about_cluster else self._engine_of(spec)
         if problem := next((option.problem for option in command.options if option.problem), ""):
             raise InvalidInput(
-                f"the command {name!r} of a plugin cannot be loaded: {problem}", code="plugin.command"
+                f"the command {spec.name!r} of a plugin cannot be loaded: {problem}", code="plugin.command"
             )
         settings = (*map(setting_of, command.options), *command.settings)
         return replace(command, settings=settings, help=spec.help, observed=spec.observed, engine=engine)

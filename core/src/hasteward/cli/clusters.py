@@ -1,4 +1,4 @@
-"""Find a cluster by its name alone: in the configuration file, among containers, or in Kubernetes."""
+"""Find a cluster by its name alone: in the configuration file, from a plugin, or in Kubernetes."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.app.execution import Execution
+from hasteward.cli.catalog import plugin_settings
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import CLUSTER, CONTAINERS, ENGINE, NAME, NAMESPACE, SELECTION, VIA
 from hasteward.cli.shared.around import AROUND_BACKUP
@@ -16,6 +17,7 @@ from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
 from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.hookspecs import ENGINE_GROUP
 
 if TYPE_CHECKING:
     from hasteward.cli.command import Command
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
     from hasteward.cli.session import Session
     from hasteward.config.file import ConfigFile
     from hasteward.domain.option import Value
+    from hasteward.ports.discovery import NamedCluster
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {one.name: one for one in CLUSTER if one.in_file or one is VIA}
@@ -62,19 +65,23 @@ def has_containers(file: ConfigFile) -> bool:
     return bool(resolve_job((CONTAINERS,), {}, os.environ, file).items(CONTAINERS.name))
 
 
-def cluster_tables(file: ConfigFile, run: Execution) -> dict[str, Table]:
-    """The clusters that have a name: those of the file, then the labelled containers as they are now."""
-    found = tables(file, "clusters")
-    if not has_containers(file):
-        return found
-    from hasteward.cli.containers import Containers
+def clusters_of_plugins(file: ConfigFile, run: Execution) -> list[NamedCluster]:
+    """The clusters that plugins add to those of the file."""
+    if has_containers(file):
+        run.plugins.require("containers", "the setting `containers`")
+    inputs = Inputs(resolve_job(plugin_settings(run.plugins), {}, os.environ, file), run)
+    return [cluster for found in run.plugins.collect("named_clusters", inputs=inputs) for cluster in found]
 
-    engines = engine_settings(run.plugins.options)
-    for name, table in Containers(file, run).tables(required=not (found or NAME.name in file.values)).items():
-        if name in found:
-            run.warn("containers.hidden", f"{table} is not used: {found[name].origin} has its name")
+
+def cluster_tables(file: ConfigFile, run: Execution) -> dict[str, Table]:
+    """The clusters that have a name: those of the file, then those of plugins."""
+    found = tables(file, "clusters")
+    for named in clusters_of_plugins(file, run):
+        table = Table(file, "clusters", named.name, named.values, named.origin, named.policy, named.problem)
+        if named.name in found:
+            run.warn("containers.hidden", f"{table} is not used: {found[named.name].origin} has its name")
         else:
-            found[name] = _usable(table, engines)
+            found[named.name] = _usable(table, engine_settings(run.plugins.options))
     return found
 
 
@@ -217,7 +224,8 @@ def _engine(inputs: Inputs) -> str:
     ]
     found, unread = Search(inputs.access, inputs.namespace, inputs.engine_options()).all(run, engines)
     owners = sorted({engine.info.name for engine, one in found if one.cluster.name == name})
-    if len(owners) == 1 and not unread and not run.plugins.broken:
+    off = [entry.name for entry in run.plugins.off if entry.group == ENGINE_GROUP]
+    if len(owners) == 1 and not (unread or run.plugins.broken or off):
         return owners[0]
     where = f"{name!r} in namespace {inputs.namespace}"
     if len(owners) > 1:
@@ -226,6 +234,8 @@ def _engine(inputs: Inputs) -> str:
         why = f"the clusters of {unread[0][0].info.name} cannot be listed: {unread[0][1].reason}"
     elif run.plugins.broken:
         why = f"{run.plugins.broken[0].name} could not be loaded, and may have a cluster {where}"
+    elif off:
+        why = f"{off[0]} is switched off, and may have a cluster {where}"
     else:
         why = f"no engine lists a cluster {where}"
     raise InvalidInput(

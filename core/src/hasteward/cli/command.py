@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.shared import ENGINE, NAME, VIA
@@ -142,6 +142,29 @@ class Command:
         """Whether it needs a repository with these settings."""
         needs = self.needs_repository
         return "backups_path" in settings and (needs(settings) if callable(needs) else needs)
+
+
+def with_mode(first: Command, flag: str, other: Command) -> Command:
+    """One command that is `first`, or `other` if its option `flag` is given."""
+    from hasteward.config.resolve import Origin
+
+    def run(inputs: Inputs) -> Work | Answer:
+        if not inputs.settings.flag(flag):
+            return first.run(inputs)
+        for setting in first.settings:
+            if setting not in other.settings and inputs.settings.resolved(setting.name).origin is Origin.FLAG:
+                message = f"{setting.flag} has no meaning with --{flag}"
+                raise InvalidInput(message, hint="omit it", code="setting.conflict")
+        return other.run(inputs)
+
+    added = (setting for setting in other.settings if setting not in first.settings)
+    return replace(
+        first,
+        run=run,
+        details=f"{first.details} {other.details}",
+        settings=(*added, *first.settings),
+        examples=(*first.examples[:1], *other.examples),
+    )
 
 
 def imported(target: Any) -> Any:

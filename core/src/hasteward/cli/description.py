@@ -46,6 +46,11 @@ class Description:
         """Engine, namespace and cluster, for observers."""
         return tuple(str(self.values.get(name, "")) for name in ("engine", "namespace", "cluster"))
 
+    @property
+    def engine_options(self) -> Mapping[str, Value]:
+        """For the observers of the engine."""
+        return self.values
+
     def argv(self, plugins: Plugins) -> tuple[str, ...]:
         """The command line. Secrets are left out; they must come from the environment."""
         settings = self._settings(Catalog(lambda: plugins))

@@ -6,13 +6,14 @@ itself. Options that were not given are None, and get their values in `config.re
 
 from __future__ import annotations
 
+import inspect
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, cast
 
 import typer
-from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
+from typer.core import TyperCommand, TyperGroup
 
 from hasteward.cli import help_text
 from hasteward.cli.catalog import Catalog, installed
@@ -25,8 +26,8 @@ if TYPE_CHECKING:
     from hasteward.hookspecs import CommandSpec
     from hasteward.plugins import Plugins
 
-#: the base class of typer's usage errors; its module differs between releases of typer
-UsageProblem: type[Exception] = typer.BadParameter.__bases__[0]
+#: what `parse` raises for a wrong command line
+UsageProblem = typer.TyperException
 
 #: set by the script that `hasteward completion` prints
 _COMPLETION = "_HASTEWARD_COMPLETE"
@@ -59,6 +60,8 @@ class Contributed:
 
 #: returns the installed plugins; they are loaded on the first call
 Installed = Callable[[], "Plugins"]
+#: a name, a type, and its `typer.Option` or `typer.Argument`
+_Declaration = tuple[str, type, Any]
 
 
 def _merged(engines: Mapping[str, Sequence[Setting]]) -> list[Setting]:
@@ -73,8 +76,28 @@ def _merged(engines: Mapping[str, Sequence[Setting]]) -> list[Setting]:
     ]
 
 
-def _option(setting: Setting, note: str = "") -> TyperOption:
-    decls = [setting.name, f"{setting.flag}/--no-{setting.flag[2:]}" if setting.negated else setting.flag]
+def _parameters(declarations: Sequence[_Declaration]) -> list[Any]:
+    """Let typer make parameters. It reads them from the signature of a function."""
+
+    def function() -> None: ...
+
+    # numbered at first, because the name of an option may be a keyword of Python
+    cast("Any", function).__signature__ = inspect.Signature(
+        [
+            inspect.Parameter(f"p{number}", inspect.Parameter.KEYWORD_ONLY, annotation=kind, default=info)
+            for number, (_, kind, info) in enumerate(declarations)
+        ]
+    )
+    app = typer.Typer(add_completion=_COMPLETION in os.environ)  # this also registers the shells
+    app.command()(function)
+    parameters = typer.main.get_command(app).params[: len(declarations)]
+    for parameter, (name, _, _) in zip(parameters, declarations, strict=True):
+        parameter.name = name
+    return parameters
+
+
+def _option(setting: Setting, note: str = "") -> _Declaration:
+    decls = [f"{setting.flag}/--no-{setting.flag[2:]}" if setting.negated else setting.flag]
     if setting.short:
         decls.append(setting.short)
     facts = [f"env: {', '.join(setting.env)}"] if setting.env else []
@@ -82,28 +105,25 @@ def _option(setting: Setting, note: str = "") -> TyperOption:
         facts.append(f"default: {_shown(setting.default)}")
     text = note or setting.help
     boolean = setting.kind is Kind.BOOLEAN
-    return TyperOption(
-        param_decls=decls,
-        type=None if boolean else str,
-        is_flag=boolean,
-        default=None,
-        multiple=setting.kind is Kind.LIST,
+    option = typer.Option(
+        None,
+        *decls,
+        show_default=False,
         metavar=None if boolean else (setting.metavar or "|".join(setting.choices)),
         help=f"{text}  [{'; '.join(facts)}]" if facts else text,
         autocompletion=_completer(setting),
     )
+    return setting.name, bool if boolean else list[str] if setting.kind is Kind.LIST else str, option
 
 
-def _argument(argument: Argument) -> TyperArgument:
+def _argument(argument: Argument) -> _Declaration:
     word = ("|".join(argument.choices) or argument.name.upper()) + ("..." if argument.several else "")
-    return TyperArgument(
-        param_decls=[argument.name],
-        type=str,
-        required=argument.required,
-        nargs=-1 if argument.several else 1,
+    positional = typer.Argument(
+        ... if argument.required else None,
         metavar=word if argument.required else f"[{word}]",
         autocompletion=_offer(lambda: argument.choices),
     )
+    return argument.name, list[str] if argument.several else str, positional
 
 
 def _shown(default: object) -> str:
@@ -112,12 +132,12 @@ def _shown(default: object) -> str:
     return str(int(default)) if isinstance(default, float) else str(default)
 
 
-def _offer(words: Callable[[], Sequence[str]]) -> Callable[[Any, Any, str], list[str]]:
+def _offer(words: Callable[[], Sequence[str]]) -> Callable[[str], list[str]]:
     """A completion function that offers the words with the typed prefix."""
-    return lambda _context, _arguments, typed: [word for word in words() if word.startswith(typed)]
+    return lambda incomplete: [word for word in words() if word.startswith(incomplete)]
 
 
-def _completer(setting: Setting) -> Callable[[Any, Any, str], list[str]] | None:
+def _completer(setting: Setting) -> Callable[[str], list[str]] | None:
     if setting.name == "engine":
         return _offer(_installed_engines)
     return _offer(lambda: setting.choices) if setting.choices else None
@@ -137,12 +157,12 @@ class VerbCommand(TyperCommand):
         self.engines = catalog.engine_options(command)
         self._catalog = catalog
         self._everything = False
-        parameters: list[Any] = [_argument(one) for one in verb.arguments]
+        parameters = [_argument(one) for one in verb.arguments]
         parameters += [_option(one, verb.notes.get(one.name, "")) for one in self.settings if one.has_flag]
         parameters += [_option(one) for one in _merged(self.engines) if one.has_flag]
         super().__init__(
             command.rpartition(" ")[2],
-            params=parameters,
+            params=_parameters(parameters),
             help=f"{verb.help}\n\n{verb.details}".strip(),
             context_settings={**_WIDTH, "allow_extra_args": True},
             rich_markup_mode=None,
@@ -179,7 +199,7 @@ class VerbCommand(TyperCommand):
             ctx.fail(f"{self.command!r} is a command of engine {owner}, not of {given['engine']}.")
         # a key of the file may be for another command, whose setting has the name of one of ours
         own = [one for one in self.settings if one.in_file or one.engine]
-        known = Known((*own, *SHARED.values()), self._options_of_engines, self._catalog.every_setting)
+        known = Known((*own, *SHARED.values()), self._options_of_engines, self._catalog.file_settings)
         return Invocation(self.command, self.verb, given, arguments, self.engines, known, self.settings)
 
     @staticmethod
@@ -264,6 +284,7 @@ class Group(TyperGroup):
         """Extend typer's "Did you mean" to our commands, which it has not imported."""
         name = self.prefix + args[0]
         if not self._catalog.is_group(name) and self._catalog.spec(name) is None:
+            self._catalog.plugins().require_command(name)
             for spec in self._catalog.specs().values():
                 if name in spec.suggest_for:
                     ctx.fail(f"No such command {args[0]!r}. Did you mean {spec.name!r}?")
@@ -285,18 +306,13 @@ def unknown_option(option: str, command: str, plugins: Installed) -> str:
 
 def root(catalog: Catalog) -> Group:
     """The whole command line."""
-    return Group(catalog, name="hasteward", help=_ABOUT, params=[_option(setting) for setting in COMMON])
+    return Group(catalog, name="hasteward", help=_ABOUT, params=_parameters([*map(_option, COMMON)]))
 
 
 def parse(arguments: Sequence[str], plugins: Installed) -> Invocation | Contributed | int:
     """Parse the command line. Returns an exit status if only help was shown. Raises `UsageProblem` and
     SystemExit.
     """
-    if _COMPLETION in os.environ:
-        # registers the supported shells with typer
-        from typer.completion import get_completion_inspect_parameters
-
-        get_completion_inspect_parameters()
     catalog = Catalog(plugins)
     words = corrected(arguments, catalog)
     result = root(catalog).main(

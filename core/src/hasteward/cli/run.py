@@ -25,10 +25,12 @@ if TYPE_CHECKING:
 
 def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> int:
     """Run the command. Until there is a session, errors are raised to `main`; later ones are printed here."""
+    from hasteward.cli.missing import require_all
     from hasteward.cli.session import Session
     from hasteward.cli.suggested import repeated
     from hasteward.config.file import ConfigFile
     from hasteward.config.resolve import resolve, resolve_job
+    from hasteward.plugins import switched_off
 
     if asked.verb.without_file:
         typed = resolve_job(asked.settings, {}, environ, ConfigFile(), asked.engines, asked.given)
@@ -37,14 +39,20 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
     session = Session(asked.command, typed, arguments=asked.arguments, world=world)
     answers: list[Answer] = []
 
-    def act() -> tuple[Any, ExitCode]:
+    def prepare() -> None:
+        if switched_off():
+            session.execution.plugins.require_known()
         if report := typed.text("report"):
             session.execution.report_to(report)
         _complete_settings(asked, session, environ)
+        _require_metrics(asked, session)
+        require_all(asked.verb, session)
+
+    def act() -> tuple[Any, ExitCode]:
         answers.append(_act(asked, session))
         return answers[0].data, answers[0].exit_code
 
-    finished = session.execution.carry_out(act)
+    finished = session.execution.start(act, prepare=prepare, may_idle=asked.verb.may_idle)
     told = summarized(finished.answer(), session.console)
     if finished.error is None:
         return _deliver(session, finished, answers[0], asked.verb) or told
@@ -74,12 +82,7 @@ def _complete_settings(asked: Invocation, session: Session, environ: Mapping[str
 
 def _act(asked: Invocation, session: Session) -> Answer:
     from hasteward.cli.command import Work
-    from hasteward.cli.missing import require_all
 
-    _require_metrics(asked, session)
-    require_all(asked.verb, session)
-    if asked.verb.observed and not asked.verb.may_idle:
-        session.execution.begin()
     work = asked.verb.run(session)
     if not isinstance(work, Work):
         return work
@@ -148,8 +151,11 @@ def failed(error: Exception, arguments: Sequence[str]) -> int:
     from hasteward.app.report import known
     from hasteward.cli.render.console import Console, Log, Mode
     from hasteward.cli.session import hide_environment
+    from hasteward.plugins import DISABLE_VARIABLE, switched_off
 
     told = known(error)
+    if told.code in {"usage", "config.unknown_key"} and (off := switched_off()):
+        told.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
     mode = Mode.HUMAN
     wanted = _peek(arguments, "--output", "HASTEWARD_OUTPUT")
     if wanted in set(Mode):

@@ -1,9 +1,9 @@
-"""The session of a command: its settings, run, console and observers."""
+"""The session of a command: its settings, run and console."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -22,7 +22,6 @@ from hasteward.ports.request import (
 
 if TYPE_CHECKING:
     from hasteward.app.run import Request
-    from hasteward.plugins import Observer
 
 #: set by `Runs.start` to the id that it has recorded for this run
 RECORD_VARIABLE = "HASTEWARD_RECORD"
@@ -60,7 +59,6 @@ class Session(Inputs):
             self._traced(replace(world or World(child_processes=True), reserved=self._reserved())),
             confirmation,
             recorder=self._journal,
-            observers=self._observers,
             about=self._about,
             run_id=os.environ.pop(RECORD_VARIABLE, ""),
         )
@@ -75,12 +73,12 @@ class Session(Inputs):
     def use(self, settings: Settings) -> None:
         """Go on with these settings: their secrets are hidden, and the names in them are not."""
         self.settings = settings
+        self.execution.world = replace(self.execution.world, settings=settings)
         vars(self).pop("namespace", None)
         for one in settings.all():
-            if one.setting.plugin and one.setting.secret and one.value:
-                for secret in one.value if isinstance(one.value, tuple) else (str(one.value),):
-                    self.console.hide(secret)
-            elif one.setting.name in _NAMES:
+            for secret in one.secrets if one.setting.plugin else ():
+                self.console.hide(secret)
+            if one.setting.name in _NAMES:
                 self.console.secrets.show(str(one.shown))
 
     def log_settings(self) -> None:
@@ -120,23 +118,12 @@ class Session(Inputs):
     def _ask(self) -> bool | None:
         return self.console.ask('Type "yes" to continue: ') == "yes" if self.console.interactive else None
 
-    # -- observers -----------------------------------------------------------------------------------------
-
     def _about(self) -> tuple[str, str, str]:
         engine, cluster = (
             self.settings.text(name) if name in self.settings else "" for name in ("engine", "cluster")
         )
         given = self.settings.text("namespace") if "namespace" in self.settings else ""
         return engine, self.namespace if cluster else given, cluster
-
-    def _observers(self) -> Iterator[Observer]:
-        """The observers that plugins make from their options."""
-        values = self.settings.all()
-        for plugin in self.execution.plugins.loaded:
-            options = {one.setting.name: one.value for one in values if one.setting.plugin == plugin.name}
-            own = self.settings.options() if plugin.is_engine else options
-            if not plugin.is_engine or plugin.name == self._about()[0]:
-                yield from plugin.observers(own, self.journal.detail)
 
     def _traced(self, world: World) -> World:
         """With ``--verbose``, log every call to Kubernetes and restic."""

@@ -44,6 +44,13 @@ class Resolved:
     table: str = ""
 
     @property
+    def secrets(self) -> tuple[str, ...]:
+        """The texts that must not be printed."""
+        if not (self.setting.secret and self.value):
+            return ()
+        return self.value if isinstance(self.value, tuple) else (str(self.value),)
+
+    @property
     def shown(self) -> Value:
         """The value, or ``***`` for a secret that is set."""
         if self.setting.secret and self.value:

@@ -18,25 +18,25 @@ class Table:
     """A table such as ``[clusters.shop]``. Without a name, it stands for the settings at the top of the file,
     which apply if there is no table of this kind.
 
-    That of a cluster can be made from the labels of a `container` instead; a job can then also name it by its
-    `policy`. `problem` is why nothing can be done with the cluster itself now.
+    That of a cluster can come from a plugin instead, with the `source`, `policy` and `problem` of a
+    `NamedCluster`.
     """
 
     file: ConfigFile
     kind: str
     name: str = ""
     values: Mapping[str, object] = field(default_factory=dict)
-    container: str = ""
+    source: str = ""
     policy: str = ""
     problem: HastewardError | None = None
 
     def __str__(self) -> str:
-        return f"container {self.container} ({self.name})" if self.container else f"[{self.kind}.{self.name}]"
+        return f"{self.source} ({self.name})" if self.source else f"[{self.kind}.{self.name}]"
 
     @property
     def origin(self) -> str:
         """The table and its file, for messages."""
-        return str(self) if self.container else f"{self} of {self.file.path}"
+        return str(self) if self.source else f"{self} of {self.file.path}"
 
     def lacks(self, key: str) -> InvalidInput:
         """The error for a missing setting."""
@@ -47,8 +47,8 @@ class Table:
 
     def wrong(self, key: str, why: str, hint: str, code: str) -> InvalidInput:
         """An error about `key`, or about the whole table if it does not contain the key."""
-        if self.container:
-            return InvalidInput(f"{self}: {why}", hint="correct its labels", code=code)
+        if self.source:
+            return InvalidInput(f"{self}: {why}", hint="correct its labels or settings", code=code)
         keys = [self.kind, self.name, key] if key in self.values else [self.kind, self.name]
         where = self.file.at(*keys) if self.name else str(self.file.path)
         return InvalidInput(f"{where}: {why}", hint=hint, code=code)

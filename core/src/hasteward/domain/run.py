@@ -13,6 +13,10 @@ class RunInfo:
     """A run that is about to begin. Fields that do not apply to its command are "".
 
     `asked_by` is set if it was not the user of the process, for example to ``schedule``.
+
+    `part_of` is set if something else answers to people for this run: ``run`` for one of its jobs, ``worker``
+    in the Job that mounts a claim, ``serve`` for the operator's triage, ``program`` for a call of
+    `hasteward.app.front.run`. Vetoes hold there too; an observer that sends messages leaves these out.
     """
 
     id: str
@@ -23,6 +27,7 @@ class RunInfo:
     cluster: str = ""
     dry_run: bool = False
     asked_by: str = ""
+    part_of: str = ""
 
 
 @dataclass(frozen=True, slots=True)

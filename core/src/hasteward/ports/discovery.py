@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.container import LABEL_PREFIX
+from hasteward.domain.errors import HastewardError
 from hasteward.domain.option import Value
 from hasteward.ports.kubernetes import Json, Resource
 
@@ -100,3 +101,20 @@ class LocalCluster:
     about: str
     options: Mapping[str, Value]
     prefix: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class NamedCluster:
+    """A cluster that a plugin adds to those of the configuration file, as if it had ``[clusters.NAME]``.
+
+    `values` are the keys of that table. `origin` says where they come from, such as ``container wiki-db-1``.
+    A job can also name the cluster by its `policy`. `problem` is why nothing can be done with the cluster
+    itself now. ``retire`` calls `forget`, so that a cluster which has gone is not listed any more.
+    """
+
+    name: str
+    values: Mapping[str, object]
+    origin: str
+    policy: str = ""
+    problem: HastewardError | None = None
+    forget: Callable[[], None] | None = None

@@ -81,7 +81,7 @@ def require_dump(settings: Settings) -> None:
 def _surrounded(request: BackupRequest | NativeBackupRequest, inputs: Inputs) -> Request:
     if not any(inputs.settings.resolved(one.name).value for one in AROUND_BACKUP if one.default is None):
         return request
-    from hasteward.builtin.notices.around import surrounded
+    from hasteward.builtin.backup.around import surrounded
 
     return surrounded(request, inputs, request.cluster, getattr(request, "repository", None))
 

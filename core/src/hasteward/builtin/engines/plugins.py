@@ -32,6 +32,7 @@ class PluginsData(Result):
 
     plugins: tuple[PluginData, ...]
     problems: tuple[str, ...]
+    switched_off: tuple[str, ...] = ()
 
 
 def _text(data: PluginsData, paint: Paint) -> Iterable[str]:
@@ -40,6 +41,8 @@ def _text(data: PluginsData, paint: Paint) -> Iterable[str]:
     rows = [(one.name, one.kind, ", ".join(one.commands), ", ".join(one.hooks)) for one in data.plugins]
     yield from table(("PLUGIN", "KIND", "COMMANDS", "HOOKS"), rows)
     yield from (f"{paint.bad('problem:')} {text}" for text in data.problems)
+    if data.switched_off:
+        yield f"switched off: {', '.join(data.switched_off)}"
 
 
 def _answer(inputs: Inputs) -> Answer:
@@ -50,14 +53,18 @@ def _answer(inputs: Inputs) -> Answer:
             "built-in" if one.is_built_in else "engine" if one.is_engine else "plugin",
             one.origin,
             one.hooks,
-            tuple(spec.name for spec in one.commands if any(spec is kept for kept in plugins.commands)),
+            tuple(
+                spec.name
+                for spec in one.commands
+                if spec.mode is not None or any(spec is kept for kept in plugins.commands)
+            ),
             tuple(option.name for option in one.options),
         )
         for one in plugins.loaded
     )
     problems = [f"{one.name} cannot be loaded: {one.reason}" for one in plugins.broken]
     problems += [f"{one.name}: {one.reason}" for one in plugins.clashes]
-    return Answer(PluginsData(rows, tuple(problems)), _text)
+    return Answer(PluginsData(rows, tuple(problems), tuple(entry.name for entry in plugins.off)), _text)
 
 
 COMMAND = Command(

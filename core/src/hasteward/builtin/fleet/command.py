@@ -41,8 +41,7 @@ def _text(data: RetireData, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.fleet.retire import RetireContainer, RetireRequest
-    from hasteward.cli.clusters import has_containers
+    from hasteward.builtin.fleet.retire import RetireAndForget, RetireRequest
     from hasteward.domain.snapshot import SnapshotFilter
 
     chosen = inputs.settings
@@ -50,9 +49,7 @@ def _work(inputs: Inputs) -> Work:
         chosen.text("engine").lower(), chosen.text("namespace"), chosen.required("cluster")
     )
     request = RetireRequest(inputs.repository(), wanted, chosen.flag("late"))
-    if has_containers(chosen.file) and not request.late:
-        return Work(RetireContainer(request, chosen.file), _text)
-    return Work(request, _text)
+    return Work(request if request.late else RetireAndForget(request, chosen.file), _text)
 
 
 COMMAND = Command(

@@ -12,7 +12,7 @@ from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.request import by_cluster
-from hasteward.cli.containers import Containers
+from hasteward.cli.clusters import clusters_of_plugins
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType, entries
@@ -109,8 +109,8 @@ class RetireRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class RetireContainer:
-    """The same for what may be a container of `file`, which this machine then no longer misses."""
+class RetireAndForget:
+    """The same for a cluster that a plugin may remember, such as a container that has gone."""
 
     command: ClassVar[str] = "retire"
     request: RetireRequest
@@ -118,18 +118,21 @@ class RetireContainer:
 
     def perform(self, run: Execution) -> RetireData:
         """Retire it, also if it has gone before its first backup."""
-        containers, wanted = Containers(self.file, run), self.request.wanted
-        if not containers.remembers(wanted.namespace, wanted.cluster):
-            data: RetireData = run.perform(self.request)
-            return data
+        wanted = self.request.wanted
+        remembered = [
+            cluster.forget
+            for cluster in clusters_of_plugins(self.file, run)
+            if cluster.forget
+            and (cluster.name, cluster.values.get("namespace")) == (wanted.cluster, wanted.namespace)
+        ]
         try:
-            data = run.perform(self.request)
+            data: RetireData = run.perform(self.request)
         except InvalidInput as error:
-            if error.code != "snapshot.none":
+            if error.code != "snapshot.none" or not remembered:
                 raise
             data = RetireData(
                 ClusterData(wanted.engine, wanted.namespace, wanted.cluster), (), run.dry_run, None
             )
-        if not run.dry_run:
-            containers.forget(wanted.cluster)
+        for forget in () if run.dry_run else remembered:
+            forget()
         return data

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from typing import TYPE_CHECKING
 
+from hasteward.cli.shared.around import HOOK_TIMEOUT
 from hasteward.config.setting import Setting, setting_of
 from hasteward.domain.option import Kind, OptionSpec, Value
 from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.domain.run import RunInfo
 
 #: they belong to a machine and not to a single run, so they have only variables and keys in the file
 _option = partial(OptionSpec, has_flag=False)
@@ -24,7 +29,7 @@ def options() -> tuple[OptionSpec, ...]:
         ),
         _option("post_hook", "Program to run after every run.", Kind.COMMAND),
         _option("error_hook", "Program to run after a run whose exit status is not 0.", Kind.COMMAND),
-        _option("hook_timeout", "Seconds after which a hook program is killed.", Kind.SECONDS, 60.0),
+        HOOK_TIMEOUT,
         _option(
             "hook_verbs",
             "Commands with hook programs, notices and messages.",
@@ -76,8 +81,10 @@ def commands() -> tuple[CommandSpec, ...]:
 
 
 @hookimpl
-def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mapping[str, ObserverSpec]:
-    """Those that are configured."""
+def observers(
+    options: Mapping[str, Value], log: Callable[[str], None], run: RunInfo
+) -> Mapping[str, ObserverSpec]:
+    """Those that are configured. They act once for the whole of a run, not for each part."""
     from hasteward.builtin.notices.configured import configured
 
-    return dict(configured(options, log))
+    return {} if run.part_of else dict(configured(options, log))

@@ -35,15 +35,14 @@ class NotifyRequest:
 
     def perform(self, run: Execution) -> NotifyData:
         """Try all URLs. Raises RunFailed if one has failed."""
+        from hasteward.app.news import Message, scheme, send
         from hasteward.builtin.notices.messages import origin
-        from hasteward.builtin.notices.news import Message
-        from hasteward.builtin.notices.services import scheme, send
 
         body = "You will get a message here when a run fails, and when it is well again."
         problems = []
         for number, url in enumerate(self.urls, 1):
             try:
-                send(url, Message(f"{origin()}: test", body), self.seconds)
+                send(run.plugins, url, Message(f"{origin()}: test", body), self.seconds)
             except RunFailed as error:
                 problems.append(f"URL {number} of notify: {error.message}")
             else:
@@ -60,7 +59,7 @@ def _text(data: NotifyData, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.notices.services import checked_urls
+    from hasteward.app.news import checked_urls
 
     urls = checked_urls(inputs.settings.items("notify"), "notify (HASTEWARD_NOTIFY)")
     if not urls:

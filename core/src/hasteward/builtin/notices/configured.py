@@ -19,13 +19,14 @@ def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterat
         return
     commands = _observed(options["hook_verbs"])
     if programs:
-        from hasteward.builtin.notices.programs import HookPrograms, Moment
+        from hasteward.app.hook_programs import HookPrograms, Moment
 
         by_moment = {Moment(name): argv for name, argv in programs.items()}
         yield "hooks", HookPrograms(by_moment, commands, options["hook_timeout"], os.environ, log)
     if ping or notice:
         # only now, because importing urllib takes 30 ms
-        from hasteward.builtin.notices.http import Notice, Ping, checked_url
+        from hasteward.adapters.ping import checked_url
+        from hasteward.builtin.notices.http import Notice, Ping
 
         seconds, always = options["notice_timeout"], options["notice_when"] == "always"
         if ping:
@@ -34,14 +35,13 @@ def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterat
             url = checked_url(notice, "notice_url (HASTEWARD_NOTICE_URL)")
             yield "notice", Notice(url, commands, always, seconds)
     if options.get("notify"):
+        from hasteward.app.news import checked_urls, require_sender
         from hasteward.builtin.notices.messages import Messages
-        from hasteward.builtin.notices.services import checked_urls
 
         urls = checked_urls(options["notify"], "notify (HASTEWARD_NOTIFY)")
-        yield (
-            "notify",
-            Messages(urls, commands, options["notify_when"] == "always", options["notice_timeout"]),
-        )
+        plugins, always = installed().plugins(), options["notify_when"] == "always"
+        require_sender(plugins, "notify (HASTEWARD_NOTIFY)")
+        yield "notify", Messages(urls, commands, always, options["notice_timeout"], plugins)
 
 
 def _observed(names: Iterable[str]) -> list[str]:

@@ -1,86 +1,17 @@
-"""Notify URLs: a ping when a backup begins and ends, and the run report when a run has ended.
-
-The URL is a secret, because anyone who knows it can report a successful backup. So messages contain only its
-host name.
-"""
+"""Notify URLs: a ping when a backup begins and ends, and the run report when a run has ended."""
 
 from __future__ import annotations
 
-import http.client
-import urllib.error
-import urllib.request
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from urllib.parse import quote, urlsplit
 
-from hasteward import __version__
-from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
+from hasteward.adapters.ping import ping, post
+from hasteward.domain.errors import ExitCode
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
 
 #: jobs are included, because they make backups
 _PINGED = frozenset({"backup", "run"})
-
-
-class _NoRedirect(urllib.request.HTTPRedirectHandler):
-    """Do not follow redirects: a login page must not count as a delivered ping."""
-
-    def redirect_request(self, *_: object) -> None:
-        return None
-
-
-def checked_url(url: str, place: str) -> str:
-    """The URL, if it is valid. The error message does not contain it."""
-    try:
-        parts = urlsplit(url)
-        usable = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
-    except ValueError:
-        usable = False
-    if not usable:
-        raise InvalidInput(f"{place}: the value given is not an http or https URL", code="setting.invalid")
-    return url
-
-
-def post(url: str, body: bytes, seconds: float) -> None:
-    """Send a POST request, through the proxy that the environment sets. Raises RunFailed unless the answer is
-    2xx.
-    """
-    host = urlsplit(url).hostname
-    request = urllib.request.Request(  # noqa: S310 (the scheme was checked when the URL was configured)
-        url,
-        data=body,
-        method="POST",
-        headers={"Content-Type": "application/json", "User-Agent": f"hasteward/{__version__}"},
-    )
-    try:
-        with urllib.request.build_opener(_NoRedirect).open(request, timeout=seconds) as answer:
-            answer.read(1024)
-    except urllib.error.HTTPError as error:
-        error.close()
-        raise RunFailed(f"{host} answered {error.code}") from None
-    except (OSError, http.client.HTTPException, ValueError) as error:
-        # not chained: the library's error may contain the URL
-        reason = getattr(error, "reason", error)
-        why = getattr(reason, "strerror", None) or type(reason).__name__
-        raise RunFailed(f"no answer from {host}: {why}") from None
-
-
-def ping(url: str, suffix: str, seconds: float) -> None:
-    """Ping the URL, with `suffix` before its query. Raises RunFailed."""
-    path, mark, query = url.partition("?")
-    post(f"{path.rstrip('/')}{suffix}{mark}{query}", b"", seconds)
-
-
-def ping_url(pattern: str, cluster: ClusterRef, repository: str) -> str:
-    """The URL for one cluster. A name cannot lead out of its place in the URL."""
-    for key, name in {
-        "cluster": cluster.name,
-        "namespace": cluster.namespace,
-        "repository": repository,
-    }.items():
-        pattern = pattern.replace(f"{{{key}}}", quote(name, safe=""))
-    return pattern
 
 
 @dataclass(frozen=True, slots=True)

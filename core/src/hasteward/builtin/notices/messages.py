@@ -7,12 +7,12 @@ import platform
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
+from hasteward.app.news import News, send
 from hasteward.app.state import StateFile
-from hasteward.builtin.notices.news import News
-from hasteward.builtin.notices.services import send
 from hasteward.domain.errors import DependencyError, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverSpec, hookimpl
+from hasteward.plugins import Plugins, built_in
 
 #: for importing apprise on a busy machine
 _START_SECONDS = 60
@@ -31,6 +31,7 @@ class Messages(ObserverSpec):
     verbs: Collection[str]
     always: bool
     seconds: float
+    plugins: Plugins = field(default_factory=built_in, repr=False)
 
     @property
     def patience(self) -> float:
@@ -60,7 +61,7 @@ class Messages(ObserverSpec):
                 if news.untold or self.always:
                     # the first part is the run itself, which says nothing if it has others
                     log = [f"The whole log: hasteward get runs {run.id}"]
-                    send(url, news.message(origin(), parts[1:] or parts, log), self.seconds)
+                    send(self.plugins, url, news.message(origin(), parts[1:] or parts, log), self.seconds)
                     news = news.sent()
             finally:
                 with contextlib.suppress(DependencyError):

@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Iterable
 from urllib.parse import unquote
 
-from hasteward.builtin.notices.news import Message
-from hasteward.domain.errors import InvalidInput, RunFailed
+from hasteward.app.news import Message, scheme
+from hasteward.domain.errors import RunFailed
 
-_SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+]*(?=://\S)")
 #: where a chat would read a name or a server's words as a mention of people, or as a link with another text
 _MARKUP = re.compile(r"<(?=[!@#]|\w+:[^>\s]*\|)|(?<!\w)@(?=\w)")
 #: the part of a library's error that cannot hold the URL: that of the system, or a mail server's answer
@@ -22,28 +20,6 @@ _CAUSE = re.compile(
 )
 #: shorter parts of a URL are no tokens
 _TOKEN = 8
-
-
-def checked_urls(items: Iterable[str], place: str) -> list[str]:
-    """The URLs of a list. A variable is split at commas, which also separate the recipients within a URL."""
-    urls: list[str] = []
-    for item in map(str.strip, items):
-        if _SCHEME.match(item):
-            urls.append(item)
-        elif urls and "://" not in item:
-            urls[-1] += f",{item}"
-        else:
-            raise InvalidInput(
-                f"{place}: a value given is not a URL",
-                hint='write it as apprise does, for example "mailto://localhost?from=db@example.org&to=me@example.org"',
-                code="setting.invalid",
-            )
-    return urls
-
-
-def scheme(url: str) -> str:
-    """All that may be shown of a URL."""
-    return f"{url.partition('://')[0]}://"
 
 
 def send(url: str, message: Message, seconds: float) -> None:

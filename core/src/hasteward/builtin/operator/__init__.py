@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hasteward.hookspecs import hookimpl
+from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -72,6 +72,18 @@ def cluster_retention(
     run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], by_policy: bool
 ) -> tuple[ConfiguredRetention, ...]:
     """That of the BackupPolicies, with the clusters' annotations."""
+    if run.plugins.is_off("policies"):
+        return ()
     from hasteward.builtin.operator.policies.retention import retentions
 
     return tuple(retentions(run, access, clusters, by_policy=by_policy))
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "serve", "Run the operator.", f"{__name__}.command:COMMAND", section="Unattended", mode=""
+        ),
+    )

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE
+from hasteward.cli.shared.output import METRICS_PORT
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.operator.job_body import JobSettings
-    from hasteward.builtin.operator.serve import ServeData
     from hasteward.cli.inputs import Inputs
-    from hasteward.cli.paint import Paint
     from hasteward.config.resolve import Settings
 
 _WORD = "[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
@@ -83,7 +81,6 @@ URL_DIR = _text_of(
     "Folder with the URLs for messages and pings about policies; a Secret is mounted there.",
     "DIR",
 )
-METRICS_PORT = _number("metrics_port", "Port of /metrics.", "PORT", 8080)
 HEALTH_PORT = _number("health_port", "Port of /healthz and /readyz.", "PORT", 8081)
 
 
@@ -105,10 +102,6 @@ def _metadata(chosen: Settings, name: str, value: str) -> dict[str, str]:
             message = f"--{name.replace('_', '-')}: {text!r} is not KEY=VALUE as Kubernetes allows them"
             raise InvalidInput(message, code="setting.invalid")
     return dict(text.split("=", 1) for text in chosen.items(name))
-
-
-def _text(_data: ServeData, _paint: Paint) -> Iterable[str]:
-    return ()
 
 
 def job_settings(chosen: Settings, own_namespace: str) -> JobSettings:
@@ -149,7 +142,7 @@ def _work(inputs: Inputs) -> Work:
         object_history=chosen.integer("object_history") or 1,
         health=chosen.integer("health_port") or 0,
     )
-    return Work(request, _text)
+    return Work(request, lambda _data, _paint: ())
 
 
 COMMAND = Command(
@@ -175,6 +168,6 @@ COMMAND = Command(
         ExitCode.DEPENDENCY: "the API cannot be reached, or a port is in use",
     },
     notes={"namespace": "Only clusters of this namespace."},
-    data="hasteward.builtin.operator.serve:ServeData",
+    data="hasteward.app.results:ServeData",
     examples=("hasteward serve -A", "hasteward serve -n db --inside"),
 )

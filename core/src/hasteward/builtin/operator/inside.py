@@ -155,7 +155,7 @@ class InsideRunner:
     def _run(self, task: Task, work: Description) -> None:
         begun = self._clock.now()
         secrets = _Secrets(str(task.kind), "", now=self._clock.now)
-        finished = run(work, world=self._world, confirmation=work.confirmation, reporter=secrets)
+        finished = run(work, world=self._world, confirmation=work.confirmation, reporter=secrets, part_of="")
         summary = summary_of(finished.answer(), secrets.clean)
         summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
         self._save(task, summary)

@@ -14,12 +14,12 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-from hasteward.builtin.notices.http import checked_url, ping, ping_url
-from hasteward.builtin.notices.news import News
-from hasteward.builtin.notices.services import checked_urls, send
+from hasteward.adapters.ping import checked_url, ping, ping_url
+from hasteward.app.news import News, checked_urls, require_sender, send
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.run import RunPart
 from hasteward.domain.saved import NotText, text_of
+from hasteward.plugins import Plugins, built_in
 from hasteward.ports.context import Clock
 from hasteward.scheduling.tasks import Subject, Task, TaskKind
 
@@ -34,8 +34,12 @@ _MAX_PINGS = 10_000
 class Messenger:
     """Sends in threads of its own, so that no task waits for a mail server. `warn` is told what fails."""
 
-    def __init__(self, folder: Path, clock: Clock, warn: Callable[[str], None]) -> None:
-        self._folder, self._warn = folder, warn
+    def __init__(
+        self, folder: Path, clock: Clock, warn: Callable[[str], None], plugins: Plugins | None = None
+    ) -> None:
+        self._folder, self._warn, self._plugins = folder, warn, plugins or built_in()
+        for file in folder.glob("*notify"):
+            require_sender(self._plugins, str(file))
         self._lock = threading.Lock()
         #: the failing parts of each aspect of a subject, and the policies that they concern
         self._failing: dict[tuple[Subject, str], tuple[Sequence[RunPart], Collection[str]]] = {}
@@ -112,7 +116,7 @@ class Messenger:
         try:
             if news.untold:
                 failing = [one for one in parts if one.error]
-                send(url, news.message("hasteward operator", failing), _ANSWER_SECONDS)
+                send(self._plugins, url, news.message("hasteward operator", failing), _ANSWER_SECONDS)
                 news = news.sent()
         except HastewardError as error:
             self._warn(error.message)

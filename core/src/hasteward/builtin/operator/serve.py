@@ -11,8 +11,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, cast
 
-from hasteward.app.document import Result
 from hasteward.app.execution import Execution
+from hasteward.app.observed import refuse_unserved
+from hasteward.app.results import ServeData
 from hasteward.app.world import World
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.cached_client import CachedClient
@@ -48,11 +49,6 @@ _GC_THRESHOLD = 50_000
 
 
 @dataclass(frozen=True, slots=True)
-class ServeData(Result):
-    """The operator has no result."""
-
-
-@dataclass(frozen=True, slots=True)
 class ServeRequest:
     """Run the operator until the process is interrupted.
 
@@ -79,6 +75,8 @@ class ServeRequest:
 
     def perform(self, run: Execution) -> ServeData:
         """Run the operator."""
+        run.plugins.require("policies", "the operator")
+        refuse_unserved(run.world, run.plugins)
         # ten thousand clusters are a million objects; by default, the garbage collector took half of the time
         gc.set_threshold(_GC_THRESHOLD)
         run.recorder.keep_last()
@@ -121,7 +119,7 @@ class _Operator:
         self._messenger = None
         if request.url_dir:
             self._messenger = Messenger(
-                Path(request.url_dir), self._clock, partial(run.warn, "notify.failed")
+                Path(request.url_dir), self._clock, partial(run.warn, "notify.failed"), plugins
             )
         self._announcer = self._create_announcer()
         discovery = Execution("discover", replace(world, kubernetes=lambda _: self._cached), Confirmation())

@@ -56,7 +56,7 @@ class TriagePool:
     def _work(self) -> None:
         while (request := self._waiting.get()) is not None:
             # without `warn`, because checking the rights would send a request for each right
-            finished = run(TriageRequest(request, warn=False), world=self._world)
+            finished = run(TriageRequest(request, warn=False), world=self._world, part_of="serve")
             self._ended.put(FinishedTriage(request.cluster, finished))
             self._notify()
         self._waiting.put(None)  # for the next thread

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.domain.run import RunInfo
 
 
 @hookimpl
@@ -22,8 +26,8 @@ def commands() -> tuple[CommandSpec, ...]:
 
 
 @hookimpl
-def observers() -> Mapping[str, ObserverSpec]:
-    """The one that writes the record."""
+def observers(run: RunInfo) -> Mapping[str, ObserverSpec]:
+    """The one that writes the record. A part is in the record of its whole."""
     from hasteward.builtin.runs.recording import Recording
 
-    return {"runs": Recording()}
+    return {} if run.part_of else {"runs": Recording()}

@@ -1,9 +1,14 @@
-"""Settings for what happens around each backup. They belong to a cluster, and so have no flags."""
+"""Settings for what happens around runs and backups. They are not for one run, and so have no flags."""
 
 from __future__ import annotations
 
 from hasteward.config.setting import Kind, Setting
+from hasteward.domain.option import OptionSpec
 
+#: for the programs around a whole run, and around a job
+HOOK_TIMEOUT = OptionSpec(
+    "hook_timeout", "Seconds after which a hook program is killed.", Kind.SECONDS, 60.0, has_flag=False
+)
 BACKUP_HOOKS = (
     Setting(
         "before_backup",

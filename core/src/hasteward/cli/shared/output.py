@@ -55,3 +55,11 @@ BASIC = (
         in_file=False,
     ),
 )
+METRICS_PORT = Setting(
+    "metrics_port",
+    Kind.INTEGER,
+    "Port of /metrics.",
+    env=("HASTEWARD_METRICS_PORT",),
+    default=8080,
+    metavar="PORT",
+)

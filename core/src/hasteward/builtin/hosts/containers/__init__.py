@@ -1,8 +1,26 @@
-"""List the containers of Docker or podman. `hasteward.cli.containers` makes clusters of them."""
+"""Make clusters of the labelled containers of Docker or podman, and list them."""
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.ports.discovery import NamedCluster
+
+
+@hookimpl
+def named_clusters(inputs: Inputs) -> list[NamedCluster]:
+    """The labelled containers as they are now, and those that have gone."""
+    from hasteward.cli.clusters import has_containers
+
+    if not has_containers(inputs.settings.file):
+        return []
+    from hasteward.builtin.hosts.containers.labelled import Containers
+
+    return Containers(inputs.settings.file, inputs.execution).clusters()
 
 
 @hookimpl

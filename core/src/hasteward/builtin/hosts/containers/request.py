@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.document import Result
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData
-from hasteward.cli.containers import Containers, Seen
+from hasteward.builtin.hosts.containers.labelled import Containers, Seen
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:

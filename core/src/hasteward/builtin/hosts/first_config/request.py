@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app import output_file
 from hasteward.app.document import Result
 from hasteward.builtin.doctor.readiness import check_cluster
+from hasteward.builtin.hosts.containers.labelled import find_program
 from hasteward.builtin.hosts.first_config.file import table_name, text_of
-from hasteward.cli.containers import find_program
 from hasteward.config import password
 from hasteward.domain.check import Verdict
 from hasteward.domain.cluster import ClusterRef

@@ -20,20 +20,19 @@ from collections.abc import Callable
 from dataclasses import replace
 from multiprocessing.connection import Connection
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from hasteward.adapters.programs import Finished
 from hasteward.adapters.system import SystemClock, leave_no_core_dump
+from hasteward.app.relay import Relay, replay
 from hasteward.app.results import Envelope
-from hasteward.app.run import run
 from hasteward.app.world import World
 from hasteward.cli.signals import Stopped
 from hasteward.domain.errors import ExitCode, RunFailed
-from hasteward.domain.events import Event, Progress
 from hasteward.domain.units import duration
-from hasteward.ports.request import Confirmation
 
 if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
     from hasteward.builtin.hosts.jobs.results import Job
 
 #: how long a child may clean up before it is killed
@@ -41,10 +40,11 @@ _GRACE_SECONDS = 120.0
 _LOOK_SECONDS = 0.2
 
 
-def packed(job: Job, world: World, *, verbose: bool) -> bytes | None:
+def packed(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
     """The order for a child; None for the request of a plugin that cannot leave this process."""
+    bare, world = replace(job, hooks=None, explain=None), outer.world
     try:
-        return pickle.dumps((type(job)(job.name, job.command, job.request), set(world.reserved), verbose))
+        return pickle.dumps((bare, set(world.reserved), world.settings, outer.asked_by, verbose))
     except (pickle.PicklingError, AttributeError, TypeError):
         return None
 
@@ -101,7 +101,7 @@ def _received(link: Connection, reporter: object) -> Envelope | None:
         message = link.recv()
         if isinstance(message, Envelope):
             return message
-        getattr(reporter, message[0])(message[1])
+        replay(message, reporter)
     return None
 
 
@@ -110,31 +110,6 @@ def _reaped(child: subprocess.Popen[bytes], patience: float) -> int:
         child.wait(patience)
     child.kill()
     return child.wait()
-
-
-class _Parent:
-    """The reporter of a child."""
-
-    def __init__(self, link: Connection) -> None:
-        self._link, self._lock = link, threading.Lock()
-        self._progress = 0.0
-
-    def send(self, message: Any) -> None:
-        with self._lock, contextlib.suppress(OSError):
-            self._link.send(message)
-
-    def emit(self, event: Event) -> None:
-        if isinstance(event, Progress) and event.done != event.about:
-            if time.monotonic() - self._progress < _LOOK_SECONDS:
-                return
-            self._progress = time.monotonic()
-        self.send(("emit", event))
-
-    def hide(self, secret: str) -> None:
-        self.send(("hide", secret))
-
-    def detail(self, text: str) -> None:
-        self.send(("detail", text))
 
 
 def _stop(number: int, _frame: FrameType | None) -> None:
@@ -151,21 +126,26 @@ def _stop_with(link: Connection) -> None:
 
 def _main() -> None:
     leave_no_core_dump()
-    link = Connection(int(sys.argv[1]))
-    job, reserved, verbose = link.recv()
-    parent, world = _Parent(link), World(reserved=reserved)
+    link, lock = Connection(int(sys.argv[1])), threading.Lock()
+
+    def send(message: object) -> None:
+        with lock, contextlib.suppress(OSError):
+            link.send(message)
+
+    job, reserved, settings, asked_by, verbose = link.recv()
+    parent, world = Relay(send), World(reserved=reserved, settings=settings)
     if verbose:
         from hasteward.cli.trace import traced
 
         world = traced(world, parent.detail, SystemClock())
     signal.signal(signal.SIGTERM, _stop)
     threading.Thread(target=_stop_with, args=(link,), daemon=True).start()
-    answer = run(job, world=world, confirmation=Confirmation(agreed=True), reporter=parent).answer()
+    answer = job.start(world, parent, asked_by=asked_by)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     try:
-        parent.send(answer)
+        send(answer)
     except (pickle.PicklingError, AttributeError, TypeError):
-        parent.send(replace(answer, data=None))
+        send(replace(answer, data=None))
 
 
 if __name__ == "__main__":

@@ -12,15 +12,13 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.report import known, report
 from hasteward.app.results import Envelope
-from hasteward.app.run import run
+from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.history import History
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.results import Job, JobData, JobsData, code_of
-from hasteward.builtin.notices.closing import close_leftovers
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, RunFailed
 from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.run import RunInfo, RunOutcome
-from hasteward.ports.request import Confirmation
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -196,9 +194,8 @@ class _Progress:
         outer = self._run
         if reporter is None:
             outer.recorder.emit(PhaseStarted("job", str(job)))
-        confirmation = Confirmation(dry_run=outer.dry_run, agreed=True)
         reporter = reporter or _JobReporter(outer.recorder, job)
-        return run(job, world=outer.world, confirmation=confirmation, reporter=reporter).answer()
+        return job.start(outer.world, reporter, asked_by=outer.asked_by, dry_run=outer.dry_run)
 
     def _apart(self, job: Job, reporter: _JobReporter) -> Envelope:
         from hasteward.builtin.hosts.jobs.child import in_child, packed
@@ -206,7 +203,7 @@ class _Progress:
         outer, begun, began = self._run, self._run.clock.now(), self._run.clock.monotonic()
         outer.recorder.emit(PhaseStarted("job", str(job)))
         possible = outer.world.child_processes and not isinstance(job.request, HastewardError)
-        order = packed(job, outer.world, verbose=self._request.verbose) if possible else None
+        order = packed(job, outer, verbose=self._request.verbose) if possible else None
         if order is None:
             if possible:
                 reporter.emit(Warned("job.unlimited", "its command cannot be stopped, nor given a timeout"))

@@ -9,13 +9,16 @@ from typing import TYPE_CHECKING, Any
 from hasteward.app.document import Result
 from hasteward.app.report import error_data
 from hasteward.app.results import Envelope, ErrorData
+from hasteward.app.run import Request, run
 from hasteward.domain.errors import ExitCode, HastewardError, RunFailed
 from hasteward.domain.run import RunPart
+from hasteward.ports.request import Confirmation
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.app.run import Request
-    from hasteward.builtin.notices.programs import HookPrograms
+    from hasteward.app.hook_programs import HookPrograms
+    from hasteward.app.world import World
+    from hasteward.ports.context import Reporter
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +37,7 @@ class Job:
 
     `request` is an error if it could not be created; the job then fails with it. A dry run only starts jobs
     whose command has a plan (`plans`). With a `key`, this machine remembers how it has ended. `explain` puts
-    a failure into words.
+    a failure into words. `about` names engine, namespace and cluster for observers.
     """
 
     name: str
@@ -47,6 +50,7 @@ class Job:
     limits: Limits = field(default_factory=Limits)
     hooks: HookPrograms | None = None
     explain: Callable[[Envelope], Iterable[str]] | None = None
+    about: tuple[str, str, str] = ("", "", "")
 
     def __str__(self) -> str:
         return _title(self.name, self.command, self.cluster_name, self.repository_name)
@@ -55,6 +59,13 @@ class Job:
     def cluster(self) -> Any:
         """The cluster of the request, if it has one."""
         return getattr(self.request, "cluster", None)
+
+    def start(self, world: World, reporter: Reporter, *, asked_by: str, dry_run: bool = False) -> Envelope:
+        """Carry it out as a run of its own. The user has confirmed its plan by configuring it."""
+        agreed = Confirmation(dry_run=dry_run, agreed=True)
+        return run(
+            self, world=world, confirmation=agreed, reporter=reporter, part_of="run", asked_by=asked_by
+        ).answer()
 
     def perform(self, run: Execution) -> Any:
         """Carry out the request, or raise its error."""

@@ -15,22 +15,21 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from hasteward.app.hook_programs import MARK, HookPrograms, Moment
 from hasteward.builtin.hosts.jobs.results import Job, Limits
 from hasteward.builtin.hosts.jobs.settings import OWN, TIMING
 from hasteward.builtin.hosts.jobs.text import Entry, explanation
 from hasteward.builtin.hosts.jobs.timing import schedule_of
-from hasteward.builtin.notices import setting as notices_setting
-from hasteward.builtin.notices.programs import MARK, HookPrograms, Moment
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.clusters import cluster_inputs, cluster_tables, cluster_values
 from hasteward.cli.command import Command
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.repositories import REPOSITORY_SETTINGS, without_access
 from hasteward.cli.shared import CLUSTER, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
-from hasteward.cli.shared.around import BACKUP_HOOKS
+from hasteward.cli.shared.around import BACKUP_HOOKS, HOOK_TIMEOUT
 from hasteward.cli.suggested import completed
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
-from hasteward.config.setting import Setting, engine_settings
+from hasteward.config.setting import Setting, engine_settings, setting_of
 from hasteward.config.tables import Table, tables
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
@@ -92,12 +91,13 @@ class Jobs:
 
     def __init__(self, inputs: Inputs) -> None:
         self._run, self._file = inputs.execution, inputs.settings.file
+        self._run.plugins.require("jobs", "a job of the configuration file")
         self._catalog = Catalog(lambda: self._run.plugins)
         engines = engine_settings(self._run.plugins.options)
         self._clusters = cluster_tables(self._file, self._run)
         self._repositories, self._jobs = tables(self._file, "repositories"), tables(self._file, "jobs")
         self.path, self.names = os.path.realpath(str(self._file.path)), tuple(self._jobs)
-        self._top = resolve_job((*TIMING, notices_setting("hook_timeout")), {}, os.environ, self._file)
+        self._top = resolve_job((*TIMING, setting_of(HOOK_TIMEOUT)), {}, os.environ, self._file)
         #: the values of each table; tables that no job uses are checked too
         self._set = {str(one): cluster_values(one, engines) for one in self._clusters.values()}
         self._set |= {str(one): one.resolved(REPOSITORY_SETTINGS) for one in self._repositories.values()}
@@ -165,6 +165,7 @@ class Jobs:
         command = table.text("command", table.name)
         verb = self._catalog.find(command)
         if verb is None or not verb.job:
+            self._run.plugins.require_command(command)
             able = (name for name, one in self._catalog.commands().items() if one.job)
             raise table.wrong(
                 "command",
@@ -256,6 +257,7 @@ class Jobs:
         # the default schedule says nothing about a run that cron starts at times of its own
         settings = _with_schedule(planned) if by_schedule or job.scheduled else planned.settings
         request: Request | HastewardError
+        found: tuple[ClusterRef, ...] = ()
         try:
             if job.verb.reaches_cluster and (problem := planned.clusters[0].problem):
                 raise problem
@@ -288,6 +290,7 @@ class Jobs:
             limits=job.limits,
             hooks=hooks,
             explain=partial(explanation, text, complete, keys, again),
+            about=(found[0].engine, found[0].namespace, found[0].name) if len(found) == 1 else ("", "", ""),
         )
         return Entry(made, text, complete, keys)
 

@@ -1,4 +1,4 @@
-"""Work by schedules until stopped: as the operator in Kubernetes, or by the jobs of this machine's file."""
+"""Run the jobs of this machine's file by their schedules, until stopped."""
 
 from __future__ import annotations
 
@@ -11,8 +11,9 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "serve",
-            "Run the operator; with --local, the jobs of this machine.",
+            "With --local, run the jobs of this machine.",
             f"{__name__}.command:COMMAND",
             section="Unattended",
+            mode="local",
         ),
     )

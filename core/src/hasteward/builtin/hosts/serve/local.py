@@ -14,6 +14,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from hasteward.app.observed import refuse_unserved
+from hasteward.app.results import ServeData
+from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.choice import SCHEDULE, due, work_on
 from hasteward.builtin.hosts.jobs.history import History, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
@@ -21,8 +24,6 @@ from hasteward.builtin.hosts.jobs.request import Shared
 from hasteward.builtin.hosts.jobs.scheduler import Scheduler
 from hasteward.builtin.hosts.jobs.tables import Jobs, Planned
 from hasteward.builtin.hosts.serve.gauges import Gauges
-from hasteward.builtin.notices.closing import close_leftovers
-from hasteward.builtin.operator.serve import ServeData
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Work
 from hasteward.cli.inputs import Inputs
@@ -54,6 +55,7 @@ class LocalRequest:
     def perform(self, run: Execution) -> ServeData:
         """Raises InvalidInput if the file is wrong at the start. Later, the last good one goes on."""
         run.recorder.keep_last()
+        refuse_unserved(run.world, run.plugins)
         service = _Service(self.settings, run)
         with ExitStack() as stack:
             stack.callback(service.stop)
@@ -101,7 +103,7 @@ class _Service:
 
     def _read(self) -> None:
         engines = (one for options in engine_settings(self._run.plugins.options).values() for one in options)
-        known = Known((*SHARED.values(), *engines), self._catalog.every_setting)
+        known = Known((*SHARED.values(), *engines), self._catalog.file_settings)
         settings = resolve(
             self._catalog.settings_of("run"), self._flags | {"output": "human"}, os.environ, known
         )
@@ -141,7 +143,8 @@ class _Service:
         """Hooks come in pairs, such as mount and umount, so two runs with the same hooks do not overlap."""
         locks = self._shared.locks
         taken = {name for name in self._file.names if planned and locks.taken(name)}
-        if (self._runs or taken) and (self._settings.items("pre_hook") or self._settings.items("post_hook")):
+        hooks = (self._settings.items(name) for name in ("pre_hook", "post_hook") if name in self._settings)
+        if (self._runs or taken) and any(hooks):
             return []
         taken.update(*(hooked for _, hooked in self._runs.values()))
         return [one for one in planned if one.job.name not in taken]
@@ -167,7 +170,7 @@ class _Service:
             data = run.perform(work(session).request)
             return data, data.status
 
-        finished = run.carry_out(act)
+        finished = run.start(act, may_idle=True)
         for error in finished.answer().errors:
             run.recorder.emit(Warned(error.code, error.message))
         run.recorder.emit(StepDone("run", f"{run.run.id} has ended with status {finished.status:d}"))

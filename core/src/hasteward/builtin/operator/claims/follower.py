@@ -8,14 +8,13 @@ import threading
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from hasteward.app.relay import replay
 from hasteward.builtin.operator.claims.codec import decoded, encoded
 from hasteward.builtin.operator.claims.connection import Connection
 from hasteward.builtin.operator.claims.job import WorkerJob
 from hasteward.builtin.operator.claims.messages import (
-    Detail,
     Done,
     Frame,
-    Hidden,
     Order,
     Question,
     Reply,
@@ -81,7 +80,6 @@ class Follower:
 
     def _follow(self, connection: Connection, output: _Output | None) -> Done:
         """Until the order is done. Without an `output`, data and questions are dropped."""
-        recorder = self._run.recorder
         while True:
             kind, body = connection.receive()
             if kind is Frame.DATA and output:
@@ -91,14 +89,10 @@ class Follower:
                     return done
                 case Question() if output:
                     connection.send(encoded(Reply(self._run.confirmation.ask())))
-                case Hidden(secret):
-                    recorder.hide(secret)
-                case Detail(text):
-                    recorder.detail(text)
                 case Question() | None:
                     pass
-                case event:
-                    recorder.emit(event)
+                case message:
+                    replay(message, self._run.recorder)
 
     def _stop(self, connection: Connection, interrupt: KeyboardInterrupt) -> Done:
         """Interrupt the worker, and follow it while it cleans up. It may have finished in the meantime."""

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any
 
+from hasteward.app.execution import Execution
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.request import Confirmation
 
@@ -40,6 +41,16 @@ class Order:
     confirmation: Confirmation
     notes: tuple[str, ...]
 
+    @property
+    def cluster(self) -> Any:
+        """The cluster of the request, if it has one."""
+        return getattr(self.request, "cluster", None)
+
+    def perform(self, run: Execution) -> Any:
+        """Carry out the request here, where the claim is mounted."""
+        run.notes = self.notes
+        return self.request.perform(run)
+
 
 @dataclass(frozen=True, slots=True)
 class Stop:
@@ -56,20 +67,6 @@ class Reply:
     """The answer to a `Question`; None if there is no user to ask."""
 
     confirmed: bool | None
-
-
-@dataclass(frozen=True, slots=True)
-class Hidden:
-    """A secret that the run has read, and that must not be printed."""
-
-    secret: str
-
-
-@dataclass(frozen=True, slots=True)
-class Detail:
-    """A line for ``--verbose``."""
-
-    text: str
 
 
 @dataclass(frozen=True, slots=True)

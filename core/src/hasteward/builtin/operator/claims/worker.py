@@ -16,32 +16,28 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app.document import Result
 from hasteward.app.execution import Execution
-from hasteward.app.recorder import Recorder
+from hasteward.app.relay import Relay, replay
+from hasteward.app.run import run
 from hasteward.builtin.operator.claims.codec import decoded, encoded
 from hasteward.builtin.operator.claims.messages import (
     FROM_WORKER,
     HEADER,
     TO_WORKER,
-    Detail,
     Done,
     Frame,
-    Hidden,
     Order,
     Question,
     Reply,
     Stop,
 )
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Interrupted, RunFailed
-from hasteward.domain.events import Event, Progress
 
 if TYPE_CHECKING:
-    from hasteward.app.lines import Line
     from hasteward.app.output_file import Writer
 
 #: how long the follower may take to connect, or be silent
 _PATIENCE_SECONDS = 90.0
 _ALIVE_SECONDS = 1.0
-_PROGRESS_SECONDS = 0.2
 #: the frames of data that may wait in memory
 _AHEAD = 8
 
@@ -85,15 +81,19 @@ def _carry_out(order: Order, link: _Link, outer: Execution) -> Done:
         reply = link.receive()
         return reply.confirmed if isinstance(reply, Reply) else False
 
+    def tell(message: Any) -> None:
+        link.say(message)
+        replay(message, outer.recorder)  # the pod's log
+
     output = _Output(link)
-    run = Execution(
-        order.command,
-        replace(outer.world, output=output, loaded=outer.plugins),
-        replace(order.confirmation, ask=ask),
-        recorder=lambda made: _Forwarding(made, link, outer.recorder),
+    finished = run(
+        order,
+        world=replace(outer.world, output=output, loaded=outer.plugins),
+        confirmation=replace(order.confirmation, ask=ask),
+        reporter=Relay(tell),
+        part_of=outer.command,
+        run_id=order.run,
     )
-    run.run, run.notes = replace(run.run, id=order.run), order.notes
-    finished = run.carry_out(lambda: (order.request.perform(run), ExitCode.OK))
     return Done(finished.data, finished.error, output.digest)
 
 
@@ -181,32 +181,6 @@ class _Link:
                 with contextlib.suppress(queue.Empty):
                     kind, body = self._frames.get(timeout=_ALIVE_SECONDS)
         self._closed.set()
-
-
-class _Forwarding(Recorder):
-    """Sends everything to the follower, and to the pod's `log`."""
-
-    def __init__(self, run: Execution, link: _Link, log: Recorder) -> None:
-        super().__init__(run.command, run.run.id, now=run.clock.now)
-        self._link, self._log, self._monotonic = link, log, run.clock.monotonic
-        self._progress_due = 0.0
-
-    def show(self, event: Event, line: Line) -> None:
-        del line
-        if isinstance(event, Progress):
-            if self._monotonic() < self._progress_due and event.done != event.about:
-                return
-            self._progress_due = self._monotonic() + _PROGRESS_SECONDS
-        self._link.say(event)
-        self._log.emit(event)
-
-    def hide(self, secret: str) -> None:
-        super().hide(secret)
-        self._log.hide(secret)
-        self._link.say(Hidden(secret))
-
-    def detail(self, text: str) -> None:
-        self._link.say(Detail(text))
 
 
 class _Output:

@@ -6,7 +6,6 @@ on that file, so whoever finds a program there and gets the lock knows that it i
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -15,8 +14,9 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
 
+from hasteward.adapters.files import try_lock
+from hasteward.app.hook_programs import run_hook
 from hasteward.app.state import StateFile, state_folder, unwritable
-from hasteward.builtin.notices.programs import run_hook
 from hasteward.domain.errors import Refused, RunFailed
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ def closing(run: Execution, cluster: ClusterRef, program: Program) -> Iterator[N
     except OSError as error:
         raise unwritable(path.parent, error) from error
     with file:
-        if not _lock(file):
+        if not try_lock(file):
             raise Refused(
                 f"another run of hasteward is working on {cluster}",
                 hint="wait until it has ended",
@@ -80,20 +80,12 @@ def close_leftovers(run: Execution) -> None:
         with suppress(OSError):
             if path.stat().st_size:
                 with _opened(path) as file:
-                    if _lock(file):
+                    if try_lock(file):
                         _catch_up(run, file)
 
 
 def _opened(path: Path) -> BinaryIO:
     return os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600), "r+b", buffering=0)
-
-
-def _lock(file: BinaryIO) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def _catch_up(run: Execution, file: BinaryIO) -> None:

@@ -8,9 +8,9 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.builtin.notices.closing import Program, closing
-from hasteward.builtin.notices.http import checked_url, ping, ping_url
-from hasteward.builtin.notices.programs import MARK, Moment, environment
+from hasteward.adapters.ping import checked_url, ping, ping_url
+from hasteward.app.hook_programs import MARK, Moment, environment
+from hasteward.builtin.backup.closing import Program, closing
 from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.run import RunInfo

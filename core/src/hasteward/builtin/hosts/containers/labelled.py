@@ -11,18 +11,19 @@ import shutil
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from hasteward.adapters.host.containers import list_containers
 from hasteward.app.state import StateFile
-from hasteward.cli.shared import CONTAINERS, NAMESPACE
+from hasteward.cli.shared import CONTAINERS, NAME, NAMESPACE
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import resolve_job, without_flags
 from hasteward.config.setting import engine_settings
-from hasteward.config.tables import Table
 from hasteward.config.values import parse_boolean
 from hasteward.domain.container import LABEL_PREFIX, Container, ContainerUse
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
+from hasteward.ports.discovery import NamedCluster
 from hasteward.ports.host import HostRef
 
 if TYPE_CHECKING:
@@ -48,7 +49,7 @@ class Seen:
     container: str
     what: str
     state: str
-    table: Table | None = None
+    table: NamedCluster | None = None
 
 
 class Containers:
@@ -81,9 +82,9 @@ class Containers:
             found[name] = self._recalled(name, row, "gone", _gone(name, row["container"]))
         return [found[name] for name in sorted(found)]
 
-    def tables(self, *, required: bool) -> dict[str, Table]:
-        """The clusters by name. If they cannot be listed, or are `required` and there is none, there is at
-        least one table with that problem: a run must not succeed by having nothing to do.
+    def clusters(self) -> list[NamedCluster]:
+        """If they cannot be listed, or neither they nor the file have a cluster, there is at least one
+        with that problem: a run must not succeed by having nothing to do.
         """
         problem: HastewardError | None = None
         try:
@@ -91,7 +92,8 @@ class Containers:
         except DependencyError as error:
             problem = error
             seen = [self._recalled(name, row, "unknown", error) for name, row in self._memory.read().items()]
-        found = {one.name: one.table for one in seen if one.table}
+        found = [replace(row.table, forget=partial(self.forget, row.name)) for row in seen if row.table]
+        required = not (self._file.tables.get("clusters") or NAME.name in self._file.values)
         if found or not (problem or required):
             return found
         problem = problem or InvalidInput(
@@ -100,12 +102,7 @@ class Containers:
             code="containers.none",
         )
         values = {"engine": self._engines[0].info.name, "via": "false"}
-        return {"containers": Table(self._file, "clusters", "containers", values, "containers", "", problem)}
-
-    def remembers(self, namespace: str, name: str) -> bool:
-        """Whether this cluster is a container that was seen here."""
-        row = self._memory.read().get(name)
-        return row is not None and row["values"]["namespace"] == namespace
+        return [NamedCluster("containers", values, "the list of containers", problem=problem)]
 
     def forget(self, name: str) -> None:
         """Do not miss it any more. Raises DependencyError."""
@@ -157,7 +154,7 @@ class Containers:
     def _labelled(self, name: str, container: Container, host: str) -> Seen:
         values: dict[str, Any] = {"engine": self._engines[0].info.name, "namespace": self._namespace or host}
         values["via"] = self._via(container)
-        table = Table(self._file, "clusters", name, values, container.name, container.label("policy"))
+        table = NamedCluster(name, values, f"container {container.name}", container.label("policy"))
         try:
             engine, use = self._use(container)
         except InvalidInput as error:
@@ -203,7 +200,7 @@ class Containers:
             self._run.warn("containers.label", f"{text}; it can have {', '.join(sorted(known))}")
 
     def _recalled(self, name: str, row: Any, state: str, problem: HastewardError) -> Seen:
-        table = Table(self._file, "clusters", name, row["values"], row["container"], row["policy"], problem)
+        table = NamedCluster(name, row["values"], f"container {row['container']}", row["policy"], problem)
         return Seen(name, row["container"], row["what"], state, table)
 
     def _remember(self, rows: dict[str, Any]) -> None:
@@ -236,7 +233,7 @@ def _troubled(seen: Seen, state: str, problem: HastewardError) -> Seen:
     return replace(seen, state=state, table=seen.table and replace(seen.table, problem=problem))
 
 
-def _to_remember(seen: Seen, table: Table) -> dict[str, Any]:
+def _to_remember(seen: Seen, table: NamedCluster) -> dict[str, Any]:
     return {"container": seen.container, "what": seen.what, "policy": table.policy, "values": table.values}
 
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from hasteward.domain.errors import InvalidInput, RunFailed
 from hasteward.domain.run import RunPart
+from hasteward.plugins import Plugins
 
+_SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+]*(?=://\S)")
 #: chats cut long messages, so further failures are only named
 _EXPLAINED = 10
 _LONGEST_LINE = 600
@@ -14,7 +18,7 @@ _LONGEST_LINE = 600
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """Plain text. `bad` if something does not work."""
+    """A message for people, in plain text. It is `bad` if something does not work."""
 
     title: str
     body: str
@@ -63,6 +67,43 @@ class News:
         ]
         body = "\n\n".join("\n".join(map(_line, block)) for block in blocks if block)
         return Message(_line(f"{origin}: {'; '.join(said)}"), body, bad=bool(failed or still))
+
+
+def checked_urls(items: Iterable[str], place: str) -> list[str]:
+    """The URLs of a list. A variable is split at commas, which also separate the recipients within a URL."""
+    urls: list[str] = []
+    for item in map(str.strip, items):
+        if _SCHEME.match(item):
+            urls.append(item)
+        elif urls and "://" not in item:
+            urls[-1] += f",{item}"
+        else:
+            raise InvalidInput(
+                f"{place}: a value given is not a URL",
+                hint='write it as apprise does, for example "mailto://localhost?from=db@example.org&to=me@example.org"',
+                code="setting.invalid",
+            )
+    return urls
+
+
+def scheme(url: str) -> str:
+    """All that may be shown of a URL."""
+    return f"{url.partition('://')[0]}://"
+
+
+def require_sender(plugins: Plugins, what: str) -> None:
+    """Raise InvalidInput if every plugin that sends messages is switched off."""
+    if not any("send" in plugin.hooks for plugin in plugins.loaded):
+        plugins.require("mail", what)
+
+
+def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
+    """Hand the message to the plugin that takes the URL. Raises RunFailed, InvalidInput."""
+    for plugin in reversed(plugins.loaded):
+        if plugin.call("send", url=url, message=message, seconds=seconds):
+            return
+    plugins.require("mail", f"a message by {scheme(url)}")
+    raise RunFailed(f"no plugin sends messages by {scheme(url)}", code="notify.url")
 
 
 def _subject(parts: Sequence[RunPart]) -> str:
