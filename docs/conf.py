@@ -1,4 +1,4 @@
-"""Sphinx's configuration, for `make docs`. The pages are plain Markdown: what only a site needs is added here."""
+"""Sphinx's configuration. The pages are plain Markdown: what only a site needs is added here."""
 
 from __future__ import annotations
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 
 from hasteward import plugins
 from hasteward.cli import parser
+from hasteward.cli.catalog import installed
 from hasteward_lab import cli as lab
 
 ROOT = Path(__file__).parents[2]
@@ -96,6 +98,21 @@ def test_every_command_of_a_page_is_understood(page: Path, capsys: pytest.Captur
     found = [problem(words) for line in [*lines, *spoken] for words in commands(line)]
 
     assert [text for text in found if text] == [], capsys.readouterr().err
+
+
+def test_the_pages_spell_each_command_and_option_in_one_way() -> None:
+    catalog = installed()
+    spellings = defaultdict(set)
+    for page in PAGES:
+        for line in [*shown(page), *INLINE.findall(page.read_text(encoding="utf-8"))]:
+            for program, *words in commands(line):
+                if program == "hasteward" and catalog.find(name := catalog.named_by(words)):
+                    spellings[name].add(" ".join(words[: len(name.split())]))
+                    for setting in catalog.settings_of(name):
+                        spellings[setting.flag] |= {setting.flag, setting.short} & {*filter(None, words)}
+
+    assert spellings["--cluster"] == {"-c"}
+    assert {name: ways for name, ways in spellings.items() if len(ways) > 1} == {}
 
 
 @pytest.mark.parametrize(

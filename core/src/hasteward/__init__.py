@@ -2,7 +2,9 @@
 
 Engines and plugins are written with what is here, and tested with `hasteward.testing`:
 
-    from hasteward import Capability, EngineInfo, EngineSpec, hookimpl
+```python
+from hasteward import Capability, EngineInfo, EngineSpec, hookimpl
+```
 
 Engines and plugins import from nowhere else in core.
 """
@@ -217,9 +219,6 @@ if TYPE_CHECKING:
     from hasteward.domain.events import StepDone as StepDone
     from hasteward.domain.events import Progress as Progress
     from hasteward.domain.events import Warned as Warned
-    from hasteward.domain.retention_policy import ConfiguredRetention as ConfiguredRetention
-    from hasteward.domain.retention_policy import Policy as Policy
-    from hasteward.ports.protection import StoreProtection as StoreProtection
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.run import RunPart as RunPart
@@ -227,6 +226,9 @@ if TYPE_CHECKING:
     from hasteward.builtin.runs.records import Runs as Runs
     from hasteward.builtin.runs.records import RunRecord as RunRecord
     from hasteward.app.results import ClusterData as ClusterData
+    from hasteward.domain.retention_policy import ConfiguredRetention as ConfiguredRetention
+    from hasteward.domain.retention_policy import Policy as Policy
+    from hasteward.ports.protection import StoreProtection as StoreProtection
     from hasteward.builtin.repositories.request import NamedRepository as NamedRepository
     from hasteward.builtin.repositories.request import RepositoryData as RepositoryData
     from hasteward.builtin.status.promises import BrokenData as BrokenData
@@ -272,15 +274,15 @@ __version__ = "0.2.0"
 sys.meta_path[:] = [NameFinder(), *sys.meta_path, Finder()]
 
 
-def _homes() -> dict[str, str]:
-    """Read the imports above without running them. `ast` would add milliseconds to every start."""
-    source = __spec__.loader.get_data(__file__).decode()  # type: ignore[union-attr]  # files and zips have it
+def _homes(file: str) -> dict[str, str]:
+    """Read a list of imports like the one above without running it. `ast` would slow down every start."""
+    source = __spec__.loader.get_data(file).decode()  # type: ignore[union-attr]  # files and zips have it
     imports = (line.split() for line in source.splitlines() if line.startswith("    from hasteward."))
     return {name: module.removeprefix("hasteward.") for _, module, _, _, _, name in imports}
 
 
 #: the module below this one that each name is from
-HOMES = _homes()
+HOMES = _homes(__file__)
 _OLD_NAMES = [old.rpartition(".")[2] for old in RENAMED if old.count(".") == 1]
 __all__ = ["__version__", *HOMES, *_OLD_NAMES]  # noqa: PLE0604 - strings, made from the lists above
 

@@ -19,10 +19,12 @@ from hasteward import (
     Command,
     CommandSpec,
     Inputs,
+    Kind,
     ObserverSpec,
     OptionSpec,
     RepositoryRequest,
     RunInfo,
+    Setting,
     builtin,
     hookimpl,
 )
@@ -121,6 +123,28 @@ def test_a_command_that_cannot_be_imported_disturbs_no_other(cli: Any) -> None:
 
     assert "the command 'get lost' of a plugin cannot be loaded" in cli("get", "lost").err
     assert cli("config", "show").code == 0
+
+
+@pytest.mark.parametrize(
+    ("declared", "code", "said"),
+    [
+        ({"options": (OptionSpec("tone", "?"),)}, 0, "low"),
+        ({"settings": (Setting("tone", Kind.TEXT, "?"),)}, 0, "low"),
+        ({"options": (OptionSpec("tone", "?", Kind.CHOICE),)}, 3, "option 'tone' must have choices"),
+    ],
+    ids=["OptionSpec", "Setting", "invalid"],
+)
+def test_a_command_has_options_of_either_form(
+    cli: Any, monkeypatch: pytest.MonkeyPatch, declared: dict[str, Any], code: int, said: str
+) -> None:
+    command = Command(lambda inputs: Answer(None, lambda *_: [inputs.settings.text("tone")]), "", **declared)
+    monkeypatch.setitem(sys.modules, "humming", SimpleNamespace(COMMAND=command))
+    with_commands(cli, CommandSpec("hum", "Hum.", "humming:COMMAND"))
+
+    done = cli("hum", "--tone", "low")
+
+    assert done.code == code
+    assert said in done.out + done.err
 
 
 def test_a_command_may_have_arguments_and_those_after_two_dashes_are_unchanged(

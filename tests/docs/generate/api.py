@@ -16,15 +16,8 @@ import hasteward
 from hasteward.deprecated import RENAMED
 
 PAGES = {"hasteward": "api.md", "hasteward.testing": "api-testing.md", "hasteward.app.front": "api-front.md"}
-#: headings, with a pattern for the full names below each; those of `hasteward` are comments in its list
+#: headings, with a pattern for the full names below each; the other modules have comments in their lists
 GROUPS = {
-    "hasteward.testing": {
-        "Conformance tests": r"\.conformance\.",
-        "A cluster to test on": r"testing\.world\.",
-        "Faults": r"\.faults\.|Loss|StreamFault",
-        "The toy engine": r"\.toy\.",
-        "Fakes": "",
-    },
     "hasteward.app.front": {
         "Running a request": r"hasteward\.app\.|Confirmation",
         "Requests": r"\.builtin\..*Request$",
@@ -33,11 +26,11 @@ GROUPS = {
 }
 #: Types that are described too, if a public signature names them: users need their members.
 INDIRECT = re.compile(
-    r"hasteward\.(ports|domain|kit|testing|hookspecs)\.|.*\.(Settings|Request|Text|Samples)$"
+    r"hasteward\.(ports|domain|kit|testing|hookspecs)\.|.*\.(Settings|Request|Text|ErrorData|StepData)$"
 )
 INTRODUCTIONS = {
     "Older forms": (
-        "New plugins declare a command with a `Command`, and an option with an `OptionSpec`. Older forms keep\n"
+        "New plugins declare a command with `Command`, and an option with `OptionSpec`. Older forms keep\n"
         "working. The target of a `CommandSpec` can be a function from the command's arguments to its exit\n"
         "status. With `context=True`, it is a function from a `CommandContext` to a `CommandOutcome`, and\n"
         "`details` is its help. A command's own option can be a `Setting` in its `settings`."
@@ -79,7 +72,7 @@ def _groups(module: str) -> dict[str, list[Definition]]:
     if module not in GROUPS:
         listed = re.findall(r"^    # (.*)\n((?:    from .*\n)+)", source(module), re.MULTILINE)
         groups = {title: [*map(names.pop, re.findall(r" as (\w+)", lines))] for title, lines in listed}
-        return {**groups, "About the package": list(names.values())}
+        return {**groups, "About the package": list(names.values())} if names else groups
     groups = {title: [] for title in GROUPS[module]}
     for definition in names.values():
         titles = (title for title, pattern in GROUPS[module].items() if re.search(pattern, definition.path))

@@ -26,4 +26,4 @@ def code(text: object) -> str:
 
 def prose(text: str | None) -> str:
     """A docstring as Markdown: dedented, with single backticks."""
-    return inspect.cleandoc(text or "").replace("``", "`")
+    return re.sub(r"(?<!`)``(?!`)", "`", inspect.cleandoc(text or ""))

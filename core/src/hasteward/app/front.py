@@ -1,4 +1,13 @@
-"""Everything that a front needs: the requests, their parts, and `run`.
+"""Run hasteward's commands from a program of your own: make a request, and pass it to `run`.
+
+```python
+from hasteward.app import front
+
+repository = front.RepositoryRequest("/backups", front.PasswordFile("password"))
+print(front.run(front.BackupsRequest(repository)).result())
+```
+
+A result is a dataclass with the fields of the command's JSON answer, in snake_case.
 
 Only ``serve`` and the commands for the timer and for containers have no request here: theirs are made of
 internal objects.

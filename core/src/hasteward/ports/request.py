@@ -83,6 +83,7 @@ class PasswordSecret:
     source: str = "the request"
 
 
+#: Where the password of a repository comes from.
 Password = PasswordText | PasswordFile | PasswordCommand | PasswordSecret
 
 

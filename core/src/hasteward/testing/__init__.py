@@ -5,7 +5,7 @@ Each fake passes the same contract tests as the adapter that it replaces. The co
 which the extra ``testing`` brings.
 
 `ToyWorld` is a complete cluster of an imaginary database, with an engine that supports everything. Use it to
-test an observer, or a program that calls `hasteward.app`.
+test an observer, or a program that calls `hasteward.app.front`.
 """
 
 from __future__ import annotations
@@ -13,79 +13,61 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any
 
+from hasteward import _homes
+
+# The one list of public names, as in `hasteward`.
+# isort: off
 if TYPE_CHECKING:
-    from hasteward.testing.clock import VirtualClock as VirtualClock
-    from hasteward.testing.conformance import HEALTHY as HEALTHY
-    from hasteward.testing.conformance import ChecksConformance as ChecksConformance
-    from hasteward.testing.conformance import DiscoverConformance as DiscoverConformance
-    from hasteward.testing.conformance import DrillConformance as DrillConformance
-    from hasteward.testing.conformance import DumpConformance as DumpConformance
-    from hasteward.testing.conformance import ElsewhereConformance as ElsewhereConformance
+    # Conformance tests
     from hasteward.testing.conformance import EngineConformance as EngineConformance
-    from hasteward.testing.conformance import ExtractConformance as ExtractConformance
-    from hasteward.testing.conformance import HealConformance as HealConformance
-    from hasteward.testing.conformance import IdentifyConformance as IdentifyConformance
+    from hasteward.testing.conformance import HEALTHY as HEALTHY
     from hasteward.testing.conformance import InfoConformance as InfoConformance
-    from hasteward.testing.conformance import NativeConformance as NativeConformance
+    from hasteward.testing.conformance import TriageConformance as TriageConformance
+    from hasteward.testing.conformance import DumpConformance as DumpConformance
     from hasteward.testing.conformance import RestoreConformance as RestoreConformance
+    from hasteward.testing.conformance import ElsewhereConformance as ElsewhereConformance
+    from hasteward.testing.conformance import HealConformance as HealConformance
+    from hasteward.testing.conformance import NativeConformance as NativeConformance
+    from hasteward.testing.conformance import ExtractConformance as ExtractConformance
     from hasteward.testing.conformance import SequenceConformance as SequenceConformance
     from hasteward.testing.conformance import StopConformance as StopConformance
-    from hasteward.testing.conformance import TriageConformance as TriageConformance
+    from hasteward.testing.conformance import IdentifyConformance as IdentifyConformance
+    from hasteward.testing.conformance import DrillConformance as DrillConformance
+    from hasteward.testing.conformance import DiscoverConformance as DiscoverConformance
+    from hasteward.testing.conformance import ChecksConformance as ChecksConformance
     from hasteward.testing.conformance import ViaConformance as ViaConformance
-    from hasteward.testing.entry import FakeEntryPoint as FakeEntryPoint
+
+    # A cluster to test on
+    from hasteward.testing.world import World as World
+    from hasteward.testing.world import Picture as Picture
     from hasteward.testing.entry import load_engine as load_engine
-    from hasteward.testing.faults import FAILURES as FAILURES
-    from hasteward.testing.faults import FailNth as FailNth
-    from hasteward.testing.faults import Killed as Killed
-    from hasteward.testing.faults import KillNth as KillNth
-    from hasteward.testing.host import FakeHost as FakeHost
+    from hasteward.testing.entry import FakeEntryPoint as FakeEntryPoint
+
+    # Fakes
     from hasteward.testing.kubernetes import FakeKubernetes as FakeKubernetes
-    from hasteward.testing.reporter import Approval as Approval
-    from hasteward.testing.reporter import RecordingReporter as RecordingReporter
-    from hasteward.testing.repository import FakeRepository as FakeRepository
-    from hasteward.testing.streams import Loss as Loss
+    from hasteward.testing.host import FakeHost as FakeHost
     from hasteward.testing.streams import Program as Program
     from hasteward.testing.streams import Result as Result
+    from hasteward.testing.repository import FakeRepository as FakeRepository
+    from hasteward.testing.clock import VirtualClock as VirtualClock
+    from hasteward.testing.reporter import RecordingReporter as RecordingReporter
+    from hasteward.testing.reporter import Approval as Approval
+
+    # Faults
+    from hasteward.testing.faults import FailNth as FailNth
+    from hasteward.testing.faults import FAILURES as FAILURES
+    from hasteward.testing.faults import KillNth as KillNth
+    from hasteward.testing.faults import Killed as Killed
     from hasteward.testing.streams import StreamFault as StreamFault
+    from hasteward.testing.streams import Loss as Loss
+
+    # The toy engine
+    from hasteward.testing.toy import ToyWorld as ToyWorld
     from hasteward.testing.toy import ToyEngine as ToyEngine
     from hasteward.testing.toy import ToyServers as ToyServers
-    from hasteward.testing.toy import ToyWorld as ToyWorld
-    from hasteward.testing.world import Picture as Picture
-    from hasteward.testing.world import World as World
+# isort: on
 
-#: the module below this one that each name is from
-_HOMES = {
-    "clock": ("VirtualClock",),
-    "conformance": (
-        "HEALTHY",
-        "ChecksConformance",
-        "DiscoverConformance",
-        "DrillConformance",
-        "DumpConformance",
-        "ElsewhereConformance",
-        "EngineConformance",
-        "ExtractConformance",
-        "HealConformance",
-        "IdentifyConformance",
-        "InfoConformance",
-        "NativeConformance",
-        "RestoreConformance",
-        "SequenceConformance",
-        "StopConformance",
-        "TriageConformance",
-        "ViaConformance",
-    ),
-    "entry": ("FakeEntryPoint", "load_engine"),
-    "faults": ("FAILURES", "FailNth", "KillNth", "Killed"),
-    "host": ("FakeHost",),
-    "kubernetes": ("FakeKubernetes",),
-    "reporter": ("Approval", "RecordingReporter"),
-    "repository": ("FakeRepository",),
-    "streams": ("Loss", "Program", "Result", "StreamFault"),
-    "toy": ("ToyEngine", "ToyServers", "ToyWorld"),
-    "world": ("Picture", "World"),
-}
-_HOME = {name: home for home, names in _HOMES.items() for name in names}
+_HOME = _homes(__file__)
 __all__ = [*_HOME]  # noqa: PLE0604 - strings, made from the one list above
 
 
@@ -95,4 +77,4 @@ def __getattr__(name: str) -> Any:
     """
     if name not in _HOME:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return getattr(importlib.import_module(f"{__name__}.{_HOME[name]}"), name)
+    return getattr(importlib.import_module(f"hasteward.{_HOME[name]}"), name)
