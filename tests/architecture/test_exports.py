@@ -1,10 +1,15 @@
-"""What a package exports under the name of one of its modules."""
+"""What the packages export."""
 
 from __future__ import annotations
 
 import ast
+import re
+from pathlib import Path
 
 import pytest
+
+from hasteward import testing
+from hasteward.app import front
 
 pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
 
@@ -29,3 +34,22 @@ def test_an_export_named_like_a_module_comes_from_that_module(
     ]
 
     assert offenders == []
+
+
+def test_the_test_kit_has_the_conformance_classes_of_the_manual(root: Path) -> None:
+    page = (root / "docs/reference/conformance.md").read_text(encoding="utf-8")
+    listed = set(re.findall(r"`(\w+Conformance)`", page.partition("## On real servers")[0]))
+
+    assert {getattr(testing, name).__name__ for name in testing.__all__ if "Conformance" in name} == listed
+
+
+def test_the_front_has_every_request_that_is_made_of_public_values(sources: Sources) -> None:
+    requests = {
+        node.name
+        for place, _, tree in sources
+        for node in tree.body
+        if "/builtin/" in place and isinstance(node, ast.ClassDef) and node.name.endswith("Request")
+    }
+
+    internal = {"Serve", "Local", "Worker", "Containers", "InstallTimer", "TimerStatus", "RemoveTimer"}
+    assert requests - set(front.__all__) == {f"{name}Request" for name in internal}

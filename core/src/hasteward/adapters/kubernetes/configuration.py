@@ -5,7 +5,6 @@ The result is a configuration object of the official client, because we use its 
 
 from __future__ import annotations
 
-import importlib
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -72,7 +71,9 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> Access:
 
 def _new() -> Any:
     """An empty configuration. The import takes half a second."""
-    return importlib.import_module("kubernetes.client").Configuration()
+    from kubernetes.client import Configuration
+
+    return Configuration()
 
 
 def _in_cluster() -> Access:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-import importlib
 import os
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
@@ -88,18 +87,23 @@ class Plugin:
         return self._value
 
     def _run(self) -> str:
-        config = importlib.import_module("kubernetes.config.kube_config")
+        # The library's public loaders give the plugin our secrets, and only log its failure.
+        from kubernetes.config import ConfigException
+        from kubernetes.config.exec_provider import ExecProvider
+        from kubernetes.config.kube_config import ConfigNode
+
         asked = dict(self._user.body["exec"] or {})
         command = str(asked.get("command") or "")
         if os.sep in command:
             asked["command"] = command = str(self._user.file.absolute().parent / command)
         asked["provideClusterInfo"] = str(asked.get("provideClusterInfo")).lower() == "true"
         try:
-            node = config.ConfigNode("exec", asked)
-            provider = config.ExecProvider(node, None, config.ConfigNode("cluster", self._cluster_info()))
+            provider = ExecProvider(
+                ConfigNode("exec", asked), None, ConfigNode("cluster", self._cluster_info())
+            )
             provider.env = {k: v for k, v in provider.env.items() if not k.startswith(_OURS)}
-            return self._parse(provider.run(), config.parse_rfc3339)
-        except (config.ConfigException, OSError, ValueError, TypeError, KeyError, AttributeError) as error:
+            return self._parse(provider.run())
+        except (ConfigException, OSError, ValueError, TypeError, KeyError, AttributeError) as error:
             why = clip(str(error).removeprefix("exec: ")) or "it gave no credentials"
             raise DependencyError(
                 f"the credential plugin {Path(command).name} of the kubeconfig failed: {why}",
@@ -120,14 +124,15 @@ class Plugin:
             about["extensions"] = extensions
         return about
 
-    def _parse(self, status: dict[str, str], time: Callable[[str], datetime]) -> str:
+    def _parse(self, status: dict[str, str]) -> str:
         certificate, token = status.get("clientCertificateData"), status.get("token")
         if not certificate and not token:
             raise ValueError("missing token or clientCertificateData field in plugin output")
         if certificate:
             self._certified(memory_file(certificate.encode()), memory_file(status["clientKeyData"].encode()))
         ends = status.get("expirationTimestamp")
-        self._ends = time(ends) if ends else None
+        time = datetime.fromisoformat(ends.upper()) if ends else None
+        self._ends = time and time.replace(tzinfo=time.tzinfo or UTC)
         return f"Bearer {token}" if token else ""
 
 
@@ -164,16 +169,18 @@ def impersonation(user: Entry) -> Iterator[tuple[str, str]]:
 
 def _from_auth_provider(user: Entry) -> Authorization:
     """An `auth-provider` such as OIDC. The official library refreshes its tokens."""
-    config = importlib.import_module("kubernetes.config.kube_config")
+    from kubernetes.client import Configuration
+    from kubernetes.config.kube_config import ConfigNode, KubeConfigLoader  # only it takes our `_save_tokens`
+
     only: dict[str, Any] = {
         "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
         "clusters": [{"name": "it", "cluster": {"none": ""}}],
         "users": [{"name": "it", "user": user.body}],
     }
-    scratch = importlib.import_module("kubernetes.client").Configuration()
+    scratch = Configuration()
     try:
-        config.KubeConfigLoader(
-            config_dict=config.ConfigNode(str(user.file), only, str(user.file)),
+        KubeConfigLoader(
+            config_dict=ConfigNode(str(user.file), only, str(user.file)),
             active_context="it",
             config_persister=lambda: _save_tokens(user),
             config_base_path=None,

@@ -7,16 +7,13 @@ from __future__ import annotations
 
 import errno
 import json
-import os
 import re
-import stat
-import tempfile
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 import yaml
 
+from hasteward.adapters.files import atomic_file
 from hasteward.adapters.kubernetes.kubeconfig import Entry, broken, parsed, text_of
 
 #: tokens that need neither quotes nor escapes
@@ -37,7 +34,8 @@ def save(user: Entry, tokens: Mapping[str, str]) -> None:
     parsed(user.file, text)  # never write what cannot be read
     file, data = user.file.resolve(), text.encode()
     try:
-        _replace(file, data)
+        with atomic_file(file, like=file) as new:
+            new.write(data)
     except OSError as error:
         if error.errno not in _NOT_REPLACEABLE:
             raise
@@ -61,19 +59,3 @@ def _child(node: Any, *keys: str) -> Any:
         yaml.constructor.SafeConstructor().flatten_mapping(node)  # for `<<`
         node = {name.value: value for name, value in node.value}[key]
     return node
-
-
-def _replace(file: Path, data: bytes) -> None:
-    """Replace the file at once, so that neither a reader nor a crash finds half of it."""
-    old = file.stat()
-    descriptor, name = tempfile.mkstemp(dir=file.parent, prefix=f".{file.name}.")
-    try:
-        with os.fdopen(descriptor, "wb") as new:
-            os.fchown(descriptor, old.st_uid, old.st_gid)
-            os.fchmod(descriptor, stat.S_IMODE(old.st_mode))
-            new.write(data)
-            new.flush()
-            os.fsync(descriptor)
-        Path(name).replace(file)
-    finally:
-        Path(name).unlink(missing_ok=True)
