@@ -12,6 +12,16 @@ imagePullSecrets: []
 # side, because the names of their cluster-scoped objects end in -in-NAMESPACE.
 scope: cluster
 
+# For engines that you have added to the image. The rights hold wherever `scope` says.
+engineRights:
+  # The resources that declare their clusters: [{apiGroups: [example.org], resources: [stores]}].
+  # The operator may watch and patch them, its Jobs may read them, and the console may list them.
+  clusters: []
+  # RBAC rules for the operator and its Jobs.
+  triage: []
+  # RBAC rules for the Jobs alone: what backups, restores and repairs need.
+  jobs: []
+
 # Leave the user and group of the pods to OpenShift.
 openShift: false
 

@@ -164,12 +164,36 @@ def test_the_values_reach_the_objects(tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.parametrize(("scope", "suffix"), [("cluster", ""), ("namespace", "-in-hasteward")])
+def test_the_rights_of_an_engine_reach_only_the_roles_that_need_them(scope: str, suffix: str) -> None:
+    stores = {"apiGroups": ["example.org"], "resources": ["stores"]}
+    triage = {"apiGroups": [""], "resources": ["services"], "verbs": ["get"], "resourceNames": ["shop"]}
+    jobs = stores | {"verbs": ["update"]}
+    expected = chart("--set", f"scope={scope},{OPERATOR_ALONE}")
+    for role, rules in {
+        "operator": [stores | {"verbs": ["get", "list", "watch", "patch"]}, triage],
+        "repair": [stores | {"verbs": ["get", "list"]}, triage, jobs],
+        "backup": [stores | {"verbs": ["list"]}],
+        "view": [stores | {"verbs": ["list"]}],
+    }.items():
+        expected["ClusterRole", "", f"hasteward-{role}{suffix}"]["rules"] += rules
+
+    rights = json.dumps({"clusters": [stores], "triage": [triage], "jobs": [jobs]})
+
+    assert (
+        chart("--set", f"scope={scope},{OPERATOR_ALONE}", "--set-json", f"engineRights={rights}") == expected
+    )
+
+
 @pytest.mark.parametrize(
     ("values", "complaint"),
     [
         ("repository.ur=s3:x", "'ur'"),
         ("repository.url=/backups", "url"),
         ("repository.claim.size=50", "size"),
+        ("engineRights.job={}", "'job'"),
+        ("engineRights.clusters[0].resources={stores}", "apiGroups"),
+        ("engineRights.jobs[0].apiGroups={apps},engineRights.jobs[0].resources={deployments}", "verbs"),
         ("scope=all", "scope"),
         ("repository.enabled=false", "the policy has no repository"),
     ],

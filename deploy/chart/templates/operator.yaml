@@ -4,6 +4,15 @@
 {{- $scope := ternary "everywhere" "one-namespace" (eq .Values.scope "cluster") }}
 {{- $files := printf "manifests/{rbac/*,verify/*,operator/drills,operator/base/*,operator/%s/*}.yaml" $scope }}
 
+{{- /* By role: its verbs on the clusters of added engines, and the other lists of engineRights that it gets. */}}
+{{- $forEngines := dict
+  "hasteward-operator" (dict "verbs" (list "get" "list" "watch" "patch") "rules" (list "triage"))
+  "hasteward-repair" (dict "verbs" (list "get" "list") "rules" (list "triage" "jobs"))
+  "hasteward-backup" (dict "verbs" (list "list"))
+  "hasteward-view" (dict "verbs" (list "list")) }}
+{{- /* After --reuse-values, a release from before this value lacks it. */}}
+{{- $rights := .Values.engineRights | default dict }}
+
 {{- range $path, $_ := .Files.Glob $files }}
 {{- range splitList "\n---\n" ($.Files.Get $path) }}
   {{- $object := fromYaml . }}
@@ -24,6 +33,12 @@
   {{- if eq $object.kind "Namespace" }}
     {{- /* Others may run their drills there, too. */}}
     {{- $_ := set $object.metadata "annotations" (dict "helm.sh/resource-policy" "keep") }}
+  {{- else if and (eq $object.kind "ClusterRole") (hasKey $forEngines $name) }}
+    {{- $role := get $forEngines $name }}
+    {{- $rules := $object.rules }}
+    {{- range $rights.clusters }}{{ $rules = append $rules (merge (pick $role "verbs") .) }}{{ end }}
+    {{- range $role.rules }}{{ $rules = concat $rules (get $rights . | default list) }}{{ end }}
+    {{- $_ := set $object "rules" $rules }}
   {{- else if and (eq $object.kind "ServiceAccount") (eq $name "hasteward-run") }}
     {{- include "hasteward.set" (list $object.metadata (dict "annotations" $.Values.jobAccountAnnotations)) }}
   {{- else if eq $object.kind "Deployment" }}
