@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 
 #: a duration as in restic: ``1y5m7d2h``
@@ -42,6 +43,15 @@ class Policy:
                 hint="set at least one --keep option",
                 code="retention.empty",
             )
+
+
+@dataclass(frozen=True, slots=True)
+class ConfiguredRetention:
+    """What somebody wants kept of `clusters`, or of all if none is named. `source` says who: ``job NAME``."""
+
+    source: str
+    policy: Policy
+    clusters: tuple[ClusterRef, ...] = ()
 
 
 def widened(policy: Policy, other: Policy, rules: Iterable[str], now: datetime) -> Policy:

@@ -1,3 +1,1 @@
-"""Access to the storage below a repository, for what restic does not support: versions, object locks,
-permissions.
-"""
+"""How restic reaches the storage below a repository: addresses, credentials, certificates."""

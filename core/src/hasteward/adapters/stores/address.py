@@ -69,7 +69,7 @@ class Address:
 
     @property
     def style(self) -> str:
-        """Where the bucket is named in a request, in boto3's words."""
+        """Where the bucket is named in a request, in botocore's words."""
         # a certificate for *.HOST does not cover a name with dots
         dotted = "." in self.bucket and self.scheme == "https"
         return "virtual" if self._name.endswith(_BY_HOST) and not dotted else "path"

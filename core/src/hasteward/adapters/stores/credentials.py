@@ -1,6 +1,6 @@
 """Where restic finds its credentials for S3. Only files are read here; `client.py` does the asking.
 
-The order is restic's, not boto3's: variables of AWS, variables of MinIO, a profile in the credentials file of
+The order is restic's, not botocore's: variables of AWS, variables of MinIO, a profile in the credentials file of
 AWS, an alias of MinIO's client, and at last the identity of the workload or the machine. A place that has
 nothing, such as a profile that does not exist, is passed over.
 """

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from hasteward.app.clusters import Search, each
+from hasteward.app.clusters import Search, discovering, each
 from hasteward.app.report import known
 from hasteward.app.rights import GRANT, missing_rights, rights
 from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.check import Check, Verdict
-from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.errors import HastewardError
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -29,30 +29,22 @@ def check_engines(
     cluster of a check that is not about a single one.
     """
     engines = [engine for _, engine in sorted(run.plugins.engines.items())]
-    finding = [engine for engine in engines if _offers(engine, Capability.DISCOVER)]
+    finding = discovering(run)
     found, unread = search.all(run, finding)
     if only and not (found := [one for one in found if one[1].cluster.name == only]):
         text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
         yield None, Check("cluster", text, Verdict.PROBLEM, "hasteward get status -A")
     idle = {one.info.name for one in finding} - {one.info.name for one, _ in (*found, *unread)}
     for engine in engines:
-        if _offers(engine, Capability.DUMP):
+        if engine.supports(Capability.DUMP):
             needed = engine.info.name not in idle
             yield None, _rights(run.kubernetes(search.access), search.namespace, engine.info, needed=needed)
     for engine, why in unread:
         yield None, Check("clusters", f"{engine.info.name}: {why.reason}", Verdict.SKIPPED)
-    asked = [one for one in found if _offers(one[0], Capability.CHECKS)]
+    asked = [one for one in found if one[0].supports(Capability.CHECKS)]
     answers = each(asked, lambda one: _ask(run, search, *one))
     for (_, cluster), checks in zip(asked, answers, strict=True):
         yield from ((cluster.cluster, check) for check in checks)
-
-
-def _offers(engine: Engine, capability: Capability) -> bool:
-    try:
-        engine.require(capability)
-    except InvalidInput:
-        return False
-    return True
 
 
 def _rights(kubernetes: Kubernetes, namespace: str, info: EngineInfo, *, needed: bool) -> Check:
@@ -111,7 +103,7 @@ def check_cluster(run: Execution, request: ClusterRequest) -> Sequence[Check]:
     """What the engine checks in one cluster."""
     try:
         engine = run.engine(request)
-        if not _offers(engine, Capability.CHECKS):
+        if not engine.supports(Capability.CHECKS):
             return (Check("cluster", f"engine {engine.info.name} has no checks", Verdict.SKIPPED),)
         return engine.require(Capability.CHECKS).checks(context=run.context(request), cluster=request.cluster)
     except Exception as failure:  # noqa: BLE001  it must not stop the checks of other clusters

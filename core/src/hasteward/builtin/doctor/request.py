@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.clusters import Search, each
 from hasteward.app.document import Result
 from hasteward.app.opening import Opening
+from hasteward.app.protection import store_protections
+from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.app.space import Measuring, remedy
 from hasteward.builtin.doctor.readiness import check_cluster, check_engines
-from hasteward.builtin.s3.immutable import protection
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.space import shortage
 from hasteward.plugins import INSTALL_AN_ENGINE
@@ -108,8 +109,11 @@ class DoctorRequest:
             return
         yield CheckData("repository", "ok", f"{info.id[:10]} at {info.location}", "")
         yield from _space(run, self.repository)
-        for well, text, hint in protection(self.repository, run.clock.now()):
-            yield CheckData("protection", "ok" if well else "warning", text, hint)
+        try:
+            for protection in store_protections(run, self.repository, "checking the object locks"):
+                yield from (_said(check, None) for check in protection.checks())
+        except (HastewardError, ModuleNotFoundError) as error:
+            yield _problem("protection", known(error))
 
     def _hosts(self, run: Execution) -> Iterator[CheckData]:
         yield from (_problem("cluster", error) for error in self.unreachable)

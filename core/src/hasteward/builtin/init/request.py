@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
 from hasteward.app.lines import plan_data
+from hasteward.app.protection import store_protections
 from hasteward.app.results import PlanData
-from hasteward.domain.errors import InvalidInput, Refused, RepositoryMissing
+from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RepositoryMissing
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.saved import without_passwords
 from hasteward.ports.request import RepositoryRequest
@@ -60,7 +61,7 @@ class InitRequest:
         repository, location = run.repository(self.repository), self.repository.location
         plan = _plan(self.like.location if self.like else "")
         if not self.force:
-            self._require_not_lost(repository)
+            self._require_not_lost(run, repository)
         if run.dry_run:
             accepted = self._would_accept(repository)
             plan = _ACCEPT if accepted else plan
@@ -85,10 +86,16 @@ class InitRequest:
             return InitData(info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT), accepted=True)
         return InitData(info.id, info.location, dry_run=False, plan=plan_data(plan), accepted=False)
 
-    def _require_not_lost(self, repository: Repository) -> None:
+    def _require_not_lost(self, run: Execution, repository: Repository) -> None:
         """Refuse to bury a deleted repository that can be restored, also if this machine never knew it."""
         from hasteward.adapters.restic.location import command_for
 
+        try:
+            store_protections(run, self.repository, "looking for a deleted repository in the bucket")
+        except (HastewardError, ModuleNotFoundError):
+            # nobody can tell whether one was deleted, which matters only if none is there
+            if not self._would_accept(repository):
+                raise
         if not getattr(repository, "way_back", str)():
             return
         try:

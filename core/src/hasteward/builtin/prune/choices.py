@@ -7,10 +7,9 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from hasteward.adapters.restic.location import command_for
-from hasteward.builtin.prune.configured import ConfiguredRetention
 from hasteward.builtin.prune.retentions import Key, cluster_key, key_of
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.retention_policy import Policy
+from hasteward.domain.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.series import series_of
 from hasteward.domain.snapshot import SnapshotEntry
 from hasteward.domain.units import counted

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
@@ -18,8 +18,9 @@ from hasteward.domain.retention_policy import Policy
 
 if TYPE_CHECKING:
     from hasteward.app.clusters import Search
-    from hasteward.builtin.prune.configured import ByHand, ConfiguredRetention
+    from hasteward.builtin.prune.configured import ByHand
     from hasteward.cli.inputs import Inputs
+    from hasteward.config.tables import Table
 
 #: how long a prune by hand waits for the BackupPolicies
 _POLICY_SECONDS = 15.0
@@ -79,7 +80,8 @@ def _by_policy(inputs: Inputs) -> Search | None:
     return Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
 
 
-def _policy(chosen: Settings) -> Policy:
+def policy_of(chosen: Settings) -> Policy:
+    """What the ``--keep`` options keep."""
     counts = {name.removeprefix("keep_"): chosen.integer(name) or 0 for name in _COUNTS}
     return Policy(**counts, within=chosen.text("keep_within"))
 
@@ -93,30 +95,21 @@ def _by_hand(inputs: Inputs) -> ByHand | None:
     unset = (name for name in _KEEPING if chosen.resolved(name).origin in _UNSET)
     if not (rules := tuple(name.removeprefix("keep_") for name in unset)):
         return None
+    plugins = inputs.execution.plugins
+    # only that plugin can tell which repositories a job prunes
+    if (jobs := prune_jobs(chosen)) and not chosen.flag("rebuild_index"):
+        plugins.require("jobs", f"keeping what {jobs[0].origin} keeps")
+    configured = tuple(chain.from_iterable(plugins.collect("configured_retention", inputs=inputs)))
     search = Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
-    return ByHand(
-        rules, tuple(_of_jobs(inputs)), search, min(_POLICY_SECONDS, chosen.seconds("stall_timeout"))
-    )
+    return ByHand(rules, configured, search, min(_POLICY_SECONDS, chosen.seconds("stall_timeout")))
 
 
-def _of_jobs(inputs: Inputs) -> Iterator[ConfiguredRetention]:
-    """The retentions of the jobs that prune the same repository and type."""
-    from hasteward.builtin.hosts.jobs.tables import Jobs
-    from hasteward.builtin.prune.configured import ConfiguredRetention
+def prune_jobs(chosen: Settings) -> list[Table]:
+    """The jobs of the configuration file that prune."""
     from hasteward.config.tables import tables
 
-    chosen = inputs.settings
-    pruning = [
-        job for job in tables(chosen.file, "jobs").values() if job.values.get("command", job.name) == "prune"
-    ]
-    if not pruning:
-        return
-    jobs = Jobs(inputs)
-    for job in pruning:
-        if covered := jobs.covering(job, chosen.of_repository.text("backups_path")):
-            settings, clusters = covered
-            if len({settings.text("type"), chosen.text("type")} - {"all"}) <= 1:
-                yield ConfiguredRetention(f"job {job.name}", _policy(settings), clusters)
+    jobs = tables(chosen.file, "jobs").values()
+    return [job for job in jobs if job.values.get("command", job.name) == "prune"]
 
 
 def _work(inputs: Inputs) -> Work:
@@ -128,7 +121,7 @@ def _work(inputs: Inputs) -> Work:
     repository, by_policy = inputs.repository(), _by_policy(inputs)
     request = PruneRequest(
         repository,
-        _policy(chosen),
+        policy_of(chosen),
         engine=chosen.text("engine"),
         namespace=chosen.text("namespace"),
         cluster=chosen.text("cluster"),

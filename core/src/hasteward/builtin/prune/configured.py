@@ -3,37 +3,32 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from functools import cache, partial
+from typing import TYPE_CHECKING, TypeVar
 
 from hasteward.app.clusters import Search
-from hasteward.builtin.prune.retentions import Key, Retentions, cluster_key, key_of, read_cluster_policies
-from hasteward.domain.cluster import ClusterRef
+from hasteward.app.rights import connect
+from hasteward.builtin.prune.retentions import Retentions, cluster_key, find_clusters, key_of, widened_by
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.retention_policy import Policy, widened
+from hasteward.domain.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.snapshot import Snapshot
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.builtin.prune.retentions import ClusterPolicies
+    from hasteward.ports.discovery import FoundCluster
 
-_UNREAD = "so this prune does not keep more than its own options and the jobs say"
-
-
-@dataclass(frozen=True, slots=True)
-class ConfiguredRetention:
-    """The retention of a job or BackupPolicy, which `source` names. No `clusters` means all."""
-
-    source: str
-    policy: Policy
-    clusters: tuple[ClusterRef, ...] = ()
+T = TypeVar("T")
+UNREAD = "so this prune does not keep more than its own options and the jobs say"
 
 
 @dataclass(frozen=True, slots=True)
 class ByHand:
-    """`rules` are the fields of `Policy` that were not given. Kubernetes has `seconds` to answer."""
+    """`rules` are the fields of `Policy` that were not given, and `jobs` the answers to the hook
+    `configured_retention`. Kubernetes has `seconds` to answer.
+    """
 
     rules: tuple[str, ...]
     jobs: tuple[ConfiguredRetention, ...]
@@ -42,59 +37,60 @@ class ByHand:
 
     def retentions(self, run: Execution, given: Policy, backups: Sequence[Snapshot]) -> Retentions:
         """The policy for each cluster of `backups`."""
+        if run.plugins.is_off("policies") and self._has_policy(run, backups):
+            run.plugins.require("policies", "keeping what the BackupPolicy of these backups keeps")
         policies = dict.fromkeys(map(key_of, backups), given)
-        sources: dict[Key, tuple[str, ...]] = {}
-        for retention in self.configured(run, backups):
-            for key in policies.keys() & (set(map(cluster_key, retention.clusters)) or policies.keys()):
-                wider = widened(policies[key], retention.policy, self.rules, run.begun)
-                if wider != policies[key]:
-                    policies[key], sources[key] = wider, (*sources.get(key, ()), retention.source)
-        return Retentions(policies, sources)
+        return widened_by(policies, self.configured(run, backups), self.rules, run.begun)
 
-    def configured(self, run: Execution, backups: Sequence[Snapshot]) -> tuple[ConfiguredRetention, ...]:
-        """The retentions of the jobs and the BackupPolicies."""
-        return (*self.jobs, *self._of_policies(run, backups))
+    def configured(self, run: Execution, backups: Sequence[Snapshot]) -> Iterator[ConfiguredRetention]:
+        """The retentions that the plugins know of. One that cannot answer does not silence the others."""
+        yield from self.jobs
+        hook, clusters = "cluster_retention", cache(partial(self._clusters, run, backups))
+        for plugin in run.plugins.loaded:
+            if hook in plugin.hooks:
+                ask = partial(
+                    plugin.call, hook, run=run, access=self.search.access, clusters=clusters, by_policy=False
+                )
+                what = "BackupPolicies" if plugin.is_built_in else f"policies of plugin {plugin.name}"
+                yield from self._read(run, backups, what, ask) or ()
 
-    def _of_policies(self, run: Execution, backups: Sequence[Snapshot]) -> list[ConfiguredRetention]:
+    def _clusters(self, run: Execution, backups: Sequence[Snapshot]) -> list[FoundCluster]:
+        keys = set(map(key_of, backups))
+        listed = find_clusters(run, self.search, "and their policies are not applied")
+        return [found for found in listed if cluster_key(found.cluster) in keys]
+
+    def _has_policy(self, run: Execution, backups: Sequence[Snapshot]) -> bool:
+        """Whether a cluster of `backups` names a policy; if that is unknown, whether a policy made one."""
+
+        def is_named() -> bool:
+            connect(run.kubernetes(self.search.access), self.search.namespace)
+            return any(found.annotation("policy") for found in self._clusters(run, backups))
+
+        named = self._read(run, backups, "BackupPolicies", is_named)
+        return _may_have_policy(run, backups, asked=True) if named is None else named
+
+    def _read(self, run: Execution, backups: Sequence[Snapshot], what: str, ask: Callable[[], T]) -> T | None:
+        """In a daemon thread: the client retries for minutes, and a credential plugin may wait for ever."""
+        answer: Future[T] = Future()
+
+        def read() -> None:
+            try:
+                answer.set_result(ask())
+            except Exception as error:  # noqa: BLE001  raised below; else it would pass for a time-out
+                answer.set_exception(error)
+
+        threading.Thread(target=read, daemon=True).start()
         try:
-            found, warnings = self._read(run)
+            return answer.result(self.seconds)
         except TimeoutError:
             why = f"Kubernetes did not answer within {self.seconds:g} s"
         except HastewardError as error:
             absent = error.code in {"kubeconfig.missing", "resource.not_installed"}
             if absent and not _may_have_policy(run, backups, asked=error.code != "kubeconfig.missing"):
-                return []
+                return None
             why = error.message
-        else:
-            for code, text in warnings:
-                run.warn(code, text)
-            keys = set(map(key_of, backups))
-            for cluster, policy in found:
-                if policy.retention is None and cluster_key(cluster.cluster) in keys:
-                    run.warn("policy.unread", f"the retention of {cluster.cluster} is not known, {_UNREAD}")
-            # also a suspended one: it says what its owner wants to keep
-            return [
-                ConfiguredRetention(f"BackupPolicy {policy.policy}", policy.retention, (cluster.cluster,))
-                for cluster, policy in found
-                if policy.retention
-            ]
-        run.warn("policy.unread", f"the BackupPolicies could not be read, {_UNREAD}: {why}")
-        return []
-
-    def _read(self, run: Execution) -> ClusterPolicies:
-        """In a daemon thread: the client retries for minutes, and a credential plugin may wait for ever."""
-        answer: Future[ClusterPolicies] = Future()
-
-        def read() -> None:
-            try:
-                answer.set_result(
-                    read_cluster_policies(run, self.search, "and their policies are not applied")
-                )
-            except HastewardError as error:
-                answer.set_exception(error)
-
-        threading.Thread(target=read, daemon=True).start()
-        return answer.result(self.seconds)
+        run.warn("policy.unread", f"the {what} could not be read, {UNREAD}: {why}")
+        return None
 
 
 def _may_have_policy(run: Execution, backups: Sequence[Snapshot], *, asked: bool) -> bool:

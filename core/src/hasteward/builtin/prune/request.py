@@ -13,13 +13,14 @@ from hasteward.adapters.restic.disk import Disk
 from hasteward.app.clusters import Search
 from hasteward.app.document import Result
 from hasteward.app.execution import launcher_of
+from hasteward.app.protection import store_protections
+from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData
 from hasteward.builtin.prune import restic
 from hasteward.builtin.prune.choices import choices
 from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.retentions import Retentions, key_of, read_retentions
 from hasteward.builtin.prune.rules import Decision, decide, leftovers
-from hasteward.builtin.s3.immutable import keep_locked
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     ExitCode,
@@ -40,6 +41,7 @@ from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.ports.protection import StoreProtection
     from hasteward.ports.repository import Repository
 
 #: errors of restic if it was not allowed to remove a snapshot; it may also report success
@@ -143,6 +145,9 @@ class PruneRequest:
 
     def perform(self, run: Execution) -> PruneData:
         """Remove the snapshots, then their manifests and verdicts, then the data that is no longer needed."""
+        if self.by_policy:
+            run.plugins.require("policies", "--by-policy")
+        protections = store_protections(run, self.repository, "extending object locks after a prune")
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         info = repository.open()
@@ -155,7 +160,9 @@ class PruneRequest:
                 if disk and disk.may_lack_index() and not run.dry_run:
                     restic.rebuild_index(launcher_of(repository), disk, info.id)
                     snapshots = repository.snapshots()
-                data = self._prune(run, repository, self._matching(snapshots), is_tight=was_tight)
+                data = self._prune(
+                    run, repository, self._matching(snapshots), protections, is_tight=was_tight
+                )
         except RunFailed as error:
             if error.code == restic.FULL:
                 left = repository.snapshots()
@@ -177,16 +184,25 @@ class PruneRequest:
         return replace(data, choices=(*retry, *self._choices(run, left)))
 
     def _choices(self, run: Execution, left: Sequence[Snapshot]) -> tuple[str, ...]:
-        configured = self.by_hand.configured(run, left) if self.by_hand and left else ()
+        configured = tuple(self.by_hand.configured(run, left)) if self.by_hand and left else ()
         return tuple(choices(self.repository, configured, entries(left), run.clock.now()))
 
     def _prune(
-        self, run: Execution, repository: Repository, everything: list[Snapshot], *, is_tight: bool
+        self,
+        run: Execution,
+        repository: Repository,
+        everything: list[Snapshot],
+        protections: Sequence[StoreProtection],
+        *,
+        is_tight: bool,
     ) -> PruneData:
         rules = read_retentions(run, self.by_policy) if self.by_policy else None
         found = _covered(everything, rules)
         there = entries(found)
         left_alone = tuple(sorted(_names(everything) - _names(found))) if rules else ()
+        # only its engine finds the policy of a cluster, and the series of an old backup
+        for engine in sorted({entry.snapshot.tags.engine.lower() for entry in there}):
+            run.plugins.require(engine, f"pruning the backups of {engine}")
         # the first backup of a cluster may have filled the disk, and left no snapshot
         if there or left_alone or not is_tight:
             self._require_meant(run, sorted({one.snapshot.cluster for one in there}), left_alone)
@@ -203,7 +219,7 @@ class PruneRequest:
         plan = replace(plan, about=(self.command, repository.open().id, *sorted(gone)))
         if _approved(run, plan, gone):
             self._remove(run, repository, rules, found, gone, recheck=recheck)
-            locked, lock_error = keep_locked(self.repository, run)
+            locked, lock_error = _renew(protections)
         return PruneData(
             repository.open().id,
             removed=tuple(_data(one for one in decisions if not one.kept)),
@@ -332,6 +348,18 @@ def _rebuild_index(
         restic.prune(launcher)
     kept = Decision(tuple(entries(snapshots)), kept=True, reasons=("--rebuild-index",))
     return PruneData(repository_id, removed=(), kept=tuple(_data([kept])), locked=0, dry_run=run.dry_run)
+
+
+def _renew(protections: Iterable[StoreProtection]) -> tuple[int, ErrorData | None]:
+    """The number of locks that were extended, and the error if some were not."""
+    locked, failure = 0, None
+    for protection in protections:
+        try:
+            locked += protection.renew()
+        except HastewardError as error:
+            text = "the object locks were not extended, so the backups lose their protection"
+            failure = replace(error_data(error), code="prune.locks", message=f"{text}: {error.message}")
+    return locked, failure
 
 
 def _approved(run: Execution, plan: Plan, gone: Sequence[str]) -> bool:

@@ -3,26 +3,23 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, fields
 from datetime import datetime
+from functools import cache, partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
-from hasteward.app.clusters import Search
+from hasteward.app.clusters import Search, discovering
 from hasteward.builtin.prune.rules import Decision, decide
-from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError
-from hasteward.domain.retention_policy import Policy
+from hasteward.domain.retention_policy import ConfiguredRetention, Policy, widened
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.builtin.operator.policies.rules import ClusterPolicy
     from hasteward.ports.discovery import FoundCluster
-
-    #: the clusters that have a policy, and warnings with their codes
-    ClusterPolicies = tuple[list[tuple[FoundCluster, ClusterPolicy]], list[tuple[str, str]]]
 
 #: engine, namespace and name of a cluster, as snapshots are tagged
 Key = tuple[str, str, str]
@@ -61,36 +58,39 @@ class Retentions:
         return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
 
 
+def widened_by(
+    policies: Mapping[Key, Policy],
+    configured: Iterable[ConfiguredRetention],
+    rules: Sequence[str],
+    now: datetime,
+) -> Retentions:
+    """`policies`, with those of `rules` (fields of `Policy`) from `configured` that keep more there."""
+    widest = dict(policies)
+    sources: dict[Key, tuple[str, ...]] = {}
+    for retention in configured:
+        for key in widest.keys() & (set(map(cluster_key, retention.clusters)) or widest.keys()):
+            wider = widened(widest[key], retention.policy, rules, now)
+            if wider != widest[key]:
+                widest[key], sources[key] = wider, (*sources.get(key, ()), retention.source)
+    return Retentions(widest, sources)
+
+
 def read_retentions(run: Execution, search: Search) -> Retentions:
-    """The retentions of the active policies. A cluster whose retention is not known for sure is left out,
-    with a warning.
-    """
-    found, warnings = read_cluster_policies(run, search, "and are not pruned")
-    for code, text in warnings:
-        run.warn(code, text)
-    retentions: dict[Key, Policy] = {}
-    for cluster, policy in found:
-        if cluster.problem or not policy.active:
-            continue
-        for problem in policy.problems:
-            run.warn("policy.invalid", f"{cluster.cluster}: {problem}")
-        if policy.retention is not None:
-            retentions[cluster_key(cluster.cluster)] = policy.retention
-    return Retentions(retentions)
+    """The retentions that are in effect, for ``--by-policy``."""
+    clusters = cache(partial(find_clusters, run, search, "and are not pruned"))
+    answers = run.plugins.collect(
+        "cluster_retention", run=run, access=search.access, clusters=clusters, by_policy=True
+    )
+    declared = list(chain.from_iterable(answers))
+    named = {
+        cluster_key(cluster): retention.policy for retention in declared for cluster in retention.clusters
+    }
+    return widened_by(named, declared, [rule.name for rule in fields(Policy)], run.begun)
 
 
-def read_cluster_policies(run: Execution, search: Search, consequence: str) -> ClusterPolicies:
-    """Find the clusters of all engines, and read their policies. `consequence` is that for unlisted clusters.
-
-    Raises DependencyError if no engine can list its clusters, and the errors of `read_policies`.
-    """
-    from hasteward.builtin.operator.policies.reading import read_policies
-
-    policies = read_policies(run.kubernetes(search.access))
-    warnings = [("policy.invalid", text) for text in policies.broken]
-    engines = [
-        engine for _, engine in sorted(run.plugins.engines.items()) if engine.supports(Capability.DISCOVER)
-    ]
+def find_clusters(run: Execution, search: Search, consequence: str) -> list[FoundCluster]:
+    """The clusters of all engines; DependencyError if none lists its own. `consequence` ends the warning."""
+    engines = discovering(run)
     found, unread = search.all(run, engines)
     if unread and len(unread) == len(engines):
         raise DependencyError(
@@ -100,5 +100,5 @@ def read_cluster_policies(run: Execution, search: Search, consequence: str) -> C
         )
     for engine, why in unread:
         text = f"the clusters of {engine.info.name} cannot be listed {consequence}: {why.reason}"
-        warnings.append(("policy.unread", text))
-    return [(cluster, policy) for _, cluster in found if (policy := policies.of(cluster))], warnings
+        run.warn("policy.unread", text)
+    return [cluster for _, cluster in found]

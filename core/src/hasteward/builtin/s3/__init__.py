@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.ports.protection import StoreProtection
     from hasteward.ports.request import RepositoryRequest
 
 
@@ -30,3 +32,16 @@ def repository_missing(request: RepositoryRequest) -> str:
     from hasteward.builtin.s3.lost import way_back
 
     return way_back(request)
+
+
+@hookimpl
+def store_protection(run: Execution, request: RepositoryRequest) -> StoreProtection | None:
+    """A bucket may have object locks."""
+    from hasteward.adapters.stores.address import is_s3
+
+    if not is_s3(request.location):
+        return None
+    # imports botocore, so that its absence stops a prune before it removes anything
+    from hasteward.builtin.s3.immutable import ObjectLocks
+
+    return ObjectLocks(run, request)

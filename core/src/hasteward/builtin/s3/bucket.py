@@ -14,9 +14,12 @@ from functools import cached_property
 from http import HTTPStatus
 from typing import Any
 
+from botocore.exceptions import BotoCoreError, ClientError
+
 from hasteward.adapters.stores.address import Address, is_s3
 from hasteward.adapters.stores.files import OpenFiles
 from hasteward.adapters.stores.variables import for_backend, with_credentials
+from hasteward.builtin.s3.client import AT_ONCE, connect
 from hasteward.builtin.s3.rules import FileVersion
 from hasteward.domain.errors import DependencyError, HastewardError, PermissionDenied, RunFailed
 from hasteward.domain.units import counted
@@ -67,15 +70,10 @@ class Bucket:
 
     @cached_property
     def _client(self) -> Any:
-        # imported late, because boto3 takes a while
-        from hasteward.builtin.s3.client import connect
-
         return connect(self._address, self._environment)
 
     def lock(self) -> ObjectLock | None:
         """The default retention for new files; None if the bucket has none."""
-        from botocore.exceptions import ClientError
-
         with self._translate_errors("reading the object lock of"):
             try:
                 answer = self._client.get_object_lock_configuration(Bucket=self.name)
@@ -206,8 +204,6 @@ class Bucket:
     @contextmanager
     def _translate_errors(self, doing: str) -> Iterator[None]:
         """Convert the library's errors to ours."""
-        from botocore.exceptions import BotoCoreError, ClientError
-
         what = f"{doing} bucket {self.name}"
         try:
             yield
@@ -239,8 +235,6 @@ def _code(error: Any) -> str:
 
 def _each(act: Callable[[FileVersion], None], versions: Iterable[FileVersion]) -> int:
     """Call `act` for every version in parallel. The first error is raised after all were tried."""
-    from hasteward.builtin.s3.client import AT_ONCE
-
     done, failed = 0, None
     with ThreadPoolExecutor(AT_ONCE) as pool:
         started = [pool.submit(act, one) for one in versions]

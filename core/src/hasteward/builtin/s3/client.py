@@ -1,6 +1,6 @@
-"""A boto3 client that reaches what restic reaches, as whoever restic is.
+"""A botocore client that reaches what restic reaches, as whoever restic is.
 
-Everything comes from restic's environment. boto3's own settings (profiles, endpoints, its authorities) are
+Everything comes from restic's environment. botocore's own settings (profiles, endpoints, its authorities) are
 not used, because restic does not know them.
 """
 
@@ -88,7 +88,7 @@ def _asked_region(client: Any, bucket: str) -> str:
 
 
 def _with_md5(request: Any, **_: Any) -> None:
-    """Replace boto3's checksum with Content-MD5, the only one that every store accepts."""
+    """Replace botocore's checksum with Content-MD5, the only one that every store accepts."""
     for name in [name for name in request.headers if "checksum" in name.lower()]:
         del request.headers[name]
     digest = hashlib.md5(request.body, usedforsecurity=False).digest()

@@ -3,55 +3,52 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.app.report import error_data
-from hasteward.builtin.s3.bucket import LOCK_UNKNOWN, Bucket, ObjectLock, is_s3
+from hasteward.builtin.s3.bucket import LOCK_UNKNOWN, Bucket, ObjectLock
+from hasteward.domain.check import Check, Verdict
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.units import counted
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.app.results import ErrorData
-    from hasteward.builtin.s3.rules import FileVersion
     from hasteward.ports.request import RepositoryRequest
 
 #: the oldest files are checked, because their locks expire first
 _LOOKED_AT = 32
 
 
-def extend_locks(request: RepositoryRequest, now: datetime) -> int:
-    """After a prune, extend the locks of all files that are still needed; returns their number.
+@dataclass(frozen=True, slots=True)
+class ObjectLocks:
+    """Implements `StoreProtection` for a bucket."""
 
-    A new snapshot also uses old files, whose locks would expire before its own.
-    """
-    if not is_s3(request.location):
-        return 0
-    bucket = Bucket(request.location, request.credentials, request.files)
-    lock = bucket.lock()
-    return 0 if lock is None else bucket.extend_locks(bucket.files(), lock, now)
+    run: Execution
+    request: RepositoryRequest
 
+    def checks(self) -> Iterator[Check]:
+        """Weak protection is a warning."""
+        for is_good, text, hint in protection(self.request, self.run.clock.now()):
+            yield Check("protection", text, Verdict.OK if is_good else Verdict.WARNING, hint)
 
-def keep_locked(request: RepositoryRequest, run: Execution) -> tuple[int, ErrorData | None]:
-    """Extend the locks after a prune. Returns their number, and the error if some were not extended."""
-    try:
-        return extend_locks(request, run.clock.now()), None
-    except HastewardError as error:
-        if error.code == LOCK_UNKNOWN:
-            run.warn("prune.locks", f"no object lock was extended: {error.message}; {error.hint}")
-            return 0, None
-        text = f"the object locks were not extended, so the backups lose their protection: {error.message}"
-        return 0, replace(error_data(error), code="prune.locks", message=text)
+    def renew(self) -> int:
+        """Extend the locks by the bucket's default retention."""
+        bucket = Bucket(self.request.location, self.request.credentials, self.request.files)
+        try:
+            lock = bucket.lock()
+        except HastewardError as error:
+            if error.code != LOCK_UNKNOWN:
+                raise
+            self.run.warn("prune.locks", f"no object lock was extended: {error.message}; {error.hint}")
+            return 0
+        return 0 if lock is None else bucket.extend_locks(bucket.files(), lock, self.run.clock.now())
 
 
 def protection(request: RepositoryRequest, now: datetime) -> Iterator[tuple[bool, str, str]]:
     """Check the protection of a repository in S3. Yields for each check whether it is good, a text and a
     hint.
     """
-    if not is_s3(request.location):
-        return
     try:
         bucket = Bucket(request.location, request.credentials, request.files)
         lock = bucket.lock()
@@ -82,13 +79,9 @@ def _removes(bucket: Bucket, lock: ObjectLock) -> tuple[bool, str, str]:
 
 
 def _covers(bucket: Bucket, now: datetime) -> tuple[bool, str, str]:
-    oldest = sorted(bucket.files(), key=_age)[:_LOOKED_AT]
+    oldest = sorted(bucket.files(), key=lambda file: file.time)[:_LOOKED_AT]
     ended = [one for one in oldest if (until := bucket.locked_until(one)) is None or until <= now]
     if not ended:
         return True, "the oldest files are locked, too", ""
     text = f"the locks of old files that snapshots need have ended, for example that of {ended[0].path}"
     return False, text, "use `hasteward prune` with the administrator's credentials, which extends them"
-
-
-def _age(version: FileVersion) -> float:
-    return version.time.timestamp()

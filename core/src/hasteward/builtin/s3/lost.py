@@ -18,9 +18,10 @@ def way_back(request: RepositoryRequest) -> str:
     """A hint with the command that brings back a deleted or replaced repository; "" if none is known."""
     if not is_s3(request.location):
         return ""
-    from hasteward.builtin.s3.bucket import Bucket
+    # a hint must not replace the error that it is for
+    with contextlib.suppress(HastewardError, ModuleNotFoundError):
+        from hasteward.builtin.s3.bucket import Bucket
 
-    with contextlib.suppress(HastewardError):
         bucket = Bucket(request.location, request.credentials, request.files)
         config = f"{bucket.prefix}config"
         # one small request first, because most places never had a repository

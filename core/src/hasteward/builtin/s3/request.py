@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, ClassVar, cast
 from hasteward.app.document import Result
 from hasteward.app.results import PlanData
 from hasteward.builtin.s3 import strays
-from hasteward.builtin.s3.bucket import Bucket
 from hasteward.builtin.s3.lost import recover_hint
 from hasteward.builtin.s3.rules import FileVersion, added_since, before_loss, same_content, to_bring_back
 from hasteward.domain.errors import InvalidInput, RunFailed, WrongPassword
@@ -21,6 +20,7 @@ from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.builtin.s3.bucket import Bucket
 
 _AT_ONCE = 8
 
@@ -62,6 +62,9 @@ class RecoverRequest:
 
     def perform(self, run: Execution) -> RecoverData:
         """Restore them. The repository is opened only afterwards, because its key files may be missing."""
+        # imported late: the schemas and `app.front` load this module, also without botocore
+        from hasteward.builtin.s3.bucket import Bucket
+
         if self.time > run.clock.now():
             raise InvalidInput(f"{self.time:%Y-%m-%d %H:%M} UTC is in the future", code="setting.invalid")
         bucket = Bucket(self.repository.location, self.repository.credentials, self.repository.files)

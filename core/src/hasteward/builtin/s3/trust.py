@@ -1,4 +1,4 @@
-"""The certificate authorities that restic trusts. boto3 would use a list of its own."""
+"""The certificate authorities that restic trusts. botocore would use a list of its own."""
 
 from __future__ import annotations
 

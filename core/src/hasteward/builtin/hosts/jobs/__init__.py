@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.domain.retention_policy import ConfiguredRetention
 
 
 @hookimpl
@@ -23,3 +29,11 @@ def commands() -> tuple[CommandSpec, ...]:
             section="Unattended",
         ),
     )
+
+
+@hookimpl
+def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
+    """That of the prune jobs."""
+    from hasteward.builtin.hosts.jobs.retention import retentions
+
+    return tuple(retentions(inputs))

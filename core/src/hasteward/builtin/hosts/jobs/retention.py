@@ -1,0 +1,24 @@
+"""What the prune jobs of the configuration file keep."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hasteward.builtin.prune.command import policy_of, prune_jobs
+from hasteward.cli.inputs import Inputs
+from hasteward.domain.retention_policy import ConfiguredRetention
+
+
+def retentions(inputs: Inputs) -> Iterator[ConfiguredRetention]:
+    """Those of the jobs that prune the same repository and type as `inputs`."""
+    chosen = inputs.settings
+    if not (pruning := prune_jobs(chosen)):
+        return
+    from hasteward.builtin.hosts.jobs.tables import Jobs
+
+    jobs = Jobs(inputs)
+    for job in pruning:
+        if covered := jobs.covering(job, chosen.of_repository.text("backups_path")):
+            settings, clusters = covered
+            if len({settings.text("type"), chosen.text("type")} - {"all"}) <= 1:
+                yield ConfiguredRetention(f"job {job.name}", policy_of(settings), clusters)

@@ -1,0 +1,20 @@
+"""What keeps the files of a repository from being deleted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from hasteward.domain.check import Check
+
+
+class StoreProtection(Protocol):
+    """The locks that a store has on the files of one repository; the answer to `store_protection`."""
+
+    def checks(self) -> Iterable[Check]:
+        """How well the files are protected, for ``doctor``. MUST NOT change anything."""
+
+    def renew(self) -> int:
+        """After a prune, lock the remaining files as if they were new, and return their number: a new
+        snapshot also needs old files. After a `HastewardError`, the prune ends with exit status 5.
+        """
