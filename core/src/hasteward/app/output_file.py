@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, Protocol, cast
 
+from hasteward.adapters.files import atomic_file
 from hasteward.domain.errors import InvalidInput, RunFailed
 
 STDOUT = "-"
 #: SQL compresses nearly as well as at 9, in a third of the time
 _LEVEL = 6
-_DESCRIPTORS = Path("/proc/self/fd")
 
 
 class Writer(Protocol):
@@ -114,6 +114,7 @@ def opened(name: str, run: str, *, force: bool) -> Iterator[Writer]:
     """Write to `name`. The file appears, complete and synced to disk, only if the block ends without an
     error.
     """
+    del run  # a released argument
     if name == STDOUT:
         yield _Guarded(sys.stdout.buffer, "standard output")
         with _as_failure("standard output"):
@@ -126,34 +127,13 @@ def opened(name: str, run: str, *, force: bool) -> Iterator[Writer]:
         with stream:
             yield from _filled(stream, name)
         return
-    part = path.with_name(f".hasteward-{run}.part")
-    with _as_failure(name):
-        # readable for us alone: a dump holds everything, password hashes too
-        unnamed = _unnamed(path.parent)
-        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
-        descriptor = os.open(part, flags, 0o600) if unnamed is None else unnamed
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            yield from _filled(file, name)
-            with _as_failure(name):
-                file.flush()
-                os.fsync(file.fileno())
-                if unnamed is not None:
-                    # only with a `src_dir_fd`, which an absolute path ignores, does Python follow the link
-                    os.link(_DESCRIPTORS / str(unnamed), part, src_dir_fd=unnamed)
+    # a stack, because an OSError of the caller's block is not a failure of this file
+    with contextlib.ExitStack() as stack:
         with _as_failure(name):
-            _publish(part, path, force=force)
-    except BaseException:
-        part.unlink(missing_ok=True)
-        raise
-
-
-def _unnamed(directory: Path) -> int | None:
-    """A file without a name, of which a kill leaves nothing; None where there are no such files."""
-    try:
-        return os.open(directory, os.O_WRONLY | os.O_TMPFILE, 0o600) if _DESCRIPTORS.is_dir() else None
-    except OSError:
-        return None
+            file = stack.enter_context(atomic_file(path, replace=force))
+        yield from _filled(file, name)
+        with _as_failure(name):
+            stack.close()
 
 
 def _filled(file: BinaryIO, name: str) -> Iterator[Writer]:
@@ -172,32 +152,11 @@ def _filled(file: BinaryIO, name: str) -> Iterator[Writer]:
         packer.close()
 
 
-def _publish(part: Path, path: Path, *, force: bool) -> None:
-    """Rename the finished file, and sync the directory."""
-    if force:
-        part.replace(path)
-    else:
-        try:
-            # unlike a rename, a link never replaces what somebody else put there meanwhile
-            os.link(part, path)
-        except OSError:
-            if os.path.lexists(path):
-                raise InvalidInput(
-                    f"{path} exists", hint="choose another name", code="output.exists"
-                ) from None
-            part.rename(path)  # a file system without hard links
-        else:
-            part.unlink()
-    directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(directory)
-    finally:
-        os.close(directory)
-
-
 @contextlib.contextmanager
 def _as_failure(name: str) -> Iterator[None]:
     try:
         yield
+    except FileExistsError:
+        raise InvalidInput(f"{name} exists", hint="choose another name", code="output.exists") from None
     except OSError as error:
         raise _failed(name, error) from error

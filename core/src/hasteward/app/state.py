@@ -6,21 +6,20 @@ import fcntl
 import hashlib
 import json
 import os
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from hasteward.adapters.restic.known import default_state_file
+from hasteward.adapters.files import atomic_file, read_json
 from hasteward.app.document import dumps
 from hasteward.domain.errors import DependencyError
+from hasteward.kit.xdg import xdg_path
 
 
 def state_folder(name: str) -> Path | None:
     """The folder for one kind of state, which may not exist yet; None without a home."""
-    file = default_state_file(os.environ)
-    return file and file.with_name(name)
+    return xdg_path(os.environ, "STATE", f"hasteward/{name}")
 
 
 def unwritable(folder: Path, error: OSError) -> DependencyError:
@@ -67,23 +66,13 @@ class StateFile:
 
     def read(self) -> dict[str, Any]:
         """The document; empty if it is missing or damaged."""
-        try:
-            found = json.loads((self._folder / self._name).read_bytes()) if self._folder else {}
-        except (OSError, ValueError):
-            return {}
-        return found if isinstance(found, dict) else {}
+        return read_json(self._folder and self._folder / self._name)
 
     def write(self, document: object) -> None:
         """Replace it atomically. Raises DependencyError."""
-        path, name = self.path(), ""
+        path = self.path()
         try:
-            descriptor, name = tempfile.mkstemp(dir=path.parent, prefix=".")
-            with os.fdopen(descriptor, "w", encoding="ascii") as file:
-                file.write(dumps(document))
-                file.flush()
-                os.fsync(descriptor)
-            Path(name).replace(path)
+            with atomic_file(path) as file:
+                file.write(dumps(document).encode())
         except OSError as error:
-            if name:
-                Path(name).unlink(missing_ok=True)
             raise unwritable(path.parent, error) from error

@@ -16,6 +16,7 @@ from hasteward.config.values import from_toml
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.saved import NotText, others_may_read, text_of
 from hasteward.kit.small_file import read_small
+from hasteward.kit.xdg import xdg_path
 
 #: the kinds of named tables, such as ``[clusters.shop]``
 TABLES = ("clusters", "repositories", "jobs")
@@ -54,10 +55,7 @@ def _default(environ: Mapping[str, str]) -> Path | None:
 
 def default_path(environ: Mapping[str, str]) -> Path | None:
     """``hasteward/config.toml`` below XDG_CONFIG_HOME or ~/.config; None without a home."""
-    if base := environ.get("XDG_CONFIG_HOME"):
-        return Path(base, "hasteward", "config.toml")
-    home = environ.get("HOME")
-    return Path(home, ".config", "hasteward", "config.toml") if home else None
+    return xdg_path(environ, "CONFIG", "hasteward/config.toml")
 
 
 def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -> ConfigFile:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import hashlib
 import os
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from hasteward.adapters.files import try_lock
 from hasteward.adapters.host.command_line import child_environment, command_line
 from hasteward.adapters.host.stream import ProcessStream
 from hasteward.domain.errors import DependencyError, Refused
@@ -59,15 +59,13 @@ class HostProcesses:
     def lock(self, host: HostRef) -> Iterator[None]:
         """Lock the host that the prefix leads to. The kernel releases the lock when we exit."""
         with contextlib.ExitStack() as stack:
-            stack.enter_context(
-                self._locked(host, host.prefix, fcntl.LOCK_SH if host.reader else fcntl.LOCK_EX)
-            )
+            stack.enter_context(self._locked(host, host.prefix, shared=bool(host.reader)))
             if host.reader:
-                stack.enter_context(self._locked(host, (*host.prefix, "", host.reader), fcntl.LOCK_EX))
+                stack.enter_context(self._locked(host, (*host.prefix, "", host.reader), shared=False))
             yield
 
     @contextlib.contextmanager
-    def _locked(self, host: HostRef, key: Sequence[str], mode: int) -> Iterator[None]:
+    def _locked(self, host: HostRef, key: Sequence[str], *, shared: bool) -> Iterator[None]:
         name = hashlib.sha256("\0".join(key).encode()).hexdigest()[:32]
         try:
             self.locks.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -77,14 +75,12 @@ class HostProcesses:
                 f"cannot create a lock file in {self.locks}: {error.strerror}", code="lock.unavailable"
             ) from error
         try:
-            try:
-                fcntl.flock(descriptor, mode | fcntl.LOCK_NB)
-            except BlockingIOError:
+            if not try_lock(descriptor, shared=shared):
                 raise Refused(
                     f"another run of hasteward is working on {host}",
                     hint="wait until it has ended",
                     code="lock.held",
-                ) from None
+                )
             yield
         finally:
             os.close(descriptor)

@@ -18,6 +18,7 @@ from hasteward.adapters.stores.variables import (
 )
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.space import PACK_BYTES, shortage
+from hasteward.kit.xdg import xdg_path
 
 __all__ = [
     "SHORTEST_SECRET",
@@ -53,13 +54,9 @@ def cache_usable(environment: Mapping[str, str]) -> bool:
     """Whether restic can use a cache. Without HOME, as in a scratch image, it needs --no-cache. So it
     does on a full disk, where it cannot read what it cannot put into the cache.
     """
-    if directory := environment.get("RESTIC_CACHE_DIR"):
-        cache = Path(directory)
-    elif directory := environment.get("XDG_CACHE_HOME"):
-        cache = Path(directory) / "restic"
-    elif directory := environment.get("HOME"):
-        cache = Path(directory) / ".cache" / "restic"
-    else:
+    named = environment.get("RESTIC_CACHE_DIR")
+    cache = Path(named) if named else xdg_path(environment, "CACHE", "restic")
+    if cache is None:
         return False
     space = next(filter(None, map(space_at, (cache, *cache.parents))), None)
     return can_make(cache) and not (space and shortage(space, PACK_BYTES))

@@ -6,13 +6,14 @@ import contextlib
 import hashlib
 import json
 import os
-import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from hasteward.adapters.files import try_write
 from hasteward.adapters.restic.location import command_for, local_path, redact_location
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.snapshot import Snapshot
+from hasteward.kit.xdg import xdg_path
 
 #: More snapshots get no witness: a backup would wait for their listing, which otherwise runs during the dump.
 _QUICKLY_LISTED = 1000
@@ -20,11 +21,7 @@ _QUICKLY_LISTED = 1000
 
 def default_state_file(environment: Mapping[str, str]) -> Path | None:
     """``XDG_STATE_HOME/hasteward/repositories.json``; None without a home, as in a scratch image."""
-    if state := environment.get("XDG_STATE_HOME"):
-        return Path(state) / "hasteward" / "repositories.json"
-    if home := environment.get("HOME"):
-        return Path(home) / ".local" / "state" / "hasteward" / "repositories.json"
-    return None
+    return xdg_path(environment, "STATE", "hasteward/repositories.json")
 
 
 class Witness:
@@ -124,22 +121,7 @@ class KnownRepositories:
             ) from error
 
     def _store(self, known: dict[str, str]) -> None:
-        """Replace the file atomically."""
-        if self._file is None:
-            return
-        with contextlib.suppress(OSError):
-            self._file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            # mkstemp makes it 0600
-            descriptor, name = tempfile.mkstemp(dir=self._file.parent, prefix=self._file.name)
-            try:
-                with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
-                    json.dump(known, stream, indent=1, sort_keys=True)
-                    stream.flush()
-                    os.fsync(stream.fileno())
-                Path(name).replace(self._file)
-            except BaseException:
-                Path(name).unlink(missing_ok=True)
-                raise
+        try_write(self._file, json.dumps(known, indent=1, sort_keys=True).encode())
 
 
 def place_of(location: str) -> str:

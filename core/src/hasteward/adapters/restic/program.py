@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hasteward.domain.errors import DependencyError
+from hasteward.kit.xdg import xdg_path
 
 #: the first version with --stdin-from-command and the exit codes 10 to 12
 OLDEST = (0, 17, 0)
@@ -31,10 +32,7 @@ class Program:
 
 def own_path() -> Path | None:
     """Where ``hasteward install-restic`` puts it; None without a home."""
-    if data := os.environ.get("XDG_DATA_HOME"):
-        return Path(data, "hasteward", "restic")
-    home = os.environ.get("HOME")
-    return Path(home, ".local", "share", "hasteward", "restic") if home else None
+    return xdg_path(os.environ, "DATA", "hasteward/restic")
 
 
 def program_name() -> str:

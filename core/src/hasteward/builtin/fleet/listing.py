@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import os
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING
 from pydantic import TypeAdapter
 
 from hasteward import __version__
+from hasteward.adapters.files import try_write
 from hasteward.adapters.restic.known import place_of
 from hasteward.adapters.restic.location import local_path
-from hasteward.app import output_file
-from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshot import Snapshot
+from hasteward.kit.xdg import xdg_path
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -50,11 +50,7 @@ def listing(run: Execution, request: RepositoryRequest) -> Listing:
         repository.prefetch("snapshots")
         found = Listing(repository.open().id, repository.snapshots(), fingerprint)
     if file and found != last:
-        with suppress(OSError, HastewardError):
-            file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            # other threads write to the same folder, so the temporary file needs a name of its own
-            with output_file.opened(str(file), f"{run.run.id}-{file.stem}", force=True) as output:
-                output.write(memoryview(_LISTING.dump_json(found, exclude_defaults=True)))
+        try_write(file, _LISTING.dump_json(found, exclude_defaults=True))
     return found
 
 
@@ -71,10 +67,8 @@ def _fingerprint(location: str) -> str:
 
 
 def _cache_file(location: str) -> Path | None:
-    home = os.environ.get("HOME")
-    cache = os.environ.get("XDG_CACHE_HOME") or (home and f"{home}/.cache")
     name = hashlib.sha256(os.fsencode(place_of(location))).hexdigest()
-    return Path(cache, "hasteward", "listings", f"{name}.json") if cache else None
+    return xdg_path(os.environ, "CACHE", f"hasteward/listings/{name}.json")
 
 
 def _load(file: Path | None) -> Listing | None:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
+from hasteward.adapters.files import publish, sync
 from hasteward.adapters.restic.program import find_program, own_path
 from hasteward.app.document import Result
 from hasteward.app.lines import plan_data
@@ -69,7 +69,6 @@ class InstallResticRequest:
             except DependencyError as error:
                 why = error.message.replace(str(fetched), "what was fetched")
                 raise DependencyError(why, hint=BY_HAND, code=error.code) from error
-            with fetched.open("rb") as file:
-                os.fsync(file.fileno())
-            fetched.replace(path)
+            sync(fetched)
+            publish(fetched, path)
         return version

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import base64
 import contextlib
-import os
 import secrets
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from hasteward.adapters.files import atomic_file, publish
 from hasteward.adapters.restic.password import from_file, from_secret, secret_reference
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed
 from hasteward.ports.keys import Key
@@ -17,7 +17,6 @@ from hasteward.ports.kubernetes import SECRETS, Kubernetes
 
 _FOLLOWING = ".next"
 _REPLACED = ".old-"
-_PRIVATE = 0o600
 
 
 def new_password() -> str:
@@ -58,8 +57,7 @@ class PasswordInFile:
         """Replace the file by a rename, which is atomic."""
         self._write(self._beside(_REPLACED + key.short_id), self.read())
         with self._told():
-            self._beside(_FOLLOWING).replace(self._path)
-            _sync(self._path.parent)
+            publish(self._beside(_FOLLOWING), self._path)
 
     def replaced(self) -> set[str]:
         """Taken from the names of the files."""
@@ -74,20 +72,8 @@ class PasswordInFile:
 
     def _write(self, file: Path, password: str) -> None:
         """Write the file completely or not at all."""
-        part = file.with_name(file.name + ".part")
-        with self._told():
-            part.unlink(missing_ok=True)
-            descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _PRIVATE)
-            with os.fdopen(descriptor, "w", encoding="utf-8") as stream:
-                if self._path.exists():
-                    there = self._path.stat()
-                    os.fchown(descriptor, there.st_uid, there.st_gid)
-                    os.fchmod(descriptor, there.st_mode & 0o777)
-                stream.write(password + "\n")
-                stream.flush()
-                os.fsync(descriptor)
-            part.replace(file)
-            _sync(file.parent)
+        with self._told(), atomic_file(file, like=self._path if self._path.exists() else None) as stream:
+            stream.write(f"{password}\n".encode())
 
     @contextlib.contextmanager
     def _told(self) -> Iterator[None]:
@@ -99,14 +85,6 @@ class PasswordInFile:
                 hint="nothing was removed: the password that is there opens the repository",
                 code="key.not_written",
             ) from error
-
-
-def _sync(directory: Path) -> None:
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 class PasswordInSecret:

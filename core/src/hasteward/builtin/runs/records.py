@@ -23,6 +23,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, BinaryIO, Literal
 
+from hasteward.adapters.files import try_lock
 from hasteward.app.document import Result, dumps
 from hasteward.app.results import ErrorData
 from hasteward.app.state import state_folder, unwritable
@@ -165,7 +166,7 @@ def _record(path: Path) -> RunRecord | None:
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError), path.open("rb") as file:
         head = json.loads(file.readline())
         # the lock first: otherwise a run that ends between the two would seem killed
-        running = _is_locked(file)
+        running = not try_lock(file, shared=True)
         last = next(_documents(_last_line(file)), {})
         texts = (str(head[name]) for name in ("id", "command", "engine", "namespace", "cluster", "askedBy"))
         run, command, engine, namespace, cluster, asked_by = texts
@@ -181,14 +182,6 @@ def _record(path: Path) -> RunRecord | None:
             errors=tuple(ErrorData(*(one[name] for name in ErrorData.__slots__)) for one in last["errors"]),
         )
     return None
-
-
-def _is_locked(file: BinaryIO) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
-    return False
 
 
 def _last_line(file: BinaryIO) -> bytes:

@@ -1,0 +1,16 @@
+"""The user's folders, by the XDG Base Directory Specification."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+_BELOW_HOME = {"CONFIG": ".config", "CACHE": ".cache", "DATA": ".local/share", "STATE": ".local/state"}
+
+
+def xdg_path(environment: Mapping[str, str], kind: str, name: str) -> Path | None:
+    """`name` below ``XDG_<kind>_HOME`` or its default; None without a home, as in a scratch image."""
+    if base := environment.get(f"XDG_{kind}_HOME"):
+        return Path(base, name)
+    home = environment.get("HOME")
+    return Path(home, _BELOW_HOME[kind], name) if home else None
