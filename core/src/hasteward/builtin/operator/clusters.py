@@ -22,11 +22,14 @@ from hasteward.builtin.operator.policies.rules import (
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.option import Value
+from hasteward.domain.reading import Forbidden
 from hasteward.plugins import Engine
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json
 from hasteward.ports.request import Access, ClusterRequest
 from hasteward.scheduling.tasks import Task
+
+_GRANT = "; grant it by the chart's engineRights.clusters, or in the role hasteward-operator"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +68,8 @@ class Clusters:
         #: the uid of each cluster in the last result, and when the last task of each was due before that
         self._objects: dict[ClusterRef, str] = {}
         self._history: dict[ClusterRef, datetime] = {}
-        self._unlisted: dict[str, str] = {}
+        #: by engine, why its clusters cannot be listed
+        self.unlisted: dict[str, str] = {}
         #: the BackupPolicies of other operators, and the clusters that name one of them
         self._others: set[str] = set()
         self.foreign: set[ClusterRef] = set()
@@ -123,7 +127,7 @@ class Clusters:
     def unseen(self) -> dict[ClusterRef, str]:
         """The clusters that had tasks and may still exist, but whose engine has never listed any; and why."""
         return {
-            cluster: self._unlisted.get(cluster.engine, f"the engine {cluster.engine} is not installed")
+            cluster: self.unlisted.get(cluster.engine, f"the engine {cluster.engine} is not installed")
             for cluster in self._history
             if cluster.engine not in self._found
         }
@@ -191,11 +195,12 @@ class Clusters:
             rows[engine.info.name].append((engine, cluster))
         self._found |= rows
         self._by_namespace = None
-        self._unlisted = {
+        self.unlisted = {
             engine.info.name: f"the clusters of {engine.info.name} cannot be listed: {reading.reason}"
+            + (_GRANT if isinstance(reading, Forbidden) else "")
             for engine, reading in unread
         }
-        return self._unlisted.values()
+        return self.unlisted.values()
 
 
 def _uid(found: FoundCluster) -> str:

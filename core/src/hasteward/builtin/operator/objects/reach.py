@@ -27,6 +27,8 @@ class Known(Protocol):
 
     #: those whose policy is that of another operator
     foreign: set[ClusterRef]
+    #: by engine, why its clusters cannot be listed
+    unlisted: dict[str, str]
 
     def of(self, namespace: str) -> Mapping[ClusterRef, FoundCluster]:
         """All clusters of a namespace, with or without a policy."""
@@ -98,6 +100,7 @@ def _target(spec: Spec, namespace: str, known: Known) -> ClusterRef | Obstacle:
     named = [one for one in there if one.name == spec.cluster and spec.engine in {None, one.engine}]
     if not named:
         others = f"; it has {some_of(sorted(f'{one.engine}/{one.name}' for one in there))}" if there else ""
+        others += "".join(f"; {why}" for name, why in known.unlisted.items() if spec.engine in {None, name})
         wanted = "/".join(filter(None, (spec.engine, spec.cluster)))
         return Obstacle("NoCluster", f"namespace {namespace} has no cluster {wanted}{others}")
     if len(named) > 1:
