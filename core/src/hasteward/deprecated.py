@@ -14,13 +14,21 @@ RENAMED = {
     "hasteward.Order": "hasteward.HealRequest",
     "hasteward.Quarters": "hasteward.ScratchLocation",
     "hasteward.Thing": "hasteward.DumpObject",
+    "hasteward.builtin.check.damage.Lack": "hasteward.builtin.check.damage.DamagedPart",
+    "hasteward.builtin.copy.rules.Lack": "hasteward.builtin.copy.rules.MissingBackup",
+    "hasteward.builtin.operator.policies.rules.Upkeep": (
+        "hasteward.builtin.operator.policies.rules.Maintenance"
+    ),
+    "hasteward.domain.identity.Kinship": "hasteward.domain.identity.IdentityMatch",
+    "hasteward.domain.inventory.Thing": "hasteward.DumpObject",
+    "hasteward.kit.scratch.Quarters": "hasteward.ScratchLocation",
     "hasteward.kit.steps.Deed": "hasteward.StepHandler",
     "hasteward.kit.steps.Deeds": "hasteward.kit.steps.StepHandlers",
     "hasteward.ports.context.Order": "hasteward.HealRequest",
 }
 #: old name -> the module that it is now, or the modules that have its names now; all below ``hasteward``.
 #: ``*`` stands for any module of the package that has no row of its own
-MOVED = {
+_MOVED_BEFORE = {
     "adapters.notices.http": "builtin.notices.http",
     "adapters.notices.programs": "app.hook_programs",
     "adapters.restic.affected": "builtin.check.affected",
@@ -55,6 +63,47 @@ MOVED = {
     "app.resources.repository": "builtin.operator.policies.repository",
     "app.retentions": "builtin.prune.retentions",
     "app.verdict": "builtin.triage.verdict",
+    "cli.answer": "cli.command",
+    "cli.commands.*": "builtin.*.command",
+    "cli.commands.completion": "builtin.about.completion",
+    "cli.commands.config": "builtin.about.config",
+    "cli.commands.get_backups": "builtin.backups.command",
+    "cli.commands.get_policies": "builtin.operator.policies.command",
+    "cli.commands.get_repositories": "builtin.repositories.command",
+    "cli.commands.get_status": "builtin.status.command",
+    "cli.commands.key_add": "builtin.keys.add",
+    "cli.commands.key_list": "builtin.keys.list",
+    "cli.commands.key_remove": "builtin.keys.remove",
+    "cli.commands.key_rotate": "builtin.keys.rotate",
+    "cli.commands.recover": "builtin.s3.command",
+    "cli.commands.run": "builtin.hosts.jobs.command",
+    "cli.commands.serve": "builtin.operator.command",
+    "cli.commands.version": "builtin.about.version",
+    "cli.jobs": "builtin.hosts.jobs.tables",
+    "cli.render.*": "builtin.*.text",
+    "cli.requests": "cli.inputs",
+    "cli.settings": "cli.legacy",
+    "cli.shared.machine": "cli.legacy",
+    "cli.verb": "cli.legacy cli.command cli.shared config.setting",
+    "cli.verbs": "cli.legacy",
+    "config.settings": "cli.legacy config.setting",
+    "domain.copying": "builtin.copy.rules",
+    "domain.damage": "builtin.check.damage",
+    "domain.difference": "builtin.diff.rules",
+    "domain.growth": "builtin.stats.rules",
+    "domain.policy": "builtin.operator.policies.rules",
+    "domain.promise": "scheduling.promise",
+    "domain.retention": "builtin.prune.rules domain.retention_policy",
+    "domain.rotation": "builtin.check.rotation",
+    "domain.schedule": "scheduling.schedule",
+    "domain.versions": "builtin.s3.rules",
+    "operations.*": "pipelines.*",
+    "operations.rotate": "builtin.keys.rotation",
+    "operator.*": "builtin.operator.*",
+    "repair.*": "pipelines.repair.*",
+}
+#: the same since 4866807c
+MOVED = {
     "builtin.claims.*": "builtin.operator.claims.*",
     "builtin.containers.*": "builtin.hosts.containers.*",
     "builtin.first_config.*": "builtin.hosts.first_config.*",
@@ -73,57 +122,22 @@ MOVED = {
     "builtin.policies.promise": "scheduling.promise",
     "builtin.policies.schedule": "scheduling.schedule",
     "builtin.serve.*": "builtin.hosts.serve.*",
-    "builtin.timer.*": "builtin.hosts.timer.*",
     "builtin.status.broken": "builtin.operator.policies.broken",
-    "cli.answer": "cli.command",
-    "cli.commands.*": "builtin.*.command",
-    "cli.commands.completion": "builtin.about.completion",
-    "cli.commands.config": "builtin.about.config",
-    "cli.commands.get_backups": "builtin.backups.command",
-    "cli.commands.get_policies": "builtin.operator.policies.command",
-    "cli.commands.get_repositories": "builtin.repositories.command",
-    "cli.commands.get_status": "builtin.status.command",
-    "cli.commands.key_add": "builtin.keys.add",
-    "cli.commands.key_list": "builtin.keys.list",
-    "cli.commands.key_remove": "builtin.keys.remove",
-    "cli.commands.key_rotate": "builtin.keys.rotate",
-    "cli.commands.recover": "builtin.s3.command",
-    "cli.commands.run": "builtin.hosts.jobs.command",
-    "cli.commands.serve": "builtin.operator.command",
-    "cli.commands.version": "builtin.about.version",
+    "builtin.timer.*": "builtin.hosts.timer.*",
     "cli.containers": "builtin.hosts.containers.labelled",
-    "cli.jobs": "builtin.hosts.jobs.tables",
-    "cli.render.*": "builtin.*.text",
     "cli.render.human": "cli.human",
-    "cli.requests": "cli.inputs",
-    "cli.settings": "cli.legacy",
-    "cli.shared.machine": "cli.legacy",
-    "cli.verb": "cli.legacy cli.command cli.shared config.setting",
-    "cli.verbs": "cli.legacy",
-    "config.settings": "cli.legacy config.setting",
-    "domain.copying": "builtin.copy.rules",
-    "domain.damage": "builtin.check.damage",
-    "domain.difference": "builtin.diff.rules",
-    "domain.growth": "builtin.stats.rules",
-    "domain.policy": "builtin.operator.policies.rules",
-    "domain.promise": "scheduling.promise",
-    "domain.retention": "builtin.prune.rules domain.retention_policy",
-    "domain.rotation": "builtin.check.rotation",
-    "domain.schedule": "scheduling.schedule",
-    "domain.versions": "builtin.s3.rules",
     "kit.undo": "domain.restores",
-    "operations.*": "pipelines.*",
-    "operations.rotate": "builtin.keys.rotation",
-    "operator.*": "builtin.operator.*",
     "pipelines.leased": "pipelines.approval",
     "pipelines.repair.escrow": "pipelines.escrow",
     "pipelines.repair.member": "pipelines.member",
     "pipelines.repair.undo": "pipelines.undo",
-    "repair.*": "pipelines.repair.*",
 }
 #: a name that its module has lost since 4866807c -> what it is called now; both below ``hasteward``, and with
 #: the names that the modules have today
 MOVED_NAMES = {
+    "builtin.operator.policies.broken.BrokenData": "builtin.status.promises.BrokenData",
+    "builtin.operator.policies.cluster_policy.ClusterPolicyData": "builtin.status.promises.ClusterPolicyData",
+    "cli.render.console.Paint": "cli.paint.Paint",
     "builtin.fleet.retire.RetireContainer": "builtin.fleet.retire.RetireAndForget",
     "builtin.notices.http.checked_url": "adapters.ping.checked_url",
     "builtin.notices.http.ping_url": "adapters.ping.ping_url",
@@ -149,6 +163,7 @@ MOVED_NAMES = {
     "scheduling.tasks.Kind": "scheduling.promise.TaskKind",
     "scheduling.tasks.Runner": "builtin.operator.runner.Runner",
 }
+_MODULES = _MOVED_BEFORE | MOVED
 _NAMES = RENAMED | {f"hasteward.{old}": f"hasteward.{new}" for old, new in MOVED_NAMES.items()}
 _WITH_OLD_NAMES = {old.rpartition(".")[0] for old in _NAMES} - {"hasteward"}
 
@@ -164,7 +179,7 @@ def moved_name(module: str, name: str) -> object:
 def homes_of(old: str) -> list[str]:
     """The modules that have the names of the module `old` now; none if it has not moved."""
     package, _, module = old.rpartition(".")
-    homes = MOVED.get(old) or MOVED.get(f"{package}.*", "")
+    homes = _MODULES.get(old) or _MODULES.get(f"{package}.*", "")
     return [f"hasteward.{home.replace('*', module)}" for home in homes.split()]
 
 
@@ -175,8 +190,7 @@ def released_name(kind: type) -> str:
         return f"{kind.__module__}:{kind.__qualname__}"
     module, _, name = next((old for old, new in MOVED_NAMES.items() if new == path), path).rpartition(".")
     package, _, last = module.rpartition(".")
-    # these two packages came with that release, so their rows are the later moves
-    before = {new: old for old, new in MOVED.items() if old.startswith(("builtin.", "pipelines."))}
+    before = {new: old for old, new in MOVED.items()}
     return f"hasteward.{before.get(module) or before.get(f'{package}.*', module).replace('*', last)}:{name}"
 
 
@@ -205,8 +219,8 @@ class Finder:
         top, _dot, old = name.partition(".")
         if top != "hasteward":
             return None
-        if is_package := any(key.startswith(f"{old}.") for key in MOVED):
-            whole = MOVED.get(f"{old}.*", "")
+        if is_package := any(key.startswith(f"{old}.") for key in _MODULES):
+            whole = _MODULES.get(f"{old}.*", "")
             homes = [f"hasteward.{whole.removesuffix('.*')}"] if whole.endswith(".*") else []
         elif not ((homes := homes_of(old)) and all(map(_exists, homes))):
             return None

@@ -116,9 +116,9 @@ class PluginSpec:
 
     @hookspec
     def observers(
-        self, options: Mapping[str, Value], log: Callable[[str], None], run: RunInfo
+        self, options: Mapping[str, Value], log: Callable[[str], None]
     ) -> Mapping[str, ObserverSpec]:
-        """Observers for one `run`, by name, wherever it was started: on the command line, as a job, in the
+        """Observers for one run, by name, wherever it was started: on the command line, as a job, in the
         operator or in the console. `options` are the values of the plugin's own options; `log` prints a line
         with ``--verbose``. Raise InvalidInput for a wrong value: the run then does not begin.
         """
@@ -222,6 +222,9 @@ class PluginSpec:
 
 class ObserverSpec(PluginSpec):
     """Hooks of a plugin that observes runs, for audit, metrics or notifications."""
+
+    #: set it in an observer that `observers` returns, to leave out the runs that are `part_of` something else
+    whole_runs_only = False
 
     @property
     def patience(self) -> float:

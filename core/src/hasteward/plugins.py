@@ -31,7 +31,6 @@ from hasteward.hookspecs import (
 )
 
 if TYPE_CHECKING:
-    from hasteward.domain.run import RunInfo
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.request import Access, RepositoryRequest
 
@@ -240,11 +239,14 @@ class Plugin:
         return _call(self._manager, hook, kwargs) if hook in self.hooks else None
 
     def observers(
-        self, options: Mapping[str, Value], log: Callable[[str], None], run: RunInfo | None = None
+        self, options: Mapping[str, Value], log: Callable[[str], None], *, of_part: bool = False
     ) -> list[Observer]:
-        """Its observers for one run."""
-        made = self.call("observers", options=options, log=log, run=run) or {}
-        return [observer(name, one, getattr(one, "patience", OBSERVER_SECONDS)) for name, one in made.items()]
+        """Its observers for one run, or for a part of one."""
+        return [
+            observer(name, made, getattr(made, "patience", OBSERVER_SECONDS))
+            for name, made in (self.call("observers", options=options, log=log) or {}).items()
+            if not (of_part and getattr(made, "whole_runs_only", False))
+        ]
 
     def repository(self, location: str) -> Lookup | None:
         """The function that looks the repository up, if `location` is a name of this plugin."""

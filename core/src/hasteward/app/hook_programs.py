@@ -47,6 +47,7 @@ def environment(
 class HookPrograms(ObserverSpec):
     """Runs `programs`, of the run or of a `job`, at their moments. `detail` receives their output."""
 
+    whole_runs_only = True
     programs: Mapping[Moment, tuple[str, ...]]
     verbs: Collection[str]
     seconds: float

@@ -45,7 +45,7 @@ def observers_of(
                     options[name] = (
                         engine_options.get(name, option.value) if plugin.is_engine else option.value
                     )
-            yield from plugin.observers(options, recorder.detail, run)
+            yield from plugin.observers(options, recorder.detail, of_part=bool(run.part_of))
 
 
 def refuse_unserved(world: World, plugins: Plugins) -> None:

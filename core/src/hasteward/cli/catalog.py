@@ -13,7 +13,7 @@ from hasteward.cli.shared import BASIC, CLUSTER, REPOSITORY, SHARED
 from hasteward.config.setting import Setting, engine_settings, setting_of
 from hasteward.domain.errors import InvalidInput
 from hasteward.hookspecs import CommandSpec
-from hasteward.plugins import Plugins, built_in, installed_entry_points, load
+from hasteward.plugins import Plugins, built_in, installed_entry_points, load, switched_off
 
 
 class Catalog:
@@ -62,10 +62,10 @@ class Catalog:
         spec = self.spec(name)
         if spec is None or (command := self._declared(spec)) is None:
             return None
-        for plugin in () if spec.mode is None else self.plugins().loaded:
-            for other in plugin.commands:
-                if other.name == name and other.mode and other.target != spec.target:
-                    command = with_mode(command, other.mode, self._declared(other) or command)
+        plugins = () if spec.mode is None else (*built_in().loaded, *self.plugins().loaded)
+        for other in dict.fromkeys(other for plugin in plugins for other in plugin.commands if other.mode):
+            if other.name == name and other.mode and other.mode != spec.mode:
+                command = with_mode(command, other.mode, self._declared(other) or command)
         return command
 
     def _declared(self, spec: CommandSpec) -> Command | None:
@@ -121,7 +121,12 @@ class Catalog:
 
     def file_settings(self) -> list[Setting]:
         """What a configuration file may have: also the keys of our plugins that are switched off."""
-        return [*self.every_setting(), *Catalog(self.plugins().dormant).every_setting()]
+        dormant = self.plugins().dormant()
+        commands = filter(
+            None, (self._declared(spec) for plugin in dormant.loaded for spec in plugin.commands)
+        )
+        theirs = (setting for command in commands for setting in command.settings if setting.in_file)
+        return [*self.every_setting(), *theirs, *plugin_settings(dormant)]
 
     def engine_options(self, name: str) -> Mapping[str, tuple[Setting, ...]]:
         """The options that each engine adds to a command: by default to every command on one cluster."""
@@ -146,7 +151,11 @@ def plugin_settings(plugins: Plugins) -> list[Setting]:
     return [setting_of(one, plugin=plugin.name) for plugin in others for one in plugin.options]
 
 
-@functools.cache
 def installed() -> Catalog:
     """The commands that are installed here, for code that belongs to no run."""
+    return _installed(switched_off())
+
+
+@functools.cache
+def _installed(_off: frozenset[str]) -> Catalog:
     return Catalog(lambda: load(installed_entry_points(), SHARED, after=built_in()))

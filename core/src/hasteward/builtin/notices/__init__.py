@@ -11,9 +11,6 @@ from hasteward.config.setting import Setting, setting_of
 from hasteward.domain.option import Kind, OptionSpec, Value
 from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
 
-if TYPE_CHECKING:
-    from hasteward.domain.run import RunInfo
-
 #: they belong to a machine and not to a single run, so they have only variables and keys in the file
 _option = partial(OptionSpec, has_flag=False)
 
@@ -81,10 +78,8 @@ def commands() -> tuple[CommandSpec, ...]:
 
 
 @hookimpl
-def observers(
-    options: Mapping[str, Value], log: Callable[[str], None], run: RunInfo
-) -> Mapping[str, ObserverSpec]:
-    """Those that are configured. They act once for the whole of a run, not for each part."""
+def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mapping[str, ObserverSpec]:
+    """Those that are configured."""
     from hasteward.builtin.notices.configured import configured
 
-    return {} if run.part_of else dict(configured(options, log))
+    return dict(configured(options, log))

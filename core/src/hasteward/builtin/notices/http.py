@@ -20,6 +20,7 @@ class Ping(ObserverSpec):
     ``URL/fail``.
     """
 
+    whole_runs_only = True
     url: str = field(repr=False)
     seconds: float
 
@@ -47,6 +48,7 @@ class Ping(ObserverSpec):
 class Notice(ObserverSpec):
     """Sends the run report as JSON, after failed runs only, unless `always` is set."""
 
+    whole_runs_only = True
     url: str = field(repr=False)
     verbs: Collection[str]
     always: bool

@@ -27,6 +27,7 @@ def origin() -> str:
 class Messages(ObserverSpec):
     """Sends at most one message for a run to each URL. What was not delivered goes with the next run."""
 
+    whole_runs_only = True
     urls: Sequence[str] = field(repr=False)
     verbs: Collection[str]
     always: bool

@@ -7,9 +7,6 @@ from typing import TYPE_CHECKING
 
 from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
 
-if TYPE_CHECKING:
-    from hasteward.domain.run import RunInfo
-
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
@@ -26,8 +23,8 @@ def commands() -> tuple[CommandSpec, ...]:
 
 
 @hookimpl
-def observers(run: RunInfo) -> Mapping[str, ObserverSpec]:
-    """The one that writes the record. A part is in the record of its whole."""
+def observers() -> Mapping[str, ObserverSpec]:
+    """The one that writes the record."""
     from hasteward.builtin.runs.recording import Recording
 
-    return {} if run.part_of else {"runs": Recording()}
+    return {"runs": Recording()}

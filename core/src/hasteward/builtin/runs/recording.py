@@ -18,6 +18,8 @@ _UNRECORDED = "triage"
 class Recording(ObserverSpec):
     """Records one run. Where nothing can be written, as in a Kubernetes Job, there is no record."""
 
+    whole_runs_only = True
+
     def __init__(self) -> None:
         self._file: BinaryIO | None = None
 

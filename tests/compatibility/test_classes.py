@@ -1,0 +1,34 @@
+"""The classes of a release are found where they were, and keep their names between a claim's Job and us."""
+
+from __future__ import annotations
+
+import importlib
+from pathlib import Path
+from pkgutil import resolve_name
+
+from hasteward.deprecated import released_name
+
+#: parts of the command line that `Inputs` has replaced before 4866807c
+GONE = {"hasteward.cli.jobs:JobSession", "hasteward.cli.requests:Requests"}
+
+
+def classes(release: str) -> list[str]:
+    rows = map(str.split, (Path(__file__).parent / release / "classes.txt").read_text().splitlines())
+    return [f"{module}:{name}" for module, *names in rows for name in names]
+
+
+def test_the_classes_of_c8f2157f_import_from_their_modules() -> None:
+    assert all(isinstance(resolve_name(name), type) for name in set(classes("c8f2157f")) - GONE)
+
+
+def test_the_classes_of_4866807c_are_read_and_sent_under_their_names() -> None:
+    sent = {name: released_name(resolve_name(name)) for name in classes("4866807c")}
+
+    assert {name: now for name, now in sent.items() if name != now} == {}
+
+
+def test_a_package_that_has_moved_has_its_names_and_the_same_modules() -> None:
+    old, new = "hasteward.builtin.jobs", "hasteward.builtin.hosts.jobs"
+
+    assert resolve_name(f"{old}:commands") is resolve_name(f"{new}:commands")
+    assert importlib.import_module(f"{old}.results") is importlib.import_module(f"{new}.results")

@@ -1,0 +1,149 @@
+"""``HASTEWARD_DISABLE_PLUGINS``, and the hooks through which hosts and notices reach the commands."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from office import Office
+from toy_cli import CLUSTER, STORE, Entry
+
+from hasteward import Message, NamedCluster, hookimpl
+from hasteward.hookspecs import PLUGIN_GROUP
+
+ALL = "operator,hosts,s3,notices"
+LIBRARIES = ("botocore", "boto3", "apprise", "prometheus_client", "cronsim")
+BACKUP = ("backup", *CLUSTER, *STORE)
+JOB = 'engine = "toy"\nnamespace = "db"\ncluster = "box"\nbackups_path = "/r"\n[jobs.backup]\n'
+Setter = Callable[[str], None]
+
+
+@pytest.fixture
+def switch_off(cli: Any, monkeypatch: pytest.MonkeyPatch) -> Setter:
+    return partial(monkeypatch.setenv, "HASTEWARD_DISABLE_PLUGINS")
+
+
+@pytest.fixture
+def config(cli: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
+    (file := tmp_path / "config.toml").touch(0o600)
+    monkeypatch.setenv("HASTEWARD_CONFIG", str(file))
+    return file
+
+
+@pytest.mark.wide
+@pytest.mark.servers
+def test_a_round_trip_needs_neither_the_groups_nor_their_libraries(tmp_path: Path) -> None:
+    office = Office(tmp_path)
+    office.configured(office.directory("shop"))
+    absent = (*LIBRARIES, *(f"hasteward.builtin.{group}" for group in ALL.split(",")))
+    (tmp_path / "sitecustomize.py").write_text(f"import sys\nsys.modules |= dict.fromkeys({absent})\n")
+    office.environment |= {"HASTEWARD_DISABLE_PLUGINS": ALL, "PYTHONPATH": str(tmp_path)}
+    assert office("backup", "-c", "shop").returncode == 0
+    (tmp_path / "shop" / "letter").write_text("spoilt")
+
+    for words in ("restore --yes", "verify", "backup", "prune --keep-last 1 --yes"):
+        done = office(*words.split(), "-c", "shop")
+        assert done.returncode == 0, done.stderr
+    assert (tmp_path / "shop" / "letter").read_text() == "shop"
+
+
+def test_triage_and_repair_need_no_group(cli: Any, switch_off: Setter) -> None:
+    switch_off(ALL)
+    cli.machine.harm("torn", "box-3")
+
+    assert cli("triage", *CLUSTER).code != 0
+    assert cli("repair", *CLUSTER, *STORE, "--yes").code == 0
+    assert cli("triage", *CLUSTER).code == 0
+
+
+@pytest.mark.parametrize(
+    ("off", "file", "words", "what"),
+    [
+        ("hosts", "", ("run",), "the command 'run'"),
+        ("timer", "", ("timer", "status"), "the command 'timer'"),
+        ("operator", "", ("get", "policies"), "the command 'get policies'"),
+        ("operator", "", ("serve",), "serve without --local"),
+        ("policies", "", ("serve", "--inside"), "the operator"),
+        ("jobs", JOB, ("timer", "install", "--dry-run"), "a job of the configuration file"),
+        ("check", f"{JOB}[jobs.check]", ("run",), "the command 'check'"),
+        ("hosts", 'containers = "false"', BACKUP, "the setting `containers`"),
+        ("notices", 'pre_hook = "false"', BACKUP, "pre_hook"),
+        ("notices", f'notify = ["json://127.0.0.1:1"]\n{JOB}', ("run",), "notify"),
+        ("notices", f'notify = ["json://127.0.0.1:1"]\n{JOB}', ("serve", "--local"), "notify"),
+        ("mail", 'notify = ["json://127.0.0.1:1"]', BACKUP, "notify"),
+        ("toy", "", BACKUP, "a cluster of engine toy"),
+    ],
+)
+def test_what_needs_a_plugin_that_is_off_is_refused_by_name(
+    cli: Any, switch_off: Setter, config: Path, off: str, file: str, words: tuple[str, ...], what: str
+) -> None:
+    switch_off(f" {off.upper()}, s3,")
+    config.write_text(file)
+
+    (error,) = cli(*words, "--output=json").envelope["errors"]
+
+    assert error["code"] == "plugin.disabled"
+    assert error["message"].startswith(what)
+    assert error["message"].endswith(f"needs the plugin {off}, which is switched off")
+    assert not cli.repository.snapshots()
+
+
+def test_jobs_run_without_the_other_groups_and_their_keys_may_stay_in_the_file(
+    cli: Any, switch_off: Setter, config: Path
+) -> None:
+    switch_off("operator,s3,notices")
+    config.write_text(f'job_memory = "2Gi"\n{JOB}post_hook = "touch {config}.done"\n')
+
+    assert cli("run").code == 0
+    assert config.with_suffix(".toml.done").exists()
+
+
+def test_a_foreign_plugin_that_is_off_is_not_imported(cli: Any, switch_off: Setter) -> None:
+    cli.entries.append(Entry("harmful", PLUGIN_GROUP, RuntimeError("it was imported")))
+    switch_off("harmful,extra")
+
+    assert "it was imported" not in cli(*BACKUP).err + cli("plugins").out
+    assert cli("plugins", "--output=json").data["switchedOff"] == ["extra", "harmful"]
+    assert "has switched off extra, harmful" in cli("extra").err
+
+
+def test_a_misspelt_name_is_refused(cli: Any, switch_off: Setter) -> None:
+    switch_off("s3,notice")
+
+    assert "there is no plugin or group 'notice'" in cli(*BACKUP).err
+    assert not cli.repository.snapshots()
+
+
+def test_a_missing_library_is_named(cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "apprise", None)
+    config.write_text('notify = ["json://127.0.0.1:1"]')
+
+    assert "needs the Python library apprise" in cli("notify", "test").err
+
+
+def test_a_flag_of_the_other_mode_is_refused(cli: Any) -> None:
+    assert "--inside has no meaning with --local" in cli("serve", "--local", "--inside").err
+
+
+def test_a_foreign_plugin_names_a_cluster_and_sends_a_message(cli: Any, config: Path) -> None:
+    sent: list[str] = []
+    values = {"engine": "toy", "namespace": "db", "cluster": "box"}
+
+    def send(url: str, message: Message) -> bool:
+        sent.append(f"{url} {message.title.rpartition(': ')[2]}")
+        return True
+
+    named = hookimpl(lambda: [NamedCluster("shelf", values, "the inventory")])
+    cli.entries.append(
+        Entry("site", PLUGIN_GROUP, SimpleNamespace(named_clusters=named, send=hookimpl(send)))
+    )
+    config.write_text('notify = ["pager://ada"]')
+
+    assert cli("backup", "-c", "shelf", *STORE).code == 0
+    assert cli("notify", "test").code == 0
+    assert sent == ["pager://ada test"]
