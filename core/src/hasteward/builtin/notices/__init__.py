@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING
 
 from hasteward.cli.shared.around import HOOK_TIMEOUT
 from hasteward.config.setting import Setting, setting_of

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
 
 from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
 
