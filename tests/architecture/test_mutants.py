@@ -32,6 +32,7 @@ TESTS = (
     "streams/test_parts.py",
     "streams/test_proof.py",
     "builtin/prune/test_histories.py",
+    *(f"builtin/policies/test_{name}.py" for name in ("promise", "rules", "schedule")),
     *(f"builtin/{file.parent.name}/test_{file.name}" for file in FILES if file.match("builtin/*/*")),
 )
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
