@@ -15,6 +15,7 @@ release = hasteward.__version__
 extensions = ["myst_parser"]
 myst_heading_anchors = 6
 highlight_language = "none"
+smartquotes = False  # they would turn the hyphens of --force into a dash
 
 # The source is the whole checkout, because pages link to files outside of docs/.
 root_doc = "docs/README"

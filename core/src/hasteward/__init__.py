@@ -225,6 +225,10 @@ if TYPE_CHECKING:
     from hasteward.app.news import Message as Message
     from hasteward.builtin.runs.records import Runs as Runs
     from hasteward.builtin.runs.records import RunRecord as RunRecord
+    from hasteward.builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
+    from hasteward.builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
+
+    # Retention, repositories and status
     from hasteward.app.results import ClusterData as ClusterData
     from hasteward.domain.retention_policy import ConfiguredRetention as ConfiguredRetention
     from hasteward.domain.retention_policy import Policy as Policy
@@ -234,8 +238,6 @@ if TYPE_CHECKING:
     from hasteward.builtin.status.promises import BrokenData as BrokenData
     from hasteward.builtin.status.promises import ClusterPolicyData as ClusterPolicyData
     from hasteward.builtin.status.promises import Promises as Promises
-    from hasteward.builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
-    from hasteward.builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
 
     # Errors
     from hasteward.domain.errors import HastewardError as HastewardError

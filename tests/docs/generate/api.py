@@ -147,7 +147,8 @@ def _section(definition: Definition, links: Links) -> Iterator[str]:
     yield links.prose(_sentence(definition.doc), definition)
     for member in definition.members():
         if member.kind == "function" and member.doc and not member.is_decorated("hookspec", "hookimpl"):
-            text = f"`{_signature(member, width=1000)}`: {links.prose(member.doc, definition)}"
+            signature = _signature(member, width=1000).removeprefix(member.name).removeprefix(": ")
+            text = f"**`{member.name}`** `{signature}`\n\n{links.prose(member.doc, definition)}"
             yield "* " + textwrap.indent(text, "  ").lstrip()
     if any(member.is_decorated("hookspec") for member in definition.members()):
         yield f"See [its hooks](hooks.md#{anchor(definition.name)})."
@@ -206,9 +207,20 @@ def _signature(function: Definition, width: int = WIDTH - 4) -> str:
         return f"{function.name}: {returns}"
     if function.is_decorated("contextmanager"):
         returns = re.sub(r"^\w+", "ContextManager", returns)
+    declared = _spelled_out(function.module, ast.unparse(function.node.args).replace("=", " = "))
     # a comma begins an argument only if a name with its type, or a star, follows
-    arguments = re.split(r", (?=\w+: |\*)", ast.unparse(function.node.args).replace("=", " = "))
+    arguments = re.split(r", (?=\w+: |\*)", declared)
     return _wrapped(function.name, arguments, f" -> {returns}", width)
+
+
+def _spelled_out(module: str, code: str) -> str:
+    """With the values of private aliases and constants, which a reader cannot look up."""
+
+    def value(match: re.Match[str]) -> str:
+        private = find(module, match[0])
+        return ast.unparse(private.node.value) if private and private.kind != "class" else match[0]
+
+    return re.sub(r"\b_[A-Z]\w+", value, code)
 
 
 def _wrapped(start: str, items: Iterable[str], end: str, width: int) -> str:

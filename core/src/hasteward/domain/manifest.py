@@ -46,7 +46,7 @@ class Section:
 
     @property
     def key(self) -> str:
-        """``kind:name``, unique within a manifest."""
+        """``kind:name``, or the kind alone if the name is empty; unique within a manifest."""
         return f"{self.kind}:{self.name}" if self.name else self.kind
 
 

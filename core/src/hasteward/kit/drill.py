@@ -34,8 +34,10 @@ class ServerKind:
 
     `title` describes the server, `databases` is the key of the databases in the manifest's catalog ("" if
     their sizes are not recorded), `programs` returns the folder of the server's programs on this machine, and
-    `port` is the server's default port. `as_root` is for servers that run only as root.
-    `takes_settings` is whether `start` applies `DrillOptions.settings`.
+    `port` is the server's default port. `as_root` is for servers that run only as root. `takes_settings` is
+    whether `start` applies `DrillOptions.settings`.
+
+    `start` starts an empty server in the `ScratchLocation`, and returns it once it answers.
     """
 
     title: Callable[[Manifest], str]

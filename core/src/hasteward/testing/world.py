@@ -77,6 +77,8 @@ class World:
     options. With `host`, the cluster runs on a host without Kubernetes (``--via``), and `kubernetes` is an
     empty ``FakeKubernetes()`` that must not be used. `drill` says where `verify` runs the scratch server.
     `read` returns the content of a database, or of a table of it if one is named; None if it does not exist.
+
+    The defaults of the engine's options are not filled in: `options` needs every one that a hook reads.
     """
 
     cluster: ClusterRef

@@ -55,7 +55,7 @@ class Conformance:
     engine: EngineSpec
     #: names of unhealthy states that `world` can create; triage must not call them healthy
     states: tuple[str, ...] = ()
-    #: values for the engine's own options, if the defaults are not sufficient
+    #: the engine's options for the test of `layout`, over their defaults; other hooks get `World.options`
     options: Mapping[str, Value] = MappingProxyType({})
     #: with N, the sweeps inject a failure only into every Nth possible place
     stride: int = 1
