@@ -85,6 +85,8 @@ def sharing_host(
     return replace(context, via=replace(context.via, reader=target))
 
 
-def leased_on_approval(context: EngineContext, cluster: ClusterRef, stack: ExitStack) -> EngineContext:
+def leased_on_approval(
+    context: EngineContext, cluster: ClusterRef, stack: ExitStack, *, also: Callable[[], None] = lambda: None
+) -> EngineContext:
     """The released form of `guarded`."""
-    return stack.enter_context(guarded(context, lock=cluster))
+    return stack.enter_context(guarded(replace(context, check_lease=also), lock=cluster))
