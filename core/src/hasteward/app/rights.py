@@ -10,15 +10,21 @@ import contextlib
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.domain.capability import Capability, Right
+from hasteward.domain.capability import Capability, EngineInfo, Right
 from hasteward.domain.errors import HastewardError, PermissionDenied
-from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, NETWORK_POLICIES, PODS, ApiForbidden, Resource
+from hasteward.ports.kubernetes import (
+    CONFIG_MAPS,
+    LEASES,
+    NETWORK_POLICIES,
+    PODS,
+    ApiForbidden,
+    Kubernetes,
+    Resource,
+)
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.domain.capability import EngineInfo
     from hasteward.plugins import Engine
-    from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.repository import Repository
     from hasteward.ports.request import ClusterRequest
 

@@ -4,20 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from hasteward.app.execution import Execution
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Work
 from hasteward.cli.flags import joined_flags
 from hasteward.cli.inputs import Inputs
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
+from hasteward.domain.option import Value
+from hasteward.plugins import Plugins
 from hasteward.ports.request import Confirmation
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
-    from hasteward.domain.option import Value
-    from hasteward.plugins import Plugins
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,11 +10,10 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from hasteward import __version__
-from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Interrupted
 
 if TYPE_CHECKING:
     from hasteward.app.world import World
-    from hasteward.cli.parser import Invocation
     from hasteward.plugins import Plugins
 
 
@@ -31,7 +30,6 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
             return ExitCode.OK
     # collecting garbage during imports and parsing takes time and finds nothing
     gc.disable()
-    from hasteward.cli.run import failed
     from hasteward.cli.signals import Stopped, handled
 
     with handled():
@@ -40,12 +38,10 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
         except SystemExit as error:
             return _status(error)
         except KeyboardInterrupt as error:
-            from hasteward.domain.errors import Interrupted
-
             name = error.signal_name if isinstance(error, Stopped) else "SIGINT"
-            return failed(Interrupted(f"stopped by {name}"), arguments)
+            return _failed(Interrupted(f"stopped by {name}"), arguments)
         except Exception as error:  # noqa: BLE001  the outermost frame: every error becomes a status
-            return failed(error, arguments)
+            return _failed(error, arguments)
         finally:
             # so that the last collection, at the end of the interpreter, skips all modules (saves 40 ms)
             gc.freeze()
@@ -81,13 +77,15 @@ def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
         from hasteward.adapters.system import leave_no_core_dump
 
         leave_no_core_dump()
-    return _run(asked, world)
-
-
-def _run(asked: Invocation, world: World | None) -> int:
     from hasteward.cli.run import run
 
     return run(asked, world, os.environ)
+
+
+def _failed(error: Exception, arguments: Sequence[str]) -> int:
+    from hasteward.cli.run import failed  # slow to import, and --help does without it
+
+    return failed(error, arguments)
 
 
 def _status(error: SystemExit) -> int:
@@ -112,8 +110,6 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
 
 def _require_linux() -> None:
     if not sys.platform.startswith("linux"):
-        from hasteward.domain.errors import DependencyError
-
         raise DependencyError(
             f"hasteward runs on Linux only, and this is {sys.platform}",
             hint="run it in a container or on any Linux machine that reaches the cluster",

@@ -10,28 +10,30 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from hasteward.adapters.system import SystemClock
+from hasteward.app.execution import Finished
+from hasteward.app.report import envelope, known
+from hasteward.app.results import Envelope
+from hasteward.app.world import World
+from hasteward.cli.catalog import Catalog
+from hasteward.cli.command import Answer, Command, Work, imported
+from hasteward.cli.missing import require_all
+from hasteward.cli.render.console import Console, Log, Mode
+from hasteward.cli.render.envelope import print_envelope
+from hasteward.cli.session import Session, hide_environment
+from hasteward.cli.suggested import completed, repeated
 from hasteward.cli.summary import summarized
+from hasteward.config.file import ConfigFile
+from hasteward.config.resolve import resolve, resolve_job
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
+from hasteward.plugins import DISABLE_VARIABLE, built_in, switched_off
 
 if TYPE_CHECKING:
-    from hasteward.app.execution import Finished
-    from hasteward.app.results import Envelope
-    from hasteward.app.world import World
-    from hasteward.cli.command import Answer, Command
     from hasteward.cli.parser import Invocation
-    from hasteward.cli.render.console import Console
-    from hasteward.cli.session import Session
 
 
 def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> int:
     """Run the command. Until there is a session, errors are raised to `main`; later ones are printed here."""
-    from hasteward.cli.missing import require_all
-    from hasteward.cli.session import Session
-    from hasteward.cli.suggested import repeated
-    from hasteward.config.file import ConfigFile
-    from hasteward.config.resolve import resolve, resolve_job
-    from hasteward.plugins import switched_off
-
     if asked.verb.without_file:
         typed = resolve_job(asked.settings, {}, environ, ConfigFile(), asked.engines, asked.given)
     else:
@@ -63,8 +65,6 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
 
 def _complete_settings(asked: Invocation, session: Session, environ: Mapping[str, str]) -> None:
     """Add what the names of the cluster and the repository stand for."""
-    from hasteward.cli.suggested import completed
-
     console = session.console
     console.complete = partial(completed, session.settings, confirm=not console.interactive)
     if "cluster" in session.settings and session.settings.text("cluster"):
@@ -81,8 +81,6 @@ def _complete_settings(asked: Invocation, session: Session, environ: Mapping[str
 
 
 def _act(asked: Invocation, session: Session) -> Answer:
-    from hasteward.cli.command import Work
-
     work = asked.verb.run(session)
     if not isinstance(work, Work):
         return work
@@ -95,9 +93,6 @@ def _act(asked: Invocation, session: Session) -> Answer:
 
 def _require_metrics(asked: Invocation, session: Session) -> None:
     """Refuse ``--output prometheus`` before the run, if the command has no metrics."""
-    from hasteward.cli.catalog import Catalog
-    from hasteward.cli.render.console import Mode
-
     if session.console.mode is Mode.PROMETHEUS and not asked.verb.metrics:
         commands = Catalog(lambda: session.execution.plugins).commands()
         raise InvalidInput(
@@ -108,9 +103,6 @@ def _require_metrics(asked: Invocation, session: Session) -> None:
 
 
 def _deliver(session: Session, finished: Finished, answer: Answer, command: Command) -> int:
-    from hasteward.cli.command import imported
-    from hasteward.cli.render.console import Mode
-
     console = session.console
     try:
         if console.mode is Mode.HUMAN and answer.to_stderr:
@@ -120,7 +112,7 @@ def _deliver(session: Session, finished: Finished, answer: Answer, command: Comm
         elif console.mode is Mode.PROMETHEUS:
             console.answer(imported(command.metrics)(answer.data))
         else:
-            _print(session, finished)
+            print_envelope(console, finished.answer())
     except BrokenPipeError:
         # the reader has closed the pipe; redirect it, or the interpreter prints an error at exit
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
@@ -132,7 +124,7 @@ def _fail(
     session: Session, finished: Finished, error: HastewardError, again_with: Callable[[str], str]
 ) -> None:
     if session.console.mode.has_envelope:
-        _print(session, finished)
+        print_envelope(session.console, finished.answer())
     if error.code == "gate.yes" and (again := again_with("--yes")):
         error.hint = f"{error.hint}: {again}"
         # as it was typed: with --engine added, the name of a table would be taken for that of a cluster
@@ -140,19 +132,8 @@ def _fail(
     _say(session.console, error)
 
 
-def _print(session: Session, finished: Finished) -> None:
-    from hasteward.cli.render.envelope import print_envelope
-
-    print_envelope(session.console, session.execution.envelope(finished))
-
-
 def failed(error: Exception, arguments: Sequence[str]) -> int:
     """Print an error from before the settings were known, in the format that the arguments ask for."""
-    from hasteward.app.report import known
-    from hasteward.cli.render.console import Console, Log, Mode
-    from hasteward.cli.session import hide_environment
-    from hasteward.plugins import DISABLE_VARIABLE, switched_off
-
     told = known(error)
     if told.code in {"usage", "config.unknown_key"} and (off := switched_off()):
         told.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
@@ -163,16 +144,12 @@ def failed(error: Exception, arguments: Sequence[str]) -> int:
     verbose = not {"-v", "--verbose"}.isdisjoint(arguments)
     log = None
     if _peek(arguments, "--log-format", "HASTEWARD_LOG_FORMAT") == "json":
-        from hasteward.adapters.system import SystemClock
-
         log = Log({"command": _command(arguments), "run": ""}, SystemClock().now)
     console = Console(mode, color=not os.environ.get("NO_COLOR"), verbose=verbose, log=log)
     hide_environment(console)
     made = _early_envelope(arguments, told)
     status = summarized(made, console)
     if mode.has_envelope:
-        from hasteward.cli.render.envelope import print_envelope
-
         print_envelope(console, made)
     _say(console, told)
     return status
@@ -189,8 +166,6 @@ def _peek(arguments: Sequence[str], flag: str, variable: str) -> str:
 
 def _command(arguments: Sequence[str]) -> str:
     """The command in the arguments. Returns only known words, because any other may be a secret."""
-    from hasteward.plugins import built_in
-
     words = " ".join(arguments).split()
     return next((one.name for one in built_in().commands if set(one.name.split()) <= set(words)), "")
 
@@ -204,9 +179,6 @@ def _say(console: Console, error: HastewardError) -> None:
 
 
 def _early_envelope(arguments: Sequence[str], error: HastewardError) -> Envelope:
-    from hasteward.adapters.system import SystemClock
-    from hasteward.app.report import envelope
-
     return envelope(
         command=_command(arguments),
         run="",

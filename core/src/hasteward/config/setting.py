@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from hasteward.domain.option import Kind, OptionSpec, Value
 
 __all__ = ["Kind", "Known", "Setting", "Value", "engine_settings"]
+
+#: the default in `lasting` and `per_run`, for the kinds where that is not None
+_EMPTY: Mapping[Kind, Value] = {Kind.BOOLEAN: False, Kind.LIST: ()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +58,18 @@ class Setting:
         """All ways to set it, for messages: ``--engine (-e) or HASTEWARD_ENGINE``."""
         flag = f"{self.flag} ({self.short})" if self.short else self.flag
         return " or ".join(way for way in (flag, *self.env) if way)
+
+
+def lasting(name: str, kind: Kind, text: str, **more: Any) -> Setting:
+    """A setting that can also be in the file, or in the variable ``HASTEWARD_<NAME>``."""
+    more.setdefault("default", _EMPTY.get(kind))
+    return Setting(name, kind, text, env=(f"HASTEWARD_{name.upper()}",), **more)
+
+
+def per_run(name: str, kind: Kind, text: str, **more: Any) -> Setting:
+    """A setting that must be given for each run: the file cannot have it, nor a variable without `env`."""
+    more.setdefault("default", _EMPTY.get(kind))
+    return Setting(name, kind, text, in_file=False, **more)
 
 
 class Known(Mapping[str, Setting]):

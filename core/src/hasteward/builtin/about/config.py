@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Answer, Command
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -31,7 +31,6 @@ def _answer(inputs: Inputs) -> Answer:
 
 def _password(inputs: Inputs) -> str:
     from hasteward.config.password import chosen
-    from hasteward.domain.errors import InvalidInput
 
     try:
         found = chosen(inputs.settings)

@@ -6,27 +6,20 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, lasting, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-WITHIN = Setting(
+WITHIN = lasting(
     "read_data_within",
     Kind.INTEGER,
     "Days in which daily checks read all data once; 0 reads no data.",
-    env=("HASTEWARD_READ_DATA_WITHIN",),
     default=30,
     metavar="DAYS",
 )
-READ_DATA = Setting(
-    "read_data",
-    Kind.BOOLEAN,
-    "Read all data now, not only the part that is due.",
-    default=False,
-    in_file=False,
-)
+READ_DATA = per_run("read_data", Kind.BOOLEAN, "Read all data now, not only the part that is due.")
 
 
 def _work(inputs: Inputs) -> Work:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.restic.program import program_name
 from hasteward.app.document import Result
-from hasteward.app.execution import launcher_of
+from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData
 from hasteward.builtin.check.damage import DamagedBackup, DamagedPart, by_cluster, damaged, orphaned_manifests
@@ -26,7 +26,6 @@ from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.process import Launcher
-    from hasteward.app.execution import Execution
     from hasteward.builtin.check.restic import AccessDamage, Findings
 
 _AGAIN = ", and the files in which damage was found before"

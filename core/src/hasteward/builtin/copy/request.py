@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
+from hasteward.adapters.restic.location import command_for
 from hasteward.app.document import Result
-from hasteward.app.execution import launcher_of
+from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.lines import plan_data
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData, PlanData
@@ -23,9 +24,6 @@ from hasteward.domain.units import counted, size, some_of
 from hasteward.pipelines.holding import holding
 from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,8 +164,6 @@ class CopyRequest:
 
     def _creating(self, target: RepositoryRequest, hint: str) -> str:
         """The hint for a missing target, with the source's chunker, so that both share common data."""
-        from hasteward.adapters.restic.location import command_for
-
         source = self.repository
         plain = command_for(target.location, target.words, "init")
         if target.words == target.flags:

@@ -8,13 +8,12 @@ from typing import TYPE_CHECKING
 from hasteward.app.clusters import Search, discovering, each
 from hasteward.app.report import known
 from hasteward.app.rights import GRANT, missing_rights, rights
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.check import Check, Verdict
 from hasteward.domain.errors import HastewardError
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.domain.capability import EngineInfo
     from hasteward.domain.cluster import ClusterRef
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster

@@ -20,6 +20,7 @@ from hasteward.builtin.doctor.readiness import check_cluster, check_engines
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.space import shortage
 from hasteward.plugins import INSTALL_AN_ENGINE
+from hasteward.ports.kubernetes import SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -150,7 +151,6 @@ class DoctorRequest:
     def _secret(self, run: Execution) -> Iterator[CheckData]:
         """The right to read the one Secret that holds the repository's password, if one does."""
         from hasteward.adapters.restic.password import secret_reference
-        from hasteward.ports.kubernetes import SECRETS
 
         asked = self.repository
         if not isinstance(asked, RepositoryRequest) or not isinstance(asked.password, PasswordSecret):

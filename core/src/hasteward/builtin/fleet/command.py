@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY
 from hasteward.cli.shared.repository import SELECTING
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -16,12 +16,8 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
 
-LATE = Setting(
-    "late",
-    Kind.BOOLEAN,
-    "If some series of the cluster are on time, retire only those that are late.",
-    default=False,
-    in_file=False,
+LATE = per_run(
+    "late", Kind.BOOLEAN, "If some series of the cluster are on time, retire only those that are late."
 )
 
 

@@ -6,23 +6,27 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from hasteward.app.document import Result
+from hasteward.app.execution import Execution
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.fleet import rules
 from hasteward.builtin.fleet.request import by_cluster
 from hasteward.cli.clusters import clusters_of_plugins
+from hasteward.config.file import ConfigFile
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Step
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType, entries
+from hasteward.domain.snapshot import (
+    Snapshot,
+    SnapshotEntry,
+    SnapshotFilter,
+    SnapshotTags,
+    SnapshotType,
+    entries,
+)
 from hasteward.domain.units import some_of
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
-    from hasteward.config.file import ConfigFile
-    from hasteward.domain.snapshot import SnapshotFilter
-    from hasteward.ports.request import RepositoryRequest
+from hasteward.ports.request import RepositoryRequest
 
 _PATH = "hasteward/retired.json"
 

@@ -5,22 +5,18 @@ from __future__ import annotations
 import os
 import re
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from hasteward.app.results import ClusterData
 from hasteward.builtin.fleet.request import Fleet
 from hasteward.builtin.repositories.command import configured
 from hasteward.cli.clusters import cluster_inputs, cluster_tables
-from hasteward.config.resolve import Origin
+from hasteward.cli.inputs import Inputs
+from hasteward.config.resolve import Origin, Settings
 from hasteward.config.tables import Table, tables
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.retention_policy import SPAN
 from hasteward.domain.saved import without_passwords
-
-if TYPE_CHECKING:
-    from hasteward.cli.inputs import Inputs
-    from hasteward.config.resolve import Settings
-    from hasteward.ports.request import RepositoryRequest
+from hasteward.ports.request import RepositoryRequest
 
 #: restic retries a server that is away until the stall timeout, and somebody is waiting for this answer
 _STALL_SECONDS = 20.0

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.fleet.results import ALARMING, RepositoryState
+from hasteward.builtin.fleet.results import ALARMING, FleetClusterData, FleetData, RepositoryState
 from hasteward.builtin.fleet.rules import State
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import age, moment, table
@@ -16,7 +16,6 @@ from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
     from hasteward.app.results import ClusterData
-    from hasteward.builtin.fleet.results import FleetClusterData, FleetData
     from hasteward.cli.paint import Paint
 
 _HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED", "SIZE", "TREND", "CHECKED")

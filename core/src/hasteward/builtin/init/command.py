@@ -6,26 +6,21 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, FORCE, NAME, REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-FROM = Setting(
+FROM = per_run(
     "from",
     Kind.TEXT,
     "Use the chunker parameters of this repository, so that copies between the two share data: a NAME of the"
     " configuration file, kubernetes:NAME, or a path or URL.",
     metavar="REPOSITORY",
-    in_file=False,
 )
-IF_MISSING = Setting(
-    "if_missing",
-    Kind.BOOLEAN,
-    "Succeed if there is a repository already, and the password opens it.",
-    default=False,
-    in_file=False,
+IF_MISSING = per_run(
+    "if_missing", Kind.BOOLEAN, "Succeed if there is a repository already, and the password opens it."
 )
 
 

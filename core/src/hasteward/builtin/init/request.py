@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar
 
+from hasteward.adapters.restic.location import command_for
 from hasteward.app.document import Result
 from hasteward.app.lines import plan_data
 from hasteward.app.protection import store_protections
@@ -88,8 +89,6 @@ class InitRequest:
 
     def _require_not_lost(self, run: Execution, repository: Repository) -> None:
         """Refuse to bury a deleted repository that can be restored, also if this machine never knew it."""
-        from hasteward.adapters.restic.location import command_for
-
         try:
             store_protections(run, self.repository, "looking for a deleted repository in the bucket")
         except (HastewardError, ModuleNotFoundError):

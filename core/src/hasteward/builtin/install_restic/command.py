@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import DRY_RUN
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
@@ -17,26 +17,19 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
 
-FROM = Setting(
+FROM = per_run(
     "from",
     Kind.TEXT,
     "Take this file or URL: the program, or a .bz2 of restic's releases. Needs --sha256.",
     metavar="FILE",
-    in_file=False,
 )
-SHA256 = Setting(
-    "sha256",
-    Kind.TEXT,
-    "Checksum of --from, as SHA256SUMS of the release has it.",
-    metavar="HEX",
-    in_file=False,
+SHA256 = per_run(
+    "sha256", Kind.TEXT, "Checksum of --from, as SHA256SUMS of the release has it.", metavar="HEX"
 )
-SELF_UPDATE = Setting(
+SELF_UPDATE = per_run(
     "self_update",
     Kind.BOOLEAN,
     "Let the restic on PATH download its newest release, and verify the signature. It stays as it is.",
-    default=False,
-    in_file=False,
 )
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
@@ -19,27 +19,24 @@ if TYPE_CHECKING:
 #: the exit codes of every command that changes keys
 KEY_CODES = {**STORE_CODES, ExitCode.REPOSITORY_LOCKED: "a backup or a prune is running"}
 NEW = (
-    Setting(
+    per_run(
         "new_password_file",
         Kind.TEXT,
         "File that holds the new password. If it does not exist, it is created with a random password.",
         metavar="FILE",
-        in_file=False,
         is_path=True,
     ),
-    Setting(
+    per_run(
         "new_password_command",
         Kind.COMMAND,
         "Program that prints the new password on its first line.",
         metavar="COMMAND",
-        in_file=False,
     ),
-    Setting(
+    per_run(
         "new_password_secret",
         Kind.TEXT,
         "Kubernetes Secret, and the key in it, that holds the new password.",
         metavar="NAMESPACE/NAME/KEY",
-        in_file=False,
     ),
 )
 

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
-from hasteward.app.execution import launcher_of
 from hasteward.app.world import require_in_reach
 from hasteward.domain.events import PhaseStarted
 from hasteward.ports.request import RepositoryRequest
@@ -43,7 +42,7 @@ class MountRequest:
         require_in_reach(self.repository)
         require_fuse()
         require_empty(directory)
-        launcher = launcher_of(run.repository(self.repository))
+        launcher = run.launcher(self.repository)
         with contextlib.suppress(KeyboardInterrupt), mounted(launcher, directory) as process:
             text = f"the backups are in {directory}/ids and {directory}/times; Ctrl-C unmounts them"
             run.recorder.emit(PhaseStarted("mount", text))

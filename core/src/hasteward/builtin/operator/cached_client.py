@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable
 from typing import Any
 
 from hasteward.builtin.operator.cache import WATCH_SECONDS, Cache, OnChange, Scope
 from hasteward.ports.context import Clock
-from hasteward.ports.kubernetes import ExecStream, Json, Kubernetes, Page, PodRef, Resource
+from hasteward.ports.kubernetes import Json, Kubernetes, Resource
 
 #: seconds between two watches
 _WATCH_INTERVAL = 1.0
@@ -106,58 +105,5 @@ class CachedClient:
                 self._stops.append(self._clock.every(_WATCH_INTERVAL, found.follow))
             return found
 
-    # -- passed on ---------------------------------------------------------------------------------------
-
-    def pages(self, resource: Resource, namespace: str, *, labels: str = "") -> Iterator[Page]:
-        """The current objects, in pages."""
-        return self._api.pages(resource, namespace, labels=labels)
-
-    def create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> Json:
-        """Create an object; ApiConflict if it exists."""
-        return self._api.create(resource, namespace, body)
-
-    def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
-        """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
-        self._api.try_create(resource, namespace, body)
-
-    def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
-        """Replace an object; ApiConflict if the resourceVersion in `body` is not the current one."""
-        return self._api.replace(resource, namespace, name, body)
-
-    def patch(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
-        """Apply a JSON merge patch."""
-        return self._api.patch(resource, namespace, name, body)
-
-    def delete(
-        self,
-        resource: Resource,
-        namespace: str,
-        name: str,
-        *,
-        grace: int | None = None,
-        orphan: bool = False,
-    ) -> None:
-        """Delete an object; ApiNotFound if it does not exist."""
-        self._api.delete(resource, namespace, name, grace=grace, orphan=orphan)
-
-    def watch(
-        self, resource: Resource, namespace: str, *, since: str, seconds: int, labels: str = ""
-    ) -> Iterator[Json]:
-        """Watch events after the resourceVersion `since`, for at most `seconds`."""
-        return self._api.watch(resource, namespace, since=since, seconds=seconds, labels=labels)
-
-    def log(self, pod: PodRef, *, previous: bool = False, lines: int = 500) -> str:
-        """The last lines of a container's log."""
-        return self._api.log(pod, previous=previous, lines=lines)
-
-    def may(
-        self, verb: str, resource: Resource, namespace: str, subresource: str = "", *, name: str = ""
-    ) -> bool:
-        """Whether we have a right."""
-        return self._api.may(verb, resource, namespace, subresource, name=name)
-
-    def exec(
-        self, pod: PodRef, argv: Sequence[str], *, stdin: bool, stall_seconds: float
-    ) -> AbstractContextManager[ExecStream]:
-        """Run a process in a container."""
-        return self._api.exec(pod, argv, stdin=stdin, stall_seconds=stall_seconds)
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._api, name)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ACCESS, ALL_NAMESPACES, NAMESPACE
 from hasteward.cli.shared.output import METRICS_PORT
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, Setting, lasting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
@@ -21,28 +21,18 @@ _LABEL = f"({_WORD})?"
 
 
 def _text_of(name: str, text: str, metavar: str, default: str | None = None) -> Setting:
-    return Setting(
-        name, Kind.TEXT, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar=metavar
-    )
+    return lasting(name, Kind.TEXT, text, default=default, metavar=metavar)
 
 
 def _number(name: str, text: str, metavar: str, default: int) -> Setting:
-    return Setting(
-        name, Kind.INTEGER, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar=metavar
-    )
+    return lasting(name, Kind.INTEGER, text, default=default, metavar=metavar)
 
 
 def _pairs(name: str, text: str) -> Setting:
-    return Setting(name, Kind.LIST, text, env=(f"HASTEWARD_{name.upper()}",), default=(), metavar="KEY=VALUE")
+    return lasting(name, Kind.LIST, text, metavar="KEY=VALUE")
 
 
-INSIDE = Setting(
-    "inside",
-    Kind.BOOLEAN,
-    "Run backups, repairs and so on in this process instead of Jobs.",
-    env=("HASTEWARD_INSIDE",),
-    default=False,
-)
+INSIDE = lasting("inside", Kind.BOOLEAN, "Run backups, repairs and so on in this process instead of Jobs.")
 JOBS = (
     _text_of(
         "job_namespace",

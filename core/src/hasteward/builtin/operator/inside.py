@@ -43,7 +43,7 @@ class _Secrets(Recorder):
 
 
 class InsideRunner:
-    """Implements `hasteward.scheduling.tasks.Runner`. `api` may use a cache; the tasks use `world`.
+    """Implements `hasteward.builtin.operator.runner.Runner`. `api` may use a cache; the tasks use `world`.
 
     `notify` is called after each task, in its thread, and while another replica runs tasks.
     """

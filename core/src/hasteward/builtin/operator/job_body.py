@@ -9,9 +9,8 @@ from typing import Any
 from hasteward.builtin.operator.task_records import HistoryLimits
 from hasteward.domain.quota import amount
 from hasteward.kit.helperpod import NO_SIDECAR_ANNOTATIONS, NO_SIDECAR_LABELS
+from hasteward.ports.kubernetes import Json
 from hasteward.scheduling.tasks import TaskKind
-
-Json = dict[str, Any]
 
 CONTAINER = "hasteward"
 #: the user of the image

@@ -35,7 +35,7 @@ JOBS = Resource("batch", "v1", "jobs")
 
 
 class JobRunner:
-    """Implements `hasteward.scheduling.tasks.Runner`. `api` may use a cache.
+    """Implements `hasteward.builtin.operator.runner.Runner`. `api` may use a cache.
 
     With a `clock`, a Job whose pod cannot start is ended, because Kubernetes would let it wait for ever.
     """

@@ -65,19 +65,19 @@ class PendingJobs:
     def _take_turns(self, waiting: Sequence[Json]) -> bool:
         """Whether a pod waits for a volume that the pod of another Job uses on another node."""
         wanted = {(claim, node) for pod in waiting for claim, node in _claims(pod) if node}
-        pages = self._api.pages(PODS, self._namespace, labels="job-name") if wanted else ()
-        used = {
-            one for page in pages for pod in page.items if _phase(pod) == "Running" for one in _claims(pod)
-        }
+        used = {claim for pod in self._running_pods() for claim in _claims(pod)} if wanted else ()
         return any(claim == other and node != there for claim, node in wanted for other, there in used)
 
     def _others_run(self) -> bool:
         """Whether the pod of another Job will free its part of a quota."""
         try:
-            pages = self._api.pages(PODS, self._namespace, labels="job-name")
-            return any(_phase(pod) == "Running" for page in pages for pod in page.items)
+            return any(self._running_pods())
         except HastewardError:
             return True
+
+    def _running_pods(self) -> Iterator[Json]:
+        pages = self._api.pages(PODS, self._namespace, labels="job-name")
+        return (pod for page in pages for pod in page.items if _phase(pod) == "Running")
 
     def _warnings(self, job: Json, pods: Sequence[Json]) -> list[str]:
         """The last warning about the Job or its pods, for example that a quota has refused one."""

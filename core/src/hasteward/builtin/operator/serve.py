@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar, cast
+from typing import ClassVar
 
 from hasteward.app.execution import Execution
 from hasteward.app.observed import refuse_unserved
@@ -34,13 +34,11 @@ from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
-from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiForbidden, ApiNotFound, Kubernetes
+from hasteward.domain.option import Value
+from hasteward.ports.kubernetes import CONFIG_MAPS, PODS, ApiForbidden, ApiNotFound
 from hasteward.ports.request import Access, Confirmation
 from hasteward.scheduling.http import Listener, metrics
 from hasteward.scheduling.metrics import Metrics
-
-if TYPE_CHECKING:
-    from hasteward.domain.option import Value
 
 #: how long to wait for tasks in this process when it is stopped; the pod has 120 s in `deploy/operator`
 _GRACE_SECONDS = 100.0
@@ -100,7 +98,6 @@ class _Operator:
         self._api = run.kubernetes(request.access)
         self._changes = Changes()
         self._client = CachedClient(self._api, self._clock, self._changes)
-        self._cached = cast("Kubernetes", self._client)
         plugins, entries = run.plugins, tuple(run.world.entry_points())
         # all runs in this process use the same client and the same loaded plugins
         world = replace(
@@ -122,7 +119,7 @@ class _Operator:
                 Path(request.url_dir), self._clock, partial(run.warn, "notify.failed"), plugins
             )
         self._announcer = self._create_announcer()
-        discovery = Execution("discover", replace(world, kubernetes=lambda _: self._cached), Confirmation())
+        discovery = Execution("discover", replace(world, kubernetes=lambda _: self._client), Confirmation())
         self._create_clusters = partial(
             Clusters, discovery, request.namespace, request.options, request.jobs.namespace
         )
@@ -187,9 +184,9 @@ class _Operator:
     def _create_runner(self, requests: Requests, world: World) -> InsideRunner | JobRunner:
         jobs = self._request.jobs
         if not self._request.inside:
-            return JobRunner(self._cached, requests, self._with_image(jobs), self._clock)
+            return JobRunner(self._client, requests, self._with_image(jobs), self._clock)
         return InsideRunner(
-            self._cached,
+            self._client,
             requests,
             world,
             namespace=jobs.namespace,
@@ -223,10 +220,10 @@ class _Operator:
                 runner=self._runner,
                 triages=TriageSchedule(self._api, self._triage_pool, self._announcer),
                 repositories=Repositories(
-                    self._cached, self._api, self._metrics, self._request.jobs.namespace
+                    self._client, self._api, self._metrics, self._request.jobs.namespace
                 ),
                 objects=Objects(
-                    self._cached,
+                    self._client,
                     self._runner,
                     self._announcer,
                     namespace=self._request.namespace,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 
 from hasteward.app.document import stamp
@@ -53,11 +54,9 @@ def write(api: Kubernetes, resource: Resource, body: Json, status: Json) -> None
     """Write these fields of the status if they have changed. Raises the Api* errors."""
     if status.items() <= (body.get("status") or {}).items():
         return
-    try:
+    # the object was deleted, or an old definition without a status is installed
+    with suppress(ApiNotFound):
         api.patch(status_of(resource), "", str(body["metadata"]["name"]), {"status": status})
-    except ApiNotFound:
-        # the object was deleted, or an old definition without a status is installed
-        return
 
 
 def _common(body: Json, problem: str, now: datetime) -> Json:

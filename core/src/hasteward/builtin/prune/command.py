@@ -12,7 +12,7 @@ from hasteward.cli.flags import flags
 from hasteward.cli.shared import CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.repository import SELECTING, TYPE
 from hasteward.config.resolve import Origin, Settings
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, Setting, lasting
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.retention_policy import Policy
 
@@ -29,7 +29,7 @@ _UNSET = frozenset({Origin.FILE, Origin.DEFAULT})
 
 def _count(name: str, text: str) -> Setting:
     default = getattr(Policy(), name.removeprefix("keep_"))
-    return Setting(name, Kind.INTEGER, text, env=(f"HASTEWARD_{name.upper()}",), default=default, metavar="N")
+    return lasting(name, Kind.INTEGER, text, default=default, metavar="N")
 
 
 KEEP = (
@@ -38,11 +38,10 @@ KEEP = (
     _count("keep_weekly", "The same for weeks."),
     _count("keep_monthly", "The same for months."),
     _count("keep_yearly", "The same for years."),
-    Setting(
+    lasting(
         "keep_within",
         Kind.TEXT,
         "Keep all backups of this period before the newest one, for example 14d or 1y5m7d2h.",
-        env=("HASTEWARD_KEEP_WITHIN",),
         metavar="TIME",
     ),
     _count("min_backups", "Keep N proven backups of a cluster, whatever the other options say."),

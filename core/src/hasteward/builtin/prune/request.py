@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from hasteward.adapters.restic.disk import Disk
 from hasteward.app.clusters import Search
 from hasteward.app.document import Result
-from hasteward.app.execution import launcher_of
+from hasteward.app.execution import Execution, launcher_of
 from hasteward.app.protection import store_protections
 from hasteward.app.report import error_data
 from hasteward.app.results import ErrorData
@@ -40,7 +40,6 @@ from hasteward.pipelines.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
 
 if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
     from hasteward.ports.protection import StoreProtection
     from hasteward.ports.repository import Repository
 

@@ -8,6 +8,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import TYPE_CHECKING, ClassVar
 
+from hasteward.adapters.restic.location import redact_location
 from hasteward.app.clusters import each
 from hasteward.app.document import Result
 from hasteward.app.report import known
@@ -144,8 +145,6 @@ class RepositoriesRequest:
 
 
 def _look_named(run: Execution, named: NamedRepository) -> RepositoryData:
-    from hasteward.adapters.restic.location import redact_location
-
     try:
         return _look(run, named.name, named.request())
     except ApiForbidden as error:
@@ -155,8 +154,6 @@ def _look_named(run: Execution, named: NamedRepository) -> RepositoryData:
 
 
 def _look(run: Execution, name: str, asked: RepositoryRequest | HastewardError) -> RepositoryData:
-    from hasteward.adapters.restic.location import redact_location
-
     if isinstance(asked, HastewardError):
         return RepositoryData(name, "", "", State.FAILED, asked.message)
     try:

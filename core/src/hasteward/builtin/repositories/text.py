@@ -6,12 +6,11 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.repositories.request import State
+from hasteward.builtin.repositories.request import RepositoriesData, RepositoryData, State
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
-    from hasteward.builtin.repositories.request import RepositoriesData, RepositoryData
     from hasteward.cli.paint import Paint
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Argument, Command, Work
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-LIMIT = Setting("limit", Kind.INTEGER, "List only the newest N.", default=20, metavar="N", in_file=False)
+LIMIT = per_run("limit", Kind.INTEGER, "List only the newest N.", default=20, metavar="N")
 
 
 def _work(inputs: Inputs) -> Work:

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from hasteward.app.document import Result
+from hasteward.app.execution import Execution
 from hasteward.builtin.runs.records import RunRecord, Runs
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
@@ -16,12 +16,11 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
 
-TO = Setting(
+TO = per_run(
     "to",
     Kind.TEXT,
     "Time to go back to, for example 2026-12-20T03:00 (UTC, unless it has an offset).",
     metavar="TIME",
-    in_file=False,
 )
 
 

@@ -6,6 +6,7 @@ import contextlib
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from hasteward.adapters.restic.location import command_for
 from hasteward.adapters.stores.address import is_s3
 from hasteward.builtin.s3.rules import before_loss
 from hasteward.domain.errors import HastewardError
@@ -33,8 +34,6 @@ def way_back(request: RepositoryRequest) -> str:
 
 def recover_hint(request: RepositoryRequest, when: datetime) -> str:
     """The hint to go back to this time."""
-    from hasteward.adapters.restic.location import command_for
-
     time = when.replace(tzinfo=None).isoformat(timespec="milliseconds" if when.microsecond else "seconds")
     command = command_for(request.location, request.words, "recover", "--to", time)
     return f"the bucket still has the earlier files, which its administrator can restore: {command}"

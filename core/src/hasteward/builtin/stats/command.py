@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 import sys
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY
 from hasteward.cli.shared.repository import SELECTING
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-TOTAL = Setting(
-    "total", Kind.BOOLEAN, "Only the whole repository, which is quicker.", default=False, in_file=False
-)
+TOTAL = per_run("total", Kind.BOOLEAN, "Only the whole repository, which is quicker.")
 
 
 def _work(inputs: Inputs) -> Work:
-    from functools import partial
-
     from hasteward.builtin.stats.request import StatsRequest
     from hasteward.builtin.stats.text import stats, total
 

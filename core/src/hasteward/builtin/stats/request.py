@@ -6,17 +6,14 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from hasteward.app.document import Result, stamp
-from hasteward.app.execution import launcher_of
+from hasteward.app.execution import Execution, launcher_of
 from hasteward.builtin.stats.rules import growth, sizes
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
 from hasteward.ports.request import RepositoryRequest
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
 
 #: each restic process uses a CPU core
 _AT_ONCE = 4

@@ -8,31 +8,26 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAMESPACE, REPOSITORY, WATCH
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, lasting, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-FLEET = Setting(
+FLEET = per_run(
     "fleet",
     Kind.BOOLEAN,
     "Instead, read all configured repositories, and show whether the backups of each cluster come on time.",
-    default=False,
-    in_file=False,
 )
-PUBLISHED = Setting(
+PUBLISHED = per_run(
     "published",
     Kind.BOOLEAN,
     "Triage nothing, and show the result of the operator's last triage. Needs no right to exec.",
-    default=False,
-    in_file=False,
 )
-MAX_AGE = Setting(
+MAX_AGE = lasting(
     "max_age",
     Kind.TEXT,
     "With --fleet: where no schedule is recorded, a cluster is late if its last backup is older, as in 26h.",
-    env=("HASTEWARD_MAX_AGE",),
     metavar="TIME",
 )
 

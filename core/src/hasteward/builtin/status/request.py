@@ -24,8 +24,8 @@ from hasteward.domain.events import Event, Warned
 from hasteward.domain.reading import Forbidden, Unread
 from hasteward.domain.report import Health
 from hasteward.hookspecs import ENGINE_GROUP
-from hasteward.plugins import INSTALL_AN_ENGINE
-from hasteward.ports.discovery import annotated_time
+from hasteward.plugins import INSTALL_AN_ENGINE, Engine
+from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import PODS
 from hasteward.ports.request import Access
 
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
     from hasteward.builtin.fleet.request import Fleet
     from hasteward.domain.cluster import ClusterRef
     from hasteward.domain.option import Value
-    from hasteward.plugins import Engine
-    from hasteward.ports.discovery import FoundCluster
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.fleet import text as fleet_text
 from hasteward.builtin.triage.verdict import State
+from hasteward.cli.human import flags
 from hasteward.cli.render.units import age, moment, table
 
 if TYPE_CHECKING:
@@ -38,7 +39,9 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
     planned = wide or any(one.policy for one in data.clusters)
     rows = [
         (
-            *_named(one),
+            one.cluster.namespace,
+            one.cluster.name,
+            one.cluster.engine,
             marks.get(one.state, paint.warn)(one.state),
             *_told(one),
             *(_planned(one, data.time, wide=wide) if planned else ()),
@@ -56,8 +59,7 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         yield "No cluster was found."
     for one in data.clusters:
         if one.state in _TO_LOOK_AT:
-            namespace, name, engine = _named(one)
-            yield f"Look at it: hasteward triage -e {engine} -c {name} -n {namespace}"
+            yield f"Look at it: hasteward triage {flags(one.cluster)}"
     yield from _policies(data, paint)
     for other in data.unlisted:
         mark = paint.warn if other.asked else paint.dim
@@ -86,10 +88,6 @@ def _policies(data: StatusData, paint: Paint) -> Iterable[str]:
         yield f"{paint.bad('not kept')} {about}: {broken.message}"
     if data.unjudged:
         yield f"{paint.dim('not judged')} prunes and checks: {data.unjudged}"
-
-
-def _named(one: ClusterStatusData) -> tuple[str, str, str]:
-    return one.cluster.namespace, one.cluster.name, one.cluster.engine
 
 
 def _path(one: ClusterStatusData) -> str:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from hasteward.config.resolve import Settings
     from hasteward.ports.context import Depth
 
-DEEP = Setting(
+DEEP = per_run(
     "deep",
     Kind.CHOICE,
     "Also read members that do not answer, with read-only helper pods; `stop` may stop their servers for it.",
@@ -22,7 +22,6 @@ DEEP = Setting(
     default="no",
     choices=("no", "yes", "stop"),
     bare="yes",
-    in_file=False,
 )
 
 

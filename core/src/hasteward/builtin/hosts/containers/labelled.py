@@ -226,7 +226,7 @@ def find_program(run: Execution) -> tuple[str, list[Seen]]:
 
 def _is_excluded(container: Container) -> bool:
     """Only by a clear yes: a misspelt value must not end the backups."""
-    return bool(container.label("exclude") and parse_boolean(container.label("exclude")))
+    return bool(parse_boolean(container.label("exclude")))
 
 
 def _troubled(seen: Seen, state: str, problem: HastewardError) -> Seen:

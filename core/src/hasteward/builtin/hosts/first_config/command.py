@@ -6,28 +6,22 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import DRY_RUN, REPOSITORY
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-DIRECTORY = Setting(
-    "directory",
-    Kind.LIST,
-    "Back up this directory too; may be given several times.",
-    default=(),
-    metavar="DIR",
-    in_file=False,
+DIRECTORY = per_run(
+    "directory", Kind.LIST, "Back up this directory too; may be given several times.", metavar="DIR"
 )
-MAIL_TO = Setting("mail_to", Kind.TEXT, "Mail failures to this address.", metavar="ADDRESS", in_file=False)
-MAIL_SERVER = Setting(
+MAIL_TO = per_run("mail_to", Kind.TEXT, "Mail failures to this address.", metavar="ADDRESS")
+MAIL_SERVER = per_run(
     "mail_server",
     Kind.TEXT,
     "SMTP server that takes the mail without a login.",
     default="localhost:25",
     metavar="HOST:PORT",
-    in_file=False,
 )
 
 

@@ -41,9 +41,7 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
     place = Resolved(settings.resolved("backups_path").setting, location, Origin.FLAG, "--backups-path")
     unset = [Resolved(settings.resolved(name).setting, None, Origin.DEFAULT) for name in password.WAYS]
     opening = Settings([*settings.all(), *unset, now if new_password else way, place], settings.file)
-    if backend_of(location) in _NEED_VARIABLES and {"credentials_file", "credentials_command"}.isdisjoint(
-        values
-    ):
+    if backend_of(location) in _NEED_VARIABLES and values.keys().isdisjoint(password.CREDENTIALS):
         text = "a timer has none of this shell's variables: give those of the backend by credentials_file"
         inputs.execution.warn("config.credentials", text)
     return FirstConfigRequest(
@@ -79,7 +77,7 @@ def _file(settings: Settings) -> Path:
 
 def _password(settings: Settings, beside: Path) -> tuple[Resolved, str]:
     """The setting by which the file names the password, and the password if `beside` has to be written."""
-    given = password.chosen(settings) if any(settings.resolved(one).value for one in password.WAYS) else None
+    given = password.strongest(settings, password.WAYS)
     if given and given.setting.name != password.TEXT:
         return given, ""
     way = Resolved(settings.resolved(password.FILE).setting, str(beside), Origin.TABLE, str(beside))

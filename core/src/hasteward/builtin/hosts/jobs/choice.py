@@ -6,7 +6,6 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import TYPE_CHECKING
 
 from hasteward.app.state import unwritable
 from hasteward.builtin.hosts.jobs.history import History, next_time
@@ -15,10 +14,8 @@ from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
 from hasteward.builtin.hosts.jobs.tables import Jobs, Planned
 from hasteward.builtin.hosts.jobs.text import jobs
 from hasteward.cli.command import Work
+from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
-
-if TYPE_CHECKING:
-    from hasteward.cli.inputs import Inputs
 
 #: who has asked for a run that was due
 SCHEDULE = "schedule"

@@ -2,51 +2,39 @@
 
 from __future__ import annotations
 
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, Setting, lasting, per_run
 
 #: the schedule of a job that only runs by hand
 NEVER = "never"
 
 ONLY = Setting("only", Kind.LIST, "Only the jobs with these names.", metavar="NAME...", in_file=False)
-DUE = Setting(
+DUE = per_run(
     "due",
     Kind.BOOLEAN,
     "Only what is due by its schedule, or to be retried. Nothing while another run of the file is at work.",
-    default=False,
-    in_file=False,
 )
-FAILED = Setting("failed", Kind.BOOLEAN, "Only what failed the last time.", default=False, in_file=False)
-QUIET = Setting(
-    "quiet",
-    Kind.BOOLEAN,
-    "Print only what has failed. `get runs` has the log.",
-    short="-q",
-    default=False,
-    in_file=False,
-)
-PARALLEL = Setting(
+FAILED = per_run("failed", Kind.BOOLEAN, "Only what failed the last time.")
+QUIET = per_run("quiet", Kind.BOOLEAN, "Print only what has failed. `get runs` has the log.", short="-q")
+PARALLEL = lasting(
     "parallel",
     Kind.INTEGER,
     "Maximum number of clusters that jobs work on at the same time.",
-    env=("HASTEWARD_PARALLEL",),
     default=4,
     metavar="N",
 )
 TIMING = (
-    Setting(
+    lasting(
         "default_schedule",
         Kind.TEXT,
         "Schedule of the jobs that have none, as five fields of cron.",
-        env=("HASTEWARD_DEFAULT_SCHEDULE",),
         # between 23:00 and 04:00 some time zone skips an hour when summer time begins
         default="30 4 * * *",
         has_flag=False,
     ),
-    Setting(
+    lasting(
         "time_zone",
         Kind.TEXT,
         "Time zone of the schedules of jobs, such as Europe/Berlin; by default that of this machine.",
-        env=("HASTEWARD_TIME_ZONE",),
         has_flag=False,
     ),
 )

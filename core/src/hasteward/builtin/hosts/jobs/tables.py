@@ -13,9 +13,11 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from hasteward.adapters.restic.location import local_path
 from hasteward.app.hook_programs import MARK, HookPrograms, Moment
+from hasteward.app.run import Request
 from hasteward.builtin.hosts.jobs.results import Job, Limits
 from hasteward.builtin.hosts.jobs.settings import OWN, TIMING
 from hasteward.builtin.hosts.jobs.text import Entry, explanation
@@ -24,6 +26,7 @@ from hasteward.cli.catalog import Catalog
 from hasteward.cli.clusters import cluster_inputs, cluster_tables, cluster_values
 from hasteward.cli.command import Command
 from hasteward.cli.inputs import Inputs
+from hasteward.cli.paint import Paint
 from hasteward.cli.repositories import REPOSITORY_SETTINGS, without_access
 from hasteward.cli.shared import CLUSTER, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
 from hasteward.cli.shared.around import BACKUP_HOOKS, HOOK_TIMEOUT
@@ -34,11 +37,7 @@ from hasteward.config.tables import Table, tables
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.saved import without_passwords
-
-if TYPE_CHECKING:
-    from hasteward.app.run import Request
-    from hasteward.cli.paint import Paint
-    from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.schedule import Schedule
 
 #: the keys of a job in addition to the settings of its command
 _JOB_KEYS = ("command", "clusters", "repositories")
@@ -307,8 +306,6 @@ class Jobs:
 
 
 def _canonical(location: str) -> str:
-    from hasteward.adapters.restic.location import local_path
-
     path = local_path(location)
     return without_passwords(location).rstrip("/") if path is None else os.path.realpath(path)
 

@@ -7,17 +7,13 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared.output import METRICS_PORT
 from hasteward.config.resolve import Origin
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-LOCAL = Setting(
-    "local",
-    Kind.BOOLEAN,
-    "Run the jobs of the configuration file when they are due, and no BackupPolicies.",
-    default=False,
-    in_file=False,
+LOCAL = per_run(
+    "local", Kind.BOOLEAN, "Run the jobs of the configuration file when they are due, and no BackupPolicies."
 )
 
 

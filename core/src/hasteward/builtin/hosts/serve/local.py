@@ -12,15 +12,17 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
+from hasteward.app.execution import Execution
 from hasteward.app.observed import refuse_unserved
-from hasteward.app.results import ServeData
+from hasteward.app.results import Envelope, ServeData
 from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.choice import SCHEDULE, due, work_on
 from hasteward.builtin.hosts.jobs.history import History, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.request import Shared
+from hasteward.builtin.hosts.jobs.results import Job
 from hasteward.builtin.hosts.jobs.scheduler import Scheduler
 from hasteward.builtin.hosts.jobs.tables import Jobs, Planned
 from hasteward.builtin.hosts.serve.gauges import Gauges
@@ -34,11 +36,6 @@ from hasteward.config.setting import Known, engine_settings
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.scheduling.http import Listener, metrics
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
-    from hasteward.app.results import Envelope
-    from hasteward.builtin.hosts.jobs.results import Job
 
 #: the longest time between two readings of the file
 _PACE_SECONDS = 60.0

@@ -9,19 +9,18 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import DRY_RUN, FORCE
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.builtin.hosts.timer.units import Call
     from hasteward.cli.inputs import Inputs
 
-SCHEDULER = Setting(
+SCHEDULER = per_run(
     "scheduler",
     Kind.CHOICE,
     "What starts the jobs; by default systemd if it is running, else cron.",
     choices=("systemd", "cron"),
-    in_file=False,
 )
 #: these say where programs, our restic, our state and the clusters are; none holds a secret
 _KEPT = (

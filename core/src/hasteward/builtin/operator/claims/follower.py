@@ -6,8 +6,10 @@ import contextlib
 import hashlib
 import threading
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from hasteward.app.execution import Execution
+from hasteward.app.output_file import Writer
 from hasteward.app.relay import replay
 from hasteward.builtin.operator.claims.codec import decoded, encoded
 from hasteward.builtin.operator.claims.connection import Connection
@@ -22,10 +24,6 @@ from hasteward.builtin.operator.claims.messages import (
 )
 from hasteward.domain.errors import HastewardError, Interrupted, InvalidInput, Unproven
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
-    from hasteward.app.output_file import Writer
 
 
 class Follower:

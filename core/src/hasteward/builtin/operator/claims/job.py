@@ -6,9 +6,9 @@ import contextlib
 import itertools
 import secrets
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from hasteward.adapters.system import local_zone
+from hasteward.app.execution import Execution
 from hasteward.app.summary import parse as parse_summary
 from hasteward.builtin.operator.command import COMMAND, job_settings
 from hasteward.builtin.operator.job_body import JobSettings, job_body
@@ -30,9 +30,6 @@ from hasteward.ports.kubernetes import (
 )
 from hasteward.ports.request import PasswordSecret, RepositoryRequest
 from hasteward.scheduling.tasks import TaskKind
-
-if TYPE_CHECKING:
-    from hasteward.app.execution import Execution
 
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
 _OPERATOR = "app.kubernetes.io/name=hasteward,app.kubernetes.io/component=operator"

@@ -12,10 +12,11 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from hasteward.app.document import Result
 from hasteward.app.execution import Execution
+from hasteward.app.output_file import Writer
 from hasteward.app.relay import Relay, replay
 from hasteward.app.run import run
 from hasteward.builtin.operator.claims.codec import decoded, encoded
@@ -31,9 +32,6 @@ from hasteward.builtin.operator.claims.messages import (
     Stop,
 )
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Interrupted, RunFailed
-
-if TYPE_CHECKING:
-    from hasteward.app.output_file import Writer
 
 #: how long the follower may take to connect, or be silent
 _PATIENCE_SECONDS = 90.0

@@ -21,7 +21,7 @@ from hasteward.builtin.operator.policies.promises import (
 from hasteward.builtin.status.promises import BrokenData, Promises
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Known, Reading, Unread
-from hasteward.ports.discovery import annotated_time
+from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
 from hasteward.scheduling.promise import (
     GRACE,
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
     from hasteward.builtin.operator.policies.reading import Policies
     from hasteward.builtin.operator.policies.rules import ClusterPolicy
     from hasteward.plugins import Engine
-    from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.request import Access
 
 

@@ -11,12 +11,11 @@ from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.status.promises import ClusterPolicyData
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Known, Reading, Unread
-from hasteward.ports.discovery import annotated_time
+from hasteward.ports.discovery import FoundCluster, annotated_time
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.builtin.operator.policies.reading import Policies
-    from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.request import Access
 
 

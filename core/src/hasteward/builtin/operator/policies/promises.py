@@ -23,12 +23,11 @@ from hasteward.builtin.operator.policies.rules import (
     lost_policy,
 )
 from hasteward.domain.capability import Capability, Unsupported
-from hasteward.ports.discovery import annotated_time
+from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
 
 if TYPE_CHECKING:
     from hasteward.plugins import Engine
-    from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.kubernetes import Json
 
 Records = Mapping[Promise, PromiseRecord]

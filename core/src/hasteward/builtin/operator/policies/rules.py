@@ -402,9 +402,9 @@ def _retention(given: _Annotations, spec: PolicySpec) -> Retention | None:
     wanted = {name: given.count(f"retention-keep-{name}", count) for name, count in default.items()}
     if len(given.problems) > known:
         wanted = {name: max(count, default[name]) for name, count in wanted.items()}
-    for last, daily, weekly, monthly, yearly in (wanted.values(), default.values()):
+    for counts in (wanted, default):
         try:
-            return Retention(last, daily, weekly, monthly, yearly, spec.keep_within)
+            return Retention(**counts, within=spec.keep_within)
         except InvalidInput as error:
             given.problems.append(f"retention: {error.message}")
     given.gap("policy.retention")
