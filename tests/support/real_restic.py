@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program, find_program
+from hasteward.adapters.restic.program import ResticProgram, find_program
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshot import SnapshotTags
 from hasteward_lab.repository import write_repository
@@ -29,7 +29,7 @@ TAGS = SnapshotTags(
 
 
 @pytest.fixture(scope="session")
-def program() -> Program:
+def program() -> ResticProgram:
     return find_program(shutil.which("restic") or str(TOOLS))
 
 
@@ -62,13 +62,13 @@ def location(template: Path, tmp_path: Path) -> Path:
 
 
 @pytest.fixture(scope="session")
-def open_at(program: Program, environment: dict[str, str]) -> Callable[..., ResticRepository]:
+def open_at(program: ResticProgram, environment: dict[str, str]) -> Callable[..., ResticRepository]:
     def make(
         location: object,
         *,
         password: str = PASSWORD,
         patience: float = 20,
-        program: Program = program,
+        program: ResticProgram = program,
         needed: tuple[str, ...] = (),
     ) -> ResticRepository:
         secret = Password(lambda: password, "the tests")
@@ -83,7 +83,7 @@ def repository(open_at: Callable[..., ResticRepository], location: Path) -> Rest
 
 
 @pytest.fixture
-def by_hand(program: Program, location: Path, environment: dict[str, str]) -> Callable[..., str]:
+def by_hand(program: ResticProgram, location: Path, environment: dict[str, str]) -> Callable[..., str]:
     """Run restic as somebody else would."""
 
     def run(*arguments: str) -> str:
@@ -104,7 +104,7 @@ def _locks(location: Path) -> list[Path]:
 
 
 @pytest.fixture
-def pruning(program: Program, location: Path, environment: dict[str, str]) -> Iterator[int]:
+def pruning(program: ResticProgram, location: Path, environment: dict[str, str]) -> Iterator[int]:
     """The process id of a prune that is stopped while it holds its exclusive lock."""
     env = {"RESTIC_PASSWORD": PASSWORD, "RESTIC_REPOSITORY": str(location)}
     child = subprocess.Popen(

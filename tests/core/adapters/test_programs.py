@@ -10,23 +10,23 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.programs import OUTPUT_LIMIT, Finished, run_program
+from hasteward.adapters.programs import OUTPUT_LIMIT, ProgramExit, run_program
 
 PATH = {"PATH": os.environ["PATH"]}
 
 
-def sh(script: str, *, seconds: float = 20, stdin: bytes = b"", with_stderr: bool = False) -> Finished:
+def sh(script: str, *, seconds: float = 20, stdin: bytes = b"", with_stderr: bool = False) -> ProgramExit:
     return run_program(["sh", "-c", script], PATH, seconds=seconds, stdin=stdin, with_stderr=with_stderr)
 
 
 def test_exit_status_and_output_are_returned() -> None:
-    assert sh("cat; exit 3", stdin=b"given") == Finished(3, b"given")
-    assert sh("echo lost >&2; echo kept") == Finished(0, b"kept\n")
-    assert sh("echo one >&2; echo two", with_stderr=True) == Finished(0, b"one\ntwo\n")
+    assert sh("cat; exit 3", stdin=b"given") == ProgramExit(3, b"given")
+    assert sh("echo lost >&2; echo kept") == ProgramExit(0, b"kept\n")
+    assert sh("echo one >&2; echo two", with_stderr=True) == ProgramExit(0, b"one\ntwo\n")
 
 
 def test_a_large_input_needs_no_reader() -> None:
-    assert sh("exit 0", stdin=b"x" * 4_000_000) == Finished(0, b"")
+    assert sh("exit 0", stdin=b"x" * 4_000_000) == ProgramExit(0, b"")
     assert sh("wc -c", stdin=b"x" * 4_000_000).output.strip() == b"4000000"
 
 
@@ -41,7 +41,7 @@ def test_a_hung_program_is_killed_with_its_children(tmp_path: Path) -> None:
 
     done = sh(f"sleep 300 & echo $! > {tmp_path}/pid; wait", seconds=0.3)
 
-    assert done == Finished(None, b"", "did not end within 0.3 s")
+    assert done == ProgramExit(None, b"", "did not end within 0.3 s")
     assert time.monotonic() - began < 10
     child = int((tmp_path / "pid").read_text())
     deadline = time.monotonic() + 5
@@ -58,34 +58,34 @@ def test_an_exited_program_is_not_waited_for_because_of_its_children(tmp_path: P
 
     done = sh(f"sleep 60 & echo $! > {tmp_path}/pid; echo done")
 
-    assert done == Finished(0, b"done\n")
+    assert done == ProgramExit(0, b"done\n")
     assert time.monotonic() - began < 10
     # The child that it left running on purpose is still alive.
     os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
 
 
 def test_a_program_with_endless_output_is_killed() -> None:
-    assert sh("yes") == Finished(None, b"", f"printed more than {OUTPUT_LIMIT // 1024} KiB")
+    assert sh("yes") == ProgramExit(None, b"", f"printed more than {OUTPUT_LIMIT // 1024} KiB")
 
 
 def test_a_program_that_closes_its_output_is_still_waited_for() -> None:
-    assert sh("exec >&-; sleep 0.2; exit 4") == Finished(4, b"")
+    assert sh("exec >&-; sleep 0.2; exit 4") == ProgramExit(4, b"")
 
 
 @pytest.mark.parametrize(
     ("done", "words"),
     [
-        (Finished(3), "ended with 3"),
-        (Finished(-11), "was ended by SIGSEGV"),
-        (Finished(None, b"", "did not end within 5 s"), "did not end within 5 s"),
+        (ProgramExit(3), "ended with 3"),
+        (ProgramExit(-11), "was ended by SIGSEGV"),
+        (ProgramExit(None, b"", "did not end within 5 s"), "did not end within 5 s"),
     ],
 )
-def test_how_it_ended_is_said_in_words(done: Finished, words: str) -> None:
+def test_how_it_ended_is_said_in_words(done: ProgramExit, words: str) -> None:
     assert done.ending == words
 
 
 def test_output_is_hidden_in_the_repr() -> None:
-    assert "hush" not in repr(Finished(0, b"hush"))
+    assert "hush" not in repr(ProgramExit(0, b"hush"))
 
 
 def test_a_missing_program_raises() -> None:

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from hasteward.cli.render.console import Console, Mode
+from hasteward.cli.render.console import Console, OutputMode
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.render.journal import Journal
+from hasteward.cli.render.journal import EventPrinter
 from hasteward.cli.render.units import width, wrapped
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.testing.clock import VirtualClock
@@ -152,8 +152,8 @@ def test_a_full_disk_behind_standard_output_is_reported() -> None:
 
 def test_the_messages_of_a_run_without_end_have_their_time(capsys: pytest.CaptureFixture[str]) -> None:
     clock = VirtualClock()
-    console = Console(Mode.HUMAN)
-    journal = Journal(console, "serve", "0" * 16, now=clock.now, monotonic=clock.monotonic)
+    console = Console(OutputMode.HUMAN)
+    journal = EventPrinter(console, "serve", "0" * 16, now=clock.now, monotonic=clock.monotonic)
     journal.keep_last()
     journal.emit(PhaseStarted("backup", "shop/pg"))
     clock.sleep(60)
@@ -167,7 +167,9 @@ def test_the_messages_of_a_run_without_end_have_their_time(capsys: pytest.Captur
 
 def test_the_text_of_a_step_is_not_repeated_at_its_end(capsys: pytest.CaptureFixture[str]) -> None:
     clock = VirtualClock()
-    journal = Journal(Console(Mode.HUMAN), "repair", "0" * 16, now=clock.now, monotonic=clock.monotonic)
+    journal = EventPrinter(
+        Console(OutputMode.HUMAN), "repair", "0" * 16, now=clock.now, monotonic=clock.monotonic
+    )
     for event in (
         PhaseStarted("heal", "fence a"),
         StepDone("heal", "fence a"),

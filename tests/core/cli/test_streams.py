@@ -17,8 +17,8 @@ import pytest
 from command_lines import COMMANDS, OF_REAL_REPOSITORIES, typed
 
 from hasteward.cli.catalog import Catalog
-from hasteward.cli.render.console import Console, Mode
-from hasteward.cli.render.journal import Journal
+from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.journal import EventPrinter
 from hasteward.cli.render.progress import LineMeter, so_far
 from hasteward.cli.render.schema import schema, with_schema
 from hasteward.domain.errors import RunFailed
@@ -135,7 +135,9 @@ def test_progress_without_a_terminal_is_a_line_every_ten_seconds() -> None:
 
 def test_the_last_estimate_of_a_phase_is_kept(capsys: pytest.CaptureFixture[str]) -> None:
     clock = VirtualClock()
-    journal = Journal(Console(Mode.JSONL), "backup", "0" * 16, now=clock.now, monotonic=clock.monotonic)
+    journal = EventPrinter(
+        Console(OutputMode.JSONL), "backup", "0" * 16, now=clock.now, monotonic=clock.monotonic
+    )
     for event in (Progress("dump", 0, 20), Progress("dump", 10), Progress("other", 5)):
         journal.emit(event)
         clock.sleep(5)
@@ -262,7 +264,7 @@ def test_people_read_times_in_utc_and_scripts_as_they_are(
 
     assert f"error: {read}" in done.err
     assert done.envelope["errors"][0]["message"] == said
-    for mode, printed in ((Mode.HUMAN, read), (Mode.JSON, said)):
+    for mode, printed in ((OutputMode.HUMAN, read), (OutputMode.JSON, said)):
         Console(mode).answer([said])
         assert capsys.readouterr().out == printed + "\n"
 

@@ -26,7 +26,7 @@ from hasteward.domain.snapshot import (
     newest_proven,
 )
 from hasteward.domain.tags import selection_tag
-from hasteward.domain.verdict import Verdict, VerdictResult, subject, verdict_path
+from hasteward.domain.verdict import DrillVerdict, VerdictResult, subject, verdict_path
 
 EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
 PATH = "ns/pg/dump.sql"
@@ -236,7 +236,7 @@ def test_a_verdict_is_about_the_data_and_their_manifest_wherever_they_were_copie
     (entry,) = entries(copied)
 
     assert entry.verified
-    assert entry.verdict == Verdict(VerdictResult.VERIFIED, noon + timedelta(hours=2), 7.5)
+    assert entry.verdict == DrillVerdict(VerdictResult.VERIFIED, noon + timedelta(hours=2), 7.5)
 
 
 def test_a_restore_will_take_as_long_as_the_newest_drill_took_by_the_size() -> None:
@@ -282,4 +282,4 @@ def test_a_verdict_that_names_no_duration_has_none() -> None:
 
     (entry,) = entries([snap(1, run="1"), snap(2, "manifest", run="1", path=manifest_path(PATH)), said])
 
-    assert entry.verdict == Verdict(VerdictResult.VERIFIED, said.time, 0)
+    assert entry.verdict == DrillVerdict(VerdictResult.VERIFIED, said.time, 0)

@@ -62,14 +62,14 @@ def every_fence_is_taken_down(patch: Patch) -> None:
 
 
 def a_clone_cannot_be_done_again(patch: Patch) -> None:
-    honest = heal.Program.do
+    honest = heal.ProgramStep.do
 
     def do(self: Any, context: EngineContext, act: Any, *rest: Any) -> None:
         if act.kind == "toyclone" and heal.tell(context, triage.pod(self.cluster, act.member), "toytar"):
             raise RunFailed("it was there already")
         honest(self, context, act, *rest)
 
-    patch.setattr(heal.Program, "do", do)
+    patch.setattr(heal.ProgramStep, "do", do)
 
 
 def the_fence_is_set_while_planning(patch: Patch) -> None:
@@ -94,14 +94,14 @@ def the_journal_is_not_kept(patch: Patch) -> None:
 
 
 def the_donor_is_wiped(patch: Patch) -> None:
-    honest = heal.Program.do
+    honest = heal.ProgramStep.do
 
     def do(self: Any, context: EngineContext, *rest: Any) -> None:
         for donor in ("box-1", "box-2"):
             heal.tell(context, triage.pod(self.cluster, donor), "toywipe")
         honest(self, context, *rest)
 
-    patch.setattr(heal.Program, "do", do)
+    patch.setattr(heal.ProgramStep, "do", do)
 
 
 def it_is_called_healthy_whatever_it_is(patch: Patch) -> None:

@@ -14,8 +14,8 @@ from pieces import code, prose, table
 from hasteward.app import lines, results
 from hasteward.app.document import Result, camel
 from hasteward.cli.catalog import Catalog
-from hasteward.cli.render.console import Console, Mode
-from hasteward.cli.render.journal import Journal
+from hasteward.cli.render.console import Console, OutputMode
+from hasteward.cli.render.journal import EventPrinter
 from hasteward.cli.render.schema import with_schema
 from hasteward.domain import events
 from hasteward.domain.plan import Plan, Reversal, Step
@@ -132,8 +132,8 @@ def printed(event: events.Event) -> str:
     stdout, sys.stdout = sys.stdout, io.StringIO()
     try:
         now = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
-        journal = Journal(
-            Console(Mode.JSONL), "restore", "6f1d2c3b4a596877", now=lambda: now, monotonic=lambda: 1.0
+        journal = EventPrinter(
+            Console(OutputMode.JSONL), "restore", "6f1d2c3b4a596877", now=lambda: now, monotonic=lambda: 1.0
         )
         journal.emit(event)
         return sys.stdout.getvalue().rstrip()

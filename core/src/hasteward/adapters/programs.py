@@ -17,7 +17,7 @@ _CHUNK = 64 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class Finished:
+class ProgramExit:
     """How a program has ended. `status` is None if it was killed by us, and `why` is the reason."""
 
     status: int | None
@@ -43,7 +43,7 @@ def run_program(
     stdin: bytes = b"",
     with_stderr: bool = False,
     chatty: bool = False,
-) -> Finished:
+) -> ProgramExit:
     """Run a program for at most `seconds`. Its stderr is discarded, unless `with_stderr` is set. A `chatty`
     one may print any amount, of which the end is kept.
 
@@ -76,7 +76,7 @@ def run_program(
         status = child.wait()
         if child.stdout is not None:
             child.stdout.close()
-    return Finished(None if why else status, output, why)
+    return ProgramExit(None if why else status, output, why)
 
 
 def _read_output(child: subprocess.Popen[bytes], seconds: float, *, chatty: bool) -> tuple[str, bytes]:

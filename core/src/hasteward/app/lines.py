@@ -104,7 +104,7 @@ def line_of(event: Event, ts: datetime, command: str, run: str) -> Line:
             assert_never(event)
 
 
-class Record:
+class RecentLines:
     """The last `limit` lines of a run, for its report. Only the last of several consecutive progress lines is
     kept.
     """

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from datetime import datetime
 
 from hasteward.adapters.secrets import Secrets
-from hasteward.app.lines import Line, Record, line_of, plan_data
+from hasteward.app.lines import Line, RecentLines, line_of, plan_data
 from hasteward.app.results import PlanData, WarningData
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Warned
 
@@ -32,7 +32,7 @@ class Recorder:
         self._hidden = Secrets()
         self.warnings: list[WarningData] = []
         self.plan: PlanData | None = None
-        self.record = Record()
+        self.record = RecentLines()
         #: called for every phase; must not block
         self.on_phase: Callable[[PhaseStarted], None] = _nobody
         #: called for every event; must not block

@@ -20,7 +20,7 @@ from hasteward.cli.catalog import Catalog, installed
 from hasteward.cli.command import Argument, Command
 from hasteward.cli.corrections import corrected, respelled, unexpected_words
 from hasteward.cli.shared import COMMON, SHARED
-from hasteward.config.setting import Kind, Known, Setting, engine_settings
+from hasteward.config.setting import Kind, KnownSettings, Setting, engine_settings
 
 if TYPE_CHECKING:
     from hasteward.hookspecs import CommandSpec
@@ -199,7 +199,7 @@ class VerbCommand(TyperCommand):
             ctx.fail(f"{self.command!r} is a command of engine {owner}, not of {given['engine']}.")
         # a key of the file may be for another command, whose setting has the name of one of ours
         own = [one for one in self.settings if one.in_file or one.engine]
-        known = Known((*own, *SHARED.values()), self._options_of_engines, self._catalog.file_settings)
+        known = KnownSettings((*own, *SHARED.values()), self._options_of_engines, self._catalog.file_settings)
         return Invocation(self.command, self.verb, given, arguments, self.engines, known, self.settings)
 
     @staticmethod

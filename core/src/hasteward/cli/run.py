@@ -18,7 +18,7 @@ from hasteward.app.world import World
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Answer, Command, Work, imported
 from hasteward.cli.missing import require_all
-from hasteward.cli.render.console import Console, Log, Mode
+from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
 from hasteward.cli.session import Session, hide_environment
 from hasteward.cli.suggested import completed, repeated
@@ -93,7 +93,7 @@ def _act(asked: Invocation, session: Session) -> Answer:
 
 def _require_metrics(asked: Invocation, session: Session) -> None:
     """Refuse ``--output prometheus`` before the run, if the command has no metrics."""
-    if session.console.mode is Mode.PROMETHEUS and not asked.verb.metrics:
+    if session.console.mode is OutputMode.PROMETHEUS and not asked.verb.metrics:
         commands = Catalog(lambda: session.execution.plugins).commands()
         raise InvalidInput(
             f"{asked.command} has no metrics, so --output prometheus has no meaning for it",
@@ -105,11 +105,11 @@ def _require_metrics(asked: Invocation, session: Session) -> None:
 def _deliver(session: Session, finished: Finished, answer: Answer, command: Command) -> int:
     console = session.console
     try:
-        if console.mode is Mode.HUMAN and answer.to_stderr:
+        if console.mode is OutputMode.HUMAN and answer.to_stderr:
             console.note(answer.human(answer.data, console.paint_notes))
-        elif console.mode is Mode.HUMAN:
+        elif console.mode is OutputMode.HUMAN:
             console.answer(answer.human(answer.data, console.paint))
-        elif console.mode is Mode.PROMETHEUS:
+        elif console.mode is OutputMode.PROMETHEUS:
             console.answer(imported(command.metrics)(answer.data))
         else:
             print_envelope(console, finished.answer())
@@ -137,10 +137,10 @@ def failed(error: Exception, arguments: Sequence[str]) -> int:
     told = known(error)
     if told.code in {"usage", "config.unknown_key"} and (off := switched_off()):
         told.message += f" ({DISABLE_VARIABLE} has switched off {', '.join(sorted(off))})"
-    mode = Mode.HUMAN
+    mode = OutputMode.HUMAN
     wanted = _peek(arguments, "--output", "HASTEWARD_OUTPUT")
-    if wanted in set(Mode):
-        mode = Mode(wanted)
+    if wanted in set(OutputMode):
+        mode = OutputMode(wanted)
     verbose = not {"-v", "--verbose"}.isdisjoint(arguments)
     log = None
     if _peek(arguments, "--log-format", "HASTEWARD_LOG_FORMAT") == "json":

@@ -11,8 +11,8 @@ from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.cli.command import Answer, Text
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.render.console import Console, Log, Mode
-from hasteward.cli.render.journal import Journal
+from hasteward.cli.render.console import Console, Log, OutputMode
+from hasteward.cli.render.journal import EventPrinter
 from hasteward.cli.shared import SHARED, secret_variables
 from hasteward.config.resolve import Origin, Settings
 from hasteward.plugins import built_in
@@ -92,11 +92,11 @@ class Session(Inputs):
         settings = (one.setting for one in self.settings.all())
         return {*SHARED, *(one.name for one in settings if not (one.engine or one.plugin))}
 
-    def _journal(self, execution: Execution) -> Journal:
+    def _journal(self, execution: Execution) -> EventPrinter:
         settings, clock, run = self.settings, execution.clock, execution.run.id
         log = Log({"command": self.command, "run": run}, clock.now)
         self.console = Console(
-            Mode.HUMAN if self.wide else Mode(settings.text("output")),
+            OutputMode.HUMAN if self.wide else OutputMode(settings.text("output")),
             color=not settings.flag("no_color"),
             verbose=settings.flag("verbose"),
             log=log if settings.text("log_format") == "json" else None,
@@ -106,7 +106,9 @@ class Session(Inputs):
         self.console.secrets.show(*(name for kind in tables if isinstance(kind, dict) for name in kind))
         dry_run = execution.dry_run
         now, monotonic = clock.now, clock.monotonic
-        self.journal = Journal(self.console, self.command, run, now=now, monotonic=monotonic, dry_run=dry_run)
+        self.journal = EventPrinter(
+            self.console, self.command, run, now=now, monotonic=monotonic, dry_run=dry_run
+        )
         self.journal.quiet = "quiet" in settings and settings.flag("quiet")
         return self.journal
 

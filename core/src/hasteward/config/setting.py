@@ -1,4 +1,4 @@
-"""The definition of a setting. Commands and engines define them; `Known` finds them by name."""
+"""The definition of a setting. Commands and engines define them; `KnownSettings` finds them by name."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from hasteward.domain.option import Kind, OptionSpec, Value
 
-__all__ = ["Kind", "Known", "Setting", "Value", "engine_settings"]
+__all__ = ["Kind", "KnownSettings", "Setting", "Value", "engine_settings"]
 
 #: the default in `lasting` and `per_run`, for the kinds where that is not None
 _EMPTY: Mapping[Kind, Value] = {Kind.BOOLEAN: False, Kind.LIST: ()}
@@ -72,7 +72,7 @@ def per_run(name: str, kind: Kind, text: str, **more: Any) -> Setting:
     return Setting(name, kind, text, in_file=False, **more)
 
 
-class Known(Mapping[str, Setting]):
+class KnownSettings(Mapping[str, Setting]):
     """Settings by name. Each function in `more` returns further ones, and is called only if a name was not
     found before.
     """

@@ -17,7 +17,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
-from hasteward.domain.verdict import Verdict, VerdictResult, subject
+from hasteward.domain.verdict import DrillVerdict, VerdictResult, subject
 
 __all__ = [
     "BESIDE", "HOST", "PROOF", "RECORDS", "Snapshot", "SnapshotEntry", "SnapshotFilter", "SnapshotTags",
@@ -54,7 +54,7 @@ class SnapshotEntry:
     proven: bool
     manifest_id: str = ""
     manifest_tree: str = ""
-    verdict: Verdict | None = None
+    verdict: DrillVerdict | None = None
     forecast: float | None = None
     damaged: bool = False
     predecessor: Snapshot | None = None
@@ -220,15 +220,15 @@ def _forecast(entry: SnapshotEntry, drill: tuple[float, int] | None) -> float | 
     return seconds * factor if 1 / _SIMILAR <= factor <= _SIMILAR else None
 
 
-def _verdicts(snapshots: Iterable[Snapshot]) -> dict[str, Verdict]:
+def _verdicts(snapshots: Iterable[Snapshot]) -> dict[str, DrillVerdict]:
     """The newest verdict on each subject; results that this version does not know are ignored."""
-    found: dict[str, Verdict] = {}
+    found: dict[str, DrillVerdict] = {}
     for one in sorted(snapshots, key=lambda snapshot: snapshot.time):
         tags = one.tags
         if tags.type == SnapshotType.VERDICT:
             with contextlib.suppress(ValueError):
                 seconds = float(tags.seconds or 0)
-                found[tags.subject] = Verdict(VerdictResult(tags.verdict), one.time, seconds)
+                found[tags.subject] = DrillVerdict(VerdictResult(tags.verdict), one.time, seconds)
     return found
 
 

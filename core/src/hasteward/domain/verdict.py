@@ -20,7 +20,7 @@ class VerdictResult(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class DrillVerdict:
     """`seconds` is how long the restore took, without the comparison."""
 
     result: VerdictResult

@@ -11,7 +11,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from hasteward.adapters.kubernetes import frames
-from hasteward.adapters.kubernetes.frames import Close, Data, Decoder, Opcode, Ping, ProtocolError, encode
+from hasteward.adapters.kubernetes.frames import (
+    Close,
+    Data,
+    Decoder,
+    Opcode,
+    PingFrame,
+    ProtocolError,
+    encode,
+)
 
 SIZES = [1, 2, 125, 126, 127, 65535, 65536, 32 * 1024 * 1024]
 
@@ -95,7 +103,7 @@ def test_random_fragments_and_random_reads_give_the_same_messages(
         expected += [(channel, data)]
     found = decode(stream, cuts)
     assert [item for item in found if isinstance(item, tuple) and type(item) is tuple] == expected
-    assert sum(isinstance(item, Ping) for item in found) == sum(ping for *_, ping in messages)
+    assert sum(isinstance(item, PingFrame) for item in found) == sum(ping for *_, ping in messages)
     gathered = decode(stream, cuts, bulk=1)
     assert streams(gathered) == streams(found)
 

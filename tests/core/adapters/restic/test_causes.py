@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from fault_sweep.rest_server import Backend
 
-from hasteward.adapters.restic.failures import Outcome
+from hasteward.adapters.restic.failures import ResticExit
 from hasteward.adapters.restic.password import from_file
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Access, InitRequest, PasswordText, RepositoryRequest, run
@@ -63,7 +63,7 @@ def hasteward(tmp_path: Path, location: Path, monkeypatch: pytest.MonkeyPatch) -
     ],
 )
 def test_the_reason_is_never_a_line_of_a_stack_trace(stderr: str, reason: str) -> None:
-    assert Outcome(1, b"", stderr).reason() == reason
+    assert ResticExit(1, b"", stderr).reason() == reason
 
 
 def test_an_endless_password_file_is_refused() -> None:

@@ -15,10 +15,10 @@ from rest_store import serving
 from ssh_server import needs_ssh, sshd
 from stores import needs
 
-from hasteward.adapters.restic.failures import Outcome, Redactor, failure
+from hasteward.adapters.restic.failures import Redactor, ResticExit, failure
 from hasteward.adapters.restic.pair import reading_from
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import HastewardError
 
@@ -27,7 +27,7 @@ Opener = Callable[..., ResticRepository]
 
 
 @pytest.fixture
-def with_files(program: Program, environment: dict[str, str], tmp_path: Path) -> Opener:
+def with_files(program: ResticProgram, environment: dict[str, str], tmp_path: Path) -> Opener:
     """Opens a location with the contents of files in `tmp_path`, as a Secret gives them."""
 
     def make(
@@ -103,7 +103,7 @@ def test_the_error_has_the_reason_that_ssh_gave() -> None:
         "subprocess ssh: me@far: Permission denied (publickey).\r\nFatal: unable to start the sftp session\n"
     )
 
-    error = failure(Outcome(1, b"", said), doing="opening", location="sftp:far:/r", redact=Redactor([]))
+    error = failure(ResticExit(1, b"", said), doing="opening", location="sftp:far:/r", redact=Redactor([]))
 
     assert error.code == "restic.denied"
     assert error.message.endswith("session; ssh: me@far: Permission denied (publickey).")

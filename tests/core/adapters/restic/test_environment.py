@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from hasteward.adapters.restic.environment import child_environment
-from hasteward.adapters.restic.failures import Outcome, Redactor, failure, stalled
+from hasteward.adapters.restic.failures import Redactor, ResticExit, failure, stalled
 from hasteward.adapters.restic.known import KnownRepositories
 from hasteward.adapters.restic.password import Password, from_file
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import HastewardError, Refused, WrongPassword
 
@@ -40,7 +40,7 @@ def test_no_variable_of_restic_changes_what_a_command_means() -> None:
 
 @pytest.mark.wide
 def test_a_repository_with_its_own_credentials_inherits_no_others(
-    monkeypatch: pytest.MonkeyPatch, program: Program, tmp_path: Path
+    monkeypatch: pytest.MonkeyPatch, program: ResticProgram, tmp_path: Path
 ) -> None:
     """Two repositories of one process may use different accounts with the same provider."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "ours")
@@ -72,7 +72,7 @@ def test_a_password_file_is_read_as_editors_save_it(encoding: str, tmp_path: Pat
 @pytest.mark.wide
 @pytest.mark.parametrize("exact", [True, False])
 def test_blanks_around_a_password_are_tried_both_ways(
-    exact: bool, program: Program, environment: dict[str, str], tmp_path: Path
+    exact: bool, program: ResticProgram, environment: dict[str, str], tmp_path: Path
 ) -> None:
     def at(location: Path, *, exact: bool) -> ResticRepository:
         secret = Password(lambda: " two words ", exact=exact)
@@ -130,14 +130,14 @@ def test_a_full_repository_names_what_makes_room() -> None:
     words = "Fatal: write /my backups/data/29/x: no space left on device"
     stderr = f'{{"message_type":"exit_error","code":1,"message":"{words}"}}\n'
 
-    error = failure(Outcome(1, b"", stderr), doing="saving x", location="/my backups", redact=Redactor([]))
+    error = failure(ResticExit(1, b"", stderr), doing="saving x", location="/my backups", redact=Redactor([]))
 
     assert error.code == "restic.full"
     assert error.hint.splitlines()[0].endswith(": hasteward prune --backups-path '/my backups' --dry-run")
 
 
 def test_no_prune_is_suggested_for_a_full_temporary_directory() -> None:
-    outcome = Outcome(1, b"", "Fatal: write /tmp/restic-temp-pack-1: no space left on device")
+    outcome = ResticExit(1, b"", "Fatal: write /tmp/restic-temp-pack-1: no space left on device")
 
     error = failure(outcome, doing="saving x", location="/my backups", redact=Redactor([]))
 
@@ -145,7 +145,9 @@ def test_no_prune_is_suggested_for_a_full_temporary_directory() -> None:
 
 
 def test_retries_over_a_quota_mean_a_full_repository() -> None:
-    outcome = Outcome(0, b"", "Save(<lock/ab>) returned error, retrying after 1s: write: disk quota exceeded")
+    outcome = ResticExit(
+        0, b"", "Save(<lock/ab>) returned error, retrying after 1s: write: disk quota exceeded"
+    )
 
     error = stalled(outcome, doing="saving x", seconds=1, redact=Redactor([]), location="/my backups")
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshot import SnapshotTags
 
@@ -52,7 +52,9 @@ with repository.save("shop/pg/dump.sql", tags, datetime.now(UTC), stall_seconds=
 class Killer:
     """Starts a saving process, kills it, and looks at what is left."""
 
-    def __init__(self, program: Program, template: Path, cache: str, scratch: Path, processes: Any) -> None:
+    def __init__(
+        self, program: ResticProgram, template: Path, cache: str, scratch: Path, processes: Any
+    ) -> None:
         self.program = program
         self.template = template
         self.cache = cache
@@ -95,7 +97,7 @@ class Killer:
 
 
 def test_twenty_kills_of_the_saving_process_leave_no_snapshot_no_lock_and_no_process(
-    program: Program, template: Path, environment: dict[str, str], tmp_path: Path, processes: Any
+    program: ResticProgram, template: Path, environment: dict[str, str], tmp_path: Path, processes: Any
 ) -> None:
     killer = Killer(program, template, environment["XDG_CACHE_HOME"], tmp_path, processes)
     with ThreadPoolExecutor(4) as pool:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hasteward.adapters.restic.environment import child_environment
-from hasteward.adapters.restic.failures import Outcome, Redactor, failure
+from hasteward.adapters.restic.failures import Redactor, ResticExit, failure
 from hasteward.adapters.restic.known import KnownRepositories, default_state_file
 from hasteward.adapters.restic.location import local_path, redact_location, require_mount
 from hasteward.adapters.restic.password import Password
@@ -129,12 +129,12 @@ def test_restic_is_given_the_backends_settings_and_no_password() -> None:
 )
 def test_exit_code_one_is_classified_by_restics_message(words: str, kind: type[Exception]) -> None:
     stderr = f'{{"message_type":"exit_error","code":1,"message":"Fatal: {words}\\nat stack.go:1"}}\n'
-    error = failure(Outcome(1, b"", stderr), doing="saving x", location="/b", redact=Redactor([]))
+    error = failure(ResticExit(1, b"", stderr), doing="saving x", location="/b", redact=Redactor([]))
     assert type(error) is kind
     assert error.message == f"saving x failed: {words}"
 
 
 def test_a_secret_in_restics_message_is_masked() -> None:
-    outcome = Outcome(1, b"", "Fatal: the key wJalrXUtnFEMI at http://joe:pw@host is not good\n")
+    outcome = ResticExit(1, b"", "Fatal: the key wJalrXUtnFEMI at http://joe:pw@host is not good\n")
     error = failure(outcome, doing="saving x", location="/b", redact=Redactor(["wJalrXUtnFEMI"]))
     assert error.message == "saving x failed: the key *** at http://joe:***@host is not good"

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.builtin.operator.policies.models import Restic
 from hasteward.domain.errors import HastewardError, RunFailed
@@ -43,7 +43,7 @@ def test_only_small_files_of_an_object_store_get_more_connections(
     recorder = tmp_path / "restic"
     recorder.write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/told\nexit 1\n')
     recorder.chmod(0o755)
-    program, password = Program(str(recorder), "0.19.1"), Password(lambda: "geheim")
+    program, password = ResticProgram(str(recorder), "0.19.1"), Password(lambda: "geheim")
     repository = ResticRepository(location, password, program, credentials={}, options=ResticOptions(options))
 
     def connections(call: Callable[[], object]) -> list[str]:

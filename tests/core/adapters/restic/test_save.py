@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from rest_store import serving
 
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.adapters.restic.save import backup_arguments
 from hasteward.domain.errors import (
@@ -208,7 +208,7 @@ def test_a_snapshot_of_the_wrong_size_is_removed_and_reported(
     open_at: Callable[..., ResticRepository],
     tags: SnapshotTags,
     location: Path,
-    miscounting: Program,
+    miscounting: ResticProgram,
     saved_files: Callable[[Path], int],
 ) -> None:
     repository = open_at(location, program=miscounting)
@@ -224,7 +224,7 @@ def test_a_snapshot_that_stays_although_restic_reports_success_is_not_said_to_be
     open_at: Callable[..., ResticRepository],
     tags: SnapshotTags,
     location: Path,
-    miscounting: Program,
+    miscounting: ResticProgram,
     saved_files: Callable[[Path], int],
 ) -> None:
     # the pipe in `miscounting` hides the exit status, so `forget` succeeds as that of an older restic does
@@ -238,13 +238,13 @@ def test_a_snapshot_that_stays_although_restic_reports_success_is_not_said_to_be
 
 
 @pytest.fixture
-def miscounting(program: Program, tmp_path: Path) -> Program:
+def miscounting(program: ResticProgram, tmp_path: Path) -> ResticProgram:
     """A restic that reports one byte fewer than it saved."""
     script = tmp_path / "restic"
     count = 's/"total_bytes_processed":4/"total_bytes_processed":3/'
     script.write_text(f"#!/bin/sh\n'{program.path}' \"$@\" | sed '{count}'\n")
     script.chmod(0o755)
-    return Program(str(script), program.version)
+    return ResticProgram(str(script), program.version)
 
 
 def test_a_full_repository_is_an_error_and_no_snapshot(

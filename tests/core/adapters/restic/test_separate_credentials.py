@@ -17,7 +17,7 @@ from stores import EVERYTHING, needs, rest_server, s3_server
 from hasteward.adapters.restic.pair import RCLONE, reading_from, require_apart
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import InitRequest, PasswordText, RepositoryRequest, run
 from hasteward.builtin.copy.request import CopyRequest
@@ -45,7 +45,7 @@ def asked(location: str, credentials: Mapping[str, str] | None) -> RepositoryReq
     )
 
 
-def fill(program: Program, request: RepositoryRequest, tags: SnapshotTags) -> None:
+def fill(program: ResticProgram, request: RepositoryRequest, tags: SnapshotTags) -> None:
     password = Password(lambda: f"of {request.location}")
     repository = ResticRepository(request.location, password, program, credentials=request.credentials)
     when = datetime(2026, 3, 1, tzinfo=UTC)
@@ -56,7 +56,7 @@ def fill(program: Program, request: RepositoryRequest, tags: SnapshotTags) -> No
 
 @needs("restic-rest-server")
 def test_a_rest_server_receives_only_its_own_credentials(
-    tmp_path: Path, program: Program, tags: SnapshotTags
+    tmp_path: Path, program: ResticProgram, tags: SnapshotTags
 ) -> None:
     (tmp_path / "source").mkdir()
     (tmp_path / "target").mkdir()
@@ -80,7 +80,7 @@ def test_a_rest_server_receives_only_its_own_credentials(
 @needs("rclone")
 @pytest.mark.long
 def test_between_two_accounts_of_s3_each_of_which_sees_its_own_bucket(
-    tmp_path: Path, program: Program, tags: SnapshotTags
+    tmp_path: Path, program: ResticProgram, tags: SnapshotTags
 ) -> None:
     may = [f"{what}:bucket-of-second" for what in ("Read", "Write", "List", "Tagging")]
     with s3_server(
@@ -101,7 +101,7 @@ def test_between_two_accounts_of_s3_each_of_which_sees_its_own_bucket(
 
 
 def launcher(location: str, **environment: str) -> Launcher:
-    return Launcher(Program("restic", "0.19"), location, Password(lambda: "pw"), environment)
+    return Launcher(ResticProgram("restic", "0.19"), location, Password(lambda: "pw"), environment)
 
 
 def test_what_only_one_side_needs_is_left_as_it_is() -> None:

@@ -13,7 +13,7 @@ from real_restic import PASSWORD, TAGS
 
 from hasteward.adapters.restic.known import KnownRepositories
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.errors import WrongPassword
 
@@ -23,7 +23,7 @@ Opened = Callable[..., tuple[str, list[str]]]
 @pytest.fixture
 def opened(
     repository: ResticRepository,
-    program: Program,
+    program: ResticProgram,
     location: Path,
     environment: dict[str, str],
     tmp_path: Path,
@@ -39,7 +39,7 @@ def opened(
 
     def run(password: str = PASSWORD, *, lists: bool = True) -> tuple[str, list[str]]:
         told.write_text("")
-        asked = (str(location), Password(lambda: password), Program(str(recorder), program.version))
+        asked = (str(location), Password(lambda: password), ResticProgram(str(recorder), program.version))
         with closing(ResticRepository(*asked, environment, witness=known.witness(str(location)))) as one:
             one.prefetch("open")
             if lists:

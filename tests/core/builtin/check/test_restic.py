@@ -19,7 +19,7 @@ from fault_sweep.rest_server import Backend
 
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, Finished, PasswordText, RepositoryRequest, run
 from hasteward.builtin.check.affected import affected
@@ -115,7 +115,7 @@ def _restores(repository: ResticRepository, snapshot: str, path: str) -> bool:
         return False
 
 
-def _lacking(location: Path, program: Program, tmp_path: Path) -> dict[str, str]:
+def _lacking(location: Path, program: ResticProgram, tmp_path: Path) -> dict[str, str]:
     """What each backup that does not restore lacks, found by reading it."""
     # without the cache of this machine, which has copies of what was damaged
     elsewhere = {"XDG_CACHE_HOME": str(tmp_path / "cache")}
@@ -159,7 +159,7 @@ def test_it_names_the_backups_that_do_not_restore_and_no_others(
     way: str,
     location: Path,
     check: Callable[..., Finished],
-    program: Program,
+    program: ResticProgram,
     tmp_path: Path,
 ) -> None:
     damaged = _files(location, kind)[which]
@@ -373,7 +373,7 @@ def test_a_file_that_the_backend_never_delivers_counts_as_missing(
     backend: Backend,
     location: Path,
     check: Callable[..., Finished],
-    program: Program,
+    program: ResticProgram,
     tmp_path: Path,
 ) -> None:
     file = _files(location, kind)[which]
@@ -435,11 +435,13 @@ def test_a_file_in_snapshots_that_is_never_delivered_is_named(
     assert f": snapshot/{name[:10]}: unexpected HTTP response (500)" in finished.error.message
 
 
-def test_a_listing_of_the_keys_that_stalls_is_reported_as_a_stall(tmp_path: Path, program: Program) -> None:
+def test_a_listing_of_the_keys_that_stalls_is_reported_as_a_stall(
+    tmp_path: Path, program: ResticProgram
+) -> None:
     script = tmp_path / "restic"
     script.write_text('#!/bin/sh\ncase "$*" in *"key list"*) exec sleep 60;; esac\n')
     script.chmod(0o755)
-    stalling = Program(str(script), program.version)
+    stalling = ResticProgram(str(script), program.version)
     launcher = Launcher(stalling, str(tmp_path), Password(lambda: PASSWORD), {}, patience=1.0)
 
     with pytest.raises(HastewardError, match="listing the keys") as told:
@@ -449,7 +451,7 @@ def test_a_listing_of_the_keys_that_stalls_is_reported_as_a_stall(tmp_path: Path
 
 
 def test_a_snapshot_without_its_tree_is_found_where_restic_interleaves_its_output(
-    tmp_path: Path, program: Program
+    tmp_path: Path, program: ResticProgram
 ) -> None:
     """That happens in about one run in twenty on a busy machine."""
     tree, lacks_data, lacks_tree = "a" * 64, "b" * 64, "c" * 64
@@ -462,7 +464,9 @@ echo ' ... which belongs to snapshot {lacks_tree}'
 """
     )
     script.chmod(0o755)
-    launcher = Launcher(Program(str(script), program.version), str(tmp_path), Password(lambda: PASSWORD), {})
+    launcher = Launcher(
+        ResticProgram(str(script), program.version), str(tmp_path), Password(lambda: PASSWORD), {}
+    )
 
     assert affected(launcher, Findings(trees=frozenset({tree[:8]})), {}) == {lacks_data, lacks_tree}
 

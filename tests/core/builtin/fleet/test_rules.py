@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from hasteward.builtin.fleet.rules import State, judge, name_of, retirements
+from hasteward.builtin.fleet.rules import BackupState, judge, name_of, retirements
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags
 from hasteward.domain.tags import text_tag
-from hasteward.domain.verdict import Verdict, VerdictResult
+from hasteward.domain.verdict import DrillVerdict, VerdictResult
 
 NIGHTLY = "0 2 * * *"
 
@@ -30,7 +30,7 @@ def changed(entry: SnapshotEntry, **fields: Any) -> SnapshotEntry:
 
 
 def drilled(entry: SnapshotEntry, result: VerdictResult) -> SnapshotEntry:
-    return replace(entry, verdict=Verdict(result, entry.snapshot.time, 1))
+    return replace(entry, verdict=DrillVerdict(result, entry.snapshot.time, 1))
 
 
 def judged(
@@ -77,7 +77,7 @@ SECOND = timedelta(seconds=1)
 def test_a_backup_is_late(backups: list[SnapshotEntry], due: datetime, deadline: datetime) -> None:
     (before,), (after,) = (judge(backups, {}, now, "") for now in (deadline - SECOND, deadline))
 
-    assert (before.state, after.state) == (State.ON_TIME, State.LATE)
+    assert (before.state, after.state) == (BackupState.ON_TIME, BackupState.LATE)
     assert before.due == after.due == due
     assert before.schedule == after.schedule
     assert text_tag(after.schedule) in {one.snapshot.tags.schedule for one in backups}

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.builtin.mount.restic import require_fuse
 from hasteward.domain.errors import DependencyError
@@ -53,7 +53,7 @@ def test_a_backup_is_a_file_until_it_is_interrupted(
     location: Path,
     directory: Path,
     tags: SnapshotTags,
-    program: Program,
+    program: ResticProgram,
 ) -> None:
     try:
         fusermount = require_fuse()

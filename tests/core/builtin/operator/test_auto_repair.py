@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hasteward.builtin.operator.auto_repair import Decision, History, Observation, decide_repair
+from hasteward.builtin.operator.auto_repair import AutoRepairDecision, History, Observation, decide_repair
 from hasteward.builtin.triage.request import TriageData, data_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
@@ -58,7 +58,7 @@ def observed(*triages: tuple[float, TriageData], busy: str = "") -> History:
     return history
 
 
-def decided(history: History, *repairs: Outcome, scheduled: datetime = FAR) -> Decision:
+def decided(history: History, *repairs: Outcome, scheduled: datetime = FAR) -> AutoRepairDecision:
     return decide_repair(history, repairs, now=history.last.time, scheduled=scheduled)
 
 
@@ -67,7 +67,9 @@ def repaired(begun: float, ended: float, status: ExitCode | None = ExitCode.OK) 
 
 
 def test_a_healthy_cluster_is_not_repaired() -> None:
-    assert decided(observed((0, triage()))) == Decision(repair=False, reason="healthy", next_triage=FAR)
+    assert decided(observed((0, triage()))) == AutoRepairDecision(
+        repair=False, reason="healthy", next_triage=FAR
+    )
 
 
 def test_a_member_is_repaired_after_three_triages_in_five_minutes() -> None:
@@ -102,9 +104,9 @@ def test_while_another_member_recovers_a_repair_waits_for_an_hour() -> None:
         "pg-2 needs a restart; a repair starts if that lasts for 60 minutes"
     )
     assert decided(observed((0, both), (30, both), (60, both))).repair
-    assert decided(observed((0, triage(WAITS)), (99, triage(WAITS)), (200, triage(WAITS)))) == Decision(
-        repair=False, reason="pg-3 may recover by itself", next_triage=NOW + 300 * MINUTE
-    )
+    assert decided(
+        observed((0, triage(WAITS)), (99, triage(WAITS)), (200, triage(WAITS)))
+    ) == AutoRepairDecision(repair=False, reason="pg-3 may recover by itself", next_triage=NOW + 300 * MINUTE)
 
 
 def test_a_member_that_lags_or_is_briefly_unhealthy_does_not_delay_the_repair_of_another() -> None:
@@ -195,7 +197,7 @@ def test_an_interrupted_repair_is_finished_immediately() -> None:
         found = Observation.of(left, NOW + minute * MINUTE, holder=holder, unfinished=True)
         return History.after(None, found)
 
-    assert decided(history(0)) == Decision(
+    assert decided(history(0)) == AutoRepairDecision(
         repair=True, reason="an interrupted repair must be finished", next_triage=NOW + 2.5 * MINUTE
     )
     assert decided(history(0, "run=1")).reason == "another run is working on the cluster: run=1"
@@ -207,7 +209,7 @@ def test_a_repair_reads_the_data_of_a_server_that_stays_down() -> None:
     unread = triage(UNREAD, authority=Authority.UNDETERMINABLE)
 
     assert not decided(observed((0, unread), (3, unread))).repair
-    assert decided(observed((0, unread), (3, unread), (6, unread))) == Decision(
+    assert decided(observed((0, unread), (3, unread), (6, unread))) == AutoRepairDecision(
         repair=True, reason="pg-2 is down", next_triage=NOW + 9 * MINUTE
     )
 
@@ -254,7 +256,7 @@ def test_the_delay_grows_after_each_failure() -> None:
 
     ends = [decided(history, *failed[:count]).next_triage for count in (1, 2, 3)]
     assert [(end - NOW) / MINUTE for end in ends] == [609, 620, 641]
-    assert decided(history, failed[0]) == Decision(
+    assert decided(history, failed[0]) == AutoRepairDecision(
         repair=False,
         reason="the last repair did not succeed; the next one starts after 2026-03-01 12:09 UTC",
         next_triage=NOW + 609 * MINUTE,

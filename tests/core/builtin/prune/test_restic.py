@@ -21,7 +21,7 @@ from rest_store import CUT, none, serving
 from stores import needs, rest_server
 
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import (
     Confirmation,
@@ -53,7 +53,7 @@ ONLY_LAST = ("--keep-last", "1", "--keep-daily", "0", "--keep-weekly", "0", "--k
 class Store:
     """A local repository, with direct access to restic and to `prune` through the app."""
 
-    def __init__(self, location: Path, program: Program, environment: Mapping[str, str]) -> None:
+    def __init__(self, location: Path, program: ResticProgram, environment: Mapping[str, str]) -> None:
         self.location = location
         self._program = program.path
         own = {"RESTIC_PASSWORD": PASSWORD, "RESTIC_REPOSITORY": str(location)}
@@ -110,13 +110,16 @@ def surroundings(environment: dict[str, str], monkeypatch: pytest.MonkeyPatch, t
 
 
 @pytest.fixture
-def empty(location: Path, program: Program, environment: dict[str, str]) -> Store:
+def empty(location: Path, program: ResticProgram, environment: dict[str, str]) -> Store:
     return Store(location, program, environment)
 
 
 @pytest.fixture(scope="module")
 def three(
-    template: Path, program: Program, environment: dict[str, str], tmp_path_factory: pytest.TempPathFactory
+    template: Path,
+    program: ResticProgram,
+    environment: dict[str, str],
+    tmp_path_factory: pytest.TempPathFactory,
 ) -> Path:
     """A repository with the backups of three days."""
     location = Path(copytree(template, tmp_path_factory.mktemp("three") / "repository"))
@@ -126,7 +129,7 @@ def three(
 
 
 @pytest.fixture
-def store(three: Path, tmp_path: Path, program: Program, environment: dict[str, str]) -> Store:
+def store(three: Path, tmp_path: Path, program: ResticProgram, environment: dict[str, str]) -> Store:
     """A private copy of `three`."""
     return Store(Path(copytree(three, tmp_path / "three")), program, environment)
 
@@ -281,7 +284,7 @@ def state(location: Path) -> tuple[int, bool]:
 
 
 def test_a_full_disk_is_freed_as_far_as_possible_without_repacking(
-    small_repository: Path, program: Program, environment: dict[str, str], tmp_path: Path
+    small_repository: Path, program: ResticProgram, environment: dict[str, str], tmp_path: Path
 ) -> None:
     """A partly used pack would have to be rewritten, which needs space."""
     store = Store(small_repository, program, environment)

@@ -11,7 +11,7 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.identity import to_tag
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags, manifest_path
-from hasteward.domain.verdict import Verdict, VerdictResult, subject
+from hasteward.domain.verdict import DrillVerdict, VerdictResult, subject
 
 NOW = datetime(2026, 6, 30, 12, tzinfo=UTC)  # a Tuesday
 DAY = timedelta(days=1)
@@ -35,7 +35,7 @@ def one(
     tags = SnapshotTags("toy", cluster, "shop", kind, job=job, identity=to_tag(whose or {}))
     written = None if made is None else NOW - made
     snapshot = Snapshot(name * 8, NOW - ago, path, tags, "tree", made=written)
-    verdict = Verdict(VerdictResult(drill), NOW, 1.0) if drill else None
+    verdict = DrillVerdict(VerdictResult(drill), NOW, 1.0) if drill else None
     return SnapshotEntry(snapshot, proven, verdict=verdict)
 
 

@@ -19,7 +19,7 @@ from botocore import xform_name
 from botocore.config import Config
 from stores import EVERYTHING, s3_server
 
-from hasteward.adapters.restic.program import Program, find_program
+from hasteward.adapters.restic.program import ResticProgram, find_program
 
 ROOT = Path(__file__).parents[4]
 PAGE = ROOT / "docs" / "how-to" / "keep-backups-that-nobody-can-remove.md"
@@ -100,7 +100,7 @@ def locked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Locked]:
 
 
 @pytest.fixture(scope="session")
-def program() -> Program:
+def program() -> ResticProgram:
     return find_program()
 
 

@@ -12,7 +12,7 @@ import pytest
 from stores import needs, rest_server
 
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import PasswordText, RepositoryRequest, run
 from hasteward.builtin.check.request import CheckRequest, RepositoryCheckData
@@ -30,7 +30,7 @@ def surroundings(environment: dict[str, str], monkeypatch: pytest.MonkeyPatch, t
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
 
 
-def fill(location: str, program: Program, credentials: Mapping[str, str]) -> None:
+def fill(location: str, program: ResticProgram, credentials: Mapping[str, str]) -> None:
     """A repository with one proven backup."""
     repository = ResticRepository(location, Password(lambda: PASSWORD), program, credentials=credentials)
     repository.init()
@@ -51,7 +51,9 @@ def check(location: str, credentials: Mapping[str, str]) -> RepositoryCheckData:
 
 @needs("weed")
 @pytest.mark.long
-def test_a_locked_bucket_is_checked_and_what_was_hidden_in_it_is_named(locked: Any, program: Program) -> None:
+def test_a_locked_bucket_is_checked_and_what_was_hidden_in_it_is_named(
+    locked: Any, program: ResticProgram
+) -> None:
     prefix = uuid4().hex
     location = f"s3:{locked.url}/{BUCKET}/{prefix}"
     fill(location, program, locked.administrator)
@@ -66,7 +68,7 @@ def test_a_locked_bucket_is_checked_and_what_was_hidden_in_it_is_named(locked: A
 
 
 @needs("restic-rest-server")
-def test_an_append_only_server_is_checked(program: Program, tmp_path: Path) -> None:
+def test_an_append_only_server_is_checked(program: ResticProgram, tmp_path: Path) -> None:
     with rest_server(tmp_path, options=["--append-only"]) as url:
         fill(f"rest:{url}/backups/", program, {})
         assert check(f"rest:{url}/backups/", {}).whole

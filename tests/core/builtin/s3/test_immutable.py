@@ -15,7 +15,7 @@ import pytest
 from stores import needs, rest_server
 
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, PasswordText, RecoverRequest, RepositoryRequest, run
 from hasteward.builtin.s3.bucket import Bucket
@@ -33,7 +33,9 @@ TAGS = SnapshotTags("cnpg", "pg", "db", "backup", job="j", run="r", proof="commi
 class Repository:
     """A repository in the locked bucket, usable with either account."""
 
-    def __init__(self, locked: Any, program: Program, environment: Mapping[str, str], name: str) -> None:
+    def __init__(
+        self, locked: Any, program: ResticProgram, environment: Mapping[str, str], name: str
+    ) -> None:
         self.locked, self._program, self._environment = locked, program, environment
         self.prefix = f"{name}/"
         self.location = f"s3:{locked.url}/{BUCKET}/{name}"
@@ -70,7 +72,9 @@ class Repository:
 
 
 @pytest.fixture
-def repository(locked: Any, program: Program, environment: dict[str, str], tmp_path: Path) -> Repository:
+def repository(
+    locked: Any, program: ResticProgram, environment: dict[str, str], tmp_path: Path
+) -> Repository:
     made = Repository(locked, program, environment, uuid4().hex)
     empty = write_repository(tmp_path / "empty", PASSWORD)
     for file in filter(Path.is_file, empty.rglob("*")):
@@ -171,7 +175,7 @@ def test_doctor_says_what_protects_the_backups(repository: Repository, who: str,
 
 
 def test_a_backup_to_an_append_only_server_gives_no_warning(
-    program: Program, environment: dict[str, str], tmp_path: Path
+    program: ResticProgram, environment: dict[str, str], tmp_path: Path
 ) -> None:
     with rest_server(tmp_path, options=["--append-only"]) as url:
         secret = Password(lambda: PASSWORD, "the tests")

@@ -9,7 +9,7 @@ import pytest
 
 from hasteward.adapters.stores.address import Address, proxy_for
 from hasteward.adapters.stores.credentials import (
-    Container,
+    ContainerAgent,
     Keys,
     Machine,
     Process,
@@ -110,7 +110,7 @@ def test_credential_sources_are_tried_in_order(tmp_path: Path) -> None:
     role = Role(sts, "eu-west-3", {"RoleArn": "arn:role", "RoleSessionName": "hasteward"})
     rising: list[tuple[dict[str, str], Source]] = [
         ({"HOME": str(tmp_path), "AWS_PROFILE": "stale"}, Machine()),
-        ({"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:9"}, Container()),
+        ({"AWS_CONTAINER_CREDENTIALS_FULL_URI": "http://127.0.0.1:9"}, ContainerAgent()),
         (IRSA, WebIdentity("/token", role)),
         ({"MINIO_SHARED_CREDENTIALS_FILE": str(tmp_path / "mc.json")}, Keys("mc", "s")),
         ({"AWS_PROFILE": "tool"}, Process("tool get")),

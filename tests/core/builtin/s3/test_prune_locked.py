@@ -9,7 +9,7 @@ import pytest
 from stores import needs
 
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Finished, PasswordText, Policy, PruneRequest, RepositoryRequest, run
 from hasteward.builtin.s3.bucket import Bucket
@@ -20,7 +20,11 @@ PASSWORD = "a password"
 
 
 def test_a_prune_needs_the_administrator_and_extends_the_locks(
-    locked: Any, program: Program, environment: dict[str, str], monkeypatch: pytest.MonkeyPatch, tmp_path: Any
+    locked: Any,
+    program: ResticProgram,
+    environment: dict[str, str],
+    monkeypatch: pytest.MonkeyPatch,
+    tmp_path: Any,
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     location = f"s3:{locked.url}/my-backups/pruned"

@@ -19,7 +19,7 @@ import pytest
 from stores import needs
 
 from hasteward.adapters.restic.password import Password
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.domain.snapshot import SnapshotTags
 
@@ -103,7 +103,7 @@ def between(locked: Any) -> Iterator[FaultyProxy]:
 
 @pytest.mark.parametrize("trouble", [500, 507, CUT, "killed"], ids=["500s", "full", "cut off", "killed"])
 def test_the_next_run_recovers_what_an_interrupted_one_did_not(
-    trouble: int | str, locked: Any, between: FaultyProxy, program: Program, environment: dict[str, str]
+    trouble: int | str, locked: Any, between: FaultyProxy, program: ResticProgram, environment: dict[str, str]
 ) -> None:
     place = f"{BUCKET}/{uuid4().hex}"
     secret = Password(lambda: PASSWORD, "the tests")

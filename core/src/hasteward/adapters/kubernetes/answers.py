@@ -32,7 +32,7 @@ TRIES_OF_THROTTLED = 10
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class ApiRequest:
     """A request, for messages.
 
     `verbs` are the RBAC verbs that it needs; `act` is used in messages instead of the first verb.
@@ -80,7 +80,7 @@ def clip(text: str) -> str:
     return line if len(line) <= _CLIP else f"{line[: _CLIP - 1]}…"
 
 
-def _words(request: Request, status: dict[str, Any], body: bytes | None) -> str:
+def _words(request: ApiRequest, status: dict[str, Any], body: bytes | None) -> str:
     """The server's message. Not for Secrets, because a validation error quotes the value."""
     if request.resource.group == SECRETS.group and request.resource.plural == SECRETS.plural:
         return str(status.get("reason") or "")
@@ -103,7 +103,7 @@ def put_off(code: int, header: str | None) -> float:
     return pause if code == _THROTTLED and pause <= RETRY_AFTER_LIMIT else 0.0
 
 
-def refusal(request: Request, code: int, body: bytes | None) -> HastewardError:
+def refusal(request: ApiRequest, code: int, body: bytes | None) -> HastewardError:
     """The error for an HTTP answer."""
     status = status_of(body)
     words = _words(request, status, body)
@@ -132,7 +132,7 @@ def refusal(request: Request, code: int, body: bytes | None) -> HastewardError:
     return failure
 
 
-def _conflict(request: Request, status: dict[str, Any], code: int) -> ApiConflict:
+def _conflict(request: ApiRequest, status: dict[str, Any], code: int) -> ApiConflict:
     if code == _GONE:
         return ApiConflict(
             f"{request}: the resourceVersion has expired; list again",
@@ -143,7 +143,7 @@ def _conflict(request: Request, status: dict[str, Any], code: int) -> ApiConflic
     return ApiConflict(f"{request.what} was changed by another client in the meantime")
 
 
-def _forbidden(request: Request, status: dict[str, Any], said: str) -> ApiForbidden:
+def _forbidden(request: ApiRequest, status: dict[str, Any], said: str) -> ApiForbidden:
     """Distinguish a missing right from a policy (admission, quota), which no RBAC rule would change."""
     message = str(status.get("message") or "")
     if message and not re.search(r"cannot \w+ (?:resource|path)", message):
@@ -151,7 +151,7 @@ def _forbidden(request: Request, status: dict[str, Any], said: str) -> ApiForbid
     return ApiForbidden(f"not allowed to {request}", hint=request.rule)
 
 
-def _not_found(request: Request, status: dict[str, Any], body: bytes | None) -> HastewardError:
+def _not_found(request: ApiRequest, status: dict[str, Any], body: bytes | None) -> HastewardError:
     """Only a 404 of the API server itself proves that the object does not exist; a load
     balancer's does not.
     """
@@ -196,7 +196,9 @@ def why(error: BaseException) -> str:
     return clip(str(error)) or type(error).__name__
 
 
-def unreachable(request: Request, host: str, error: BaseException, *, wrote: bool = False) -> ApiUnavailable:
+def unreachable(
+    request: ApiRequest, host: str, error: BaseException, *, wrote: bool = False
+) -> ApiUnavailable:
     """The error for a request without an answer. With `wrote`, the request may have been carried out."""
     tls = any(isinstance(item, ssl.SSLError) for item in _chain(error))
     doubt = "; it is not known whether it was carried out" if wrote else ""

@@ -19,7 +19,7 @@ from hasteward.adapters.kubernetes.identity import (
     file_or_data,
     impersonation,
 )
-from hasteward.adapters.kubernetes.kubeconfig import Entry, broken
+from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, broken
 from hasteward.domain.errors import InvalidInput
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
@@ -30,7 +30,7 @@ _CONNECTIONS = 32
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
+class ClientAccess:
     """How to reach the cluster. `configuration` is an object of the official client; its `impersonation`
     attribute holds the headers for impersonation.
 
@@ -42,7 +42,7 @@ class Access:
     source: str
 
 
-def load(kubeconfig: Path | None = None, context: str | None = None) -> Access:
+def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAccess:
     """Read the given kubeconfig, else kubectl's default files, else the pod's service account.
 
     A `context` is searched for in kubeconfigs only. Raises InvalidInput (``kubeconfig.*``) if a file cannot
@@ -76,7 +76,7 @@ def _new() -> Any:
     return Configuration()
 
 
-def _in_cluster() -> Access:
+def _in_cluster() -> ClientAccess:
     port = os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
     host = os.environ["KUBERNETES_SERVICE_HOST"]
     authority, token = _SERVICE_ACCOUNT / "ca.crt", TokenFile(_SERVICE_ACCOUNT / "token")
@@ -99,10 +99,10 @@ def _in_cluster() -> Access:
     configuration.ssl_ca_cert = str(authority)
     _set_token(configuration, token)
     _set_proxy(configuration, "")
-    return Access(_finish(configuration), namespace or "default", "the service account of this pod")
+    return ClientAccess(_finish(configuration), namespace or "default", "the service account of this pod")
 
 
-def _from_files(merged: files.Merged, paths: str, context: str | None) -> Access:
+def _from_files(merged: files.Merged, paths: str, context: str | None) -> ClientAccess:
     chosen = files.chosen(merged, paths, context)
     cluster, user = _named(merged.clusters, chosen, "cluster"), _named(merged.users, chosen, "user")
     if cluster is None:
@@ -121,10 +121,10 @@ def _from_files(merged: files.Merged, paths: str, context: str | None) -> Access
     if user is not None:
         _set_credentials(configuration, user, cluster)
     namespace = chosen.text("namespace") or "default"
-    return Access(_finish(configuration), namespace, f"{chosen} of {paths}")
+    return ClientAccess(_finish(configuration), namespace, f"{chosen} of {paths}")
 
 
-def _named(known: dict[str, Entry], context: Entry, kind: str) -> Entry | None:
+def _named(known: dict[str, KubeconfigEntry], context: KubeconfigEntry, kind: str) -> KubeconfigEntry | None:
     """The cluster or user that the context refers to; None if it refers to none."""
     if not (name := context.text(kind)):
         return None
@@ -133,7 +133,7 @@ def _named(known: dict[str, Entry], context: Entry, kind: str) -> Entry | None:
     return known[name]
 
 
-def _address(cluster: Entry, paths: str, *, secure: bool) -> str:
+def _address(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
     server = cluster.text("server").strip().rstrip("/")
     if not server:
         raise broken(paths, f"{cluster} names no server")
@@ -149,7 +149,7 @@ def _address(cluster: Entry, paths: str, *, secure: bool) -> str:
     return server
 
 
-def _set_credentials(configuration: Any, user: Entry, cluster: Entry) -> None:
+def _set_credentials(configuration: Any, user: KubeconfigEntry, cluster: KubeconfigEntry) -> None:
     """Set the user's credentials. Over plain HTTP, none are sent."""
     configuration.impersonation = tuple(impersonation(user))
     if urlsplit(configuration.host).scheme != "https":

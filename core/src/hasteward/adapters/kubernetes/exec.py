@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from hasteward.adapters.kubernetes.frames import Data, Decoder, Opcode, Ping, ProtocolError, encode
+from hasteward.adapters.kubernetes.frames import Data, Decoder, Opcode, PingFrame, ProtocolError, encode
 from hasteward.adapters.kubernetes.handshake import connect
 from hasteward.adapters.kubernetes.wire import Wire
 from hasteward.ports.kubernetes import (
@@ -178,7 +178,7 @@ class PodExec:
                 if isinstance(event, Data):
                     if (item := self._take(event)) is not None:
                         return item
-                elif isinstance(event, Ping):
+                elif isinstance(event, PingFrame):
                     # Only the newest ping is answered, so many pings use no memory.
                     self._pong = event.payload
                 else:

@@ -66,7 +66,7 @@ class Data(NamedTuple):
     last: bool
 
 
-class Ping(NamedTuple):
+class PingFrame(NamedTuple):
     """A ping, to be answered with the same payload."""
 
     payload: bytes
@@ -128,7 +128,7 @@ class Decoder:
         """`count` bytes were written to the beginning of `space()`."""
         self._end += count
 
-    def next(self) -> Data | Ping | Close | None:
+    def next(self) -> Data | PingFrame | Close | None:
         """The next event; None if more bytes are needed. Raises ProtocolError."""
         while True:
             if self._left:
@@ -236,10 +236,10 @@ class Decoder:
         return Data(self._channel, payload, last=True)
 
 
-def _control(opcode: int, body: bytes) -> Ping | Close | None:
+def _control(opcode: int, body: bytes) -> PingFrame | Close | None:
     match opcode:
         case Opcode.PING:
-            return Ping(body)
+            return PingFrame(body)
         case Opcode.PONG:
             return None
         case Opcode.CLOSE:

@@ -14,7 +14,7 @@ from urllib.parse import quote, unquote, urlencode, urlsplit
 
 from hasteward.adapters.kubernetes.answers import (
     TRIES_OF_THROTTLED,
-    Request,
+    ApiRequest,
     put_off,
     refusal,
     status_of,
@@ -61,7 +61,7 @@ def connect(
 ) -> Socket:
     """The socket after the handshake. Raises the Api* errors and DependencyError."""
     # A WebSocket exec needs the verb get, and since Kubernetes 1.35 also create.
-    request = Request(("get", "create"), _EXEC, pod.namespace, pod.name, act="use")
+    request = ApiRequest(("get", "create"), _EXEC, pod.namespace, pod.name, act="use")
     host = str(configuration.host).rstrip("/")
     path = _path(pod, argv, stdin=stdin)
     for attempt in range(1, TRIES_OF_THROTTLED + 1):
@@ -99,7 +99,7 @@ def _name_pod(error: HastewardError, pod: PodRef) -> HastewardError:
 
 
 def _handshake(
-    configuration: Any, request: Request, host: str, path: str, *, authorization: str, timeout: float
+    configuration: Any, request: ApiRequest, host: str, path: str, *, authorization: str, timeout: float
 ) -> Socket:
     import websocket
 
@@ -141,7 +141,7 @@ def _too_old(detail: str) -> DependencyError:
     return error
 
 
-def _refused(request: Request, error: Any) -> HastewardError:
+def _refused(request: ApiRequest, error: Any) -> HastewardError:
     """The error for an HTTP answer other than the upgrade."""
     headers = error.resp_headers or {}
     if error.status_code == _FORBIDDEN and not error.resp_body and "content-type" not in headers:

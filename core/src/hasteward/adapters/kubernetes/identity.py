@@ -15,7 +15,7 @@ from typing import Any
 from urllib.parse import quote
 
 from hasteward.adapters.kubernetes.answers import clip
-from hasteward.adapters.kubernetes.kubeconfig import Entry, broken
+from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, broken
 from hasteward.adapters.memory import memory_file
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 
@@ -29,7 +29,7 @@ _OURS = ("HASTEWARD_", "RESTIC_")
 _IN_NAMES = "!#$&'*+-.^_`|~"
 
 
-def file_or_data(entry: Entry, key: str) -> str | None:
+def file_or_data(entry: KubeconfigEntry, key: str) -> str | None:
     """The path of a file with the content of `key`-data or, without it, the path in `key`. Raises
     InvalidInput.
     """
@@ -71,10 +71,12 @@ class TokenFile:
         return f"Bearer {self._token}"
 
 
-class Plugin:
+class CredentialPlugin:
     """A credential plugin. `certified` is called if it returns a client certificate."""
 
-    def __init__(self, user: Entry, cluster: Entry, certified: Callable[[str, str], None]) -> None:
+    def __init__(
+        self, user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
+    ) -> None:
         self._user, self._cluster = user, cluster
         self._certified = certified
         self._ends: datetime | None = None
@@ -136,7 +138,9 @@ class Plugin:
         return f"Bearer {token}" if token else ""
 
 
-def authorization(user: Entry, cluster: Entry, certified: Callable[[str, str], None]) -> Authorization | None:
+def authorization(
+    user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
+) -> Authorization | None:
     """A function that returns the user's header; None if it has only a certificate, or no credentials."""
     token, file = user.text("token").strip(), user.path("tokenFile")
     if file is not None:
@@ -147,11 +151,11 @@ def authorization(user: Entry, cluster: Entry, certified: Callable[[str, str], N
         pair = base64.b64encode(f"{name}:{user.text('password')}".encode()).decode()
         return lambda: f"Basic {pair}"
     if user.body.get("exec"):
-        return Plugin(user, cluster, certified)
+        return CredentialPlugin(user, cluster, certified)
     return _from_auth_provider(user) if user.body.get("auth-provider") else None
 
 
-def impersonation(user: Entry) -> Iterator[tuple[str, str]]:
+def impersonation(user: KubeconfigEntry) -> Iterator[tuple[str, str]]:
     """The headers for impersonation."""
     name, uid = user.text("as"), user.text("as-uid")
     groups, extra = user.body.get("as-groups") or [], user.body.get("as-user-extra") or {}
@@ -167,7 +171,7 @@ def impersonation(user: Entry) -> Iterator[tuple[str, str]]:
         yield from ((f"Impersonate-Extra-{quote(key, safe=_IN_NAMES)}", str(value)) for value in values)
 
 
-def _from_auth_provider(user: Entry) -> Authorization:
+def _from_auth_provider(user: KubeconfigEntry) -> Authorization:
     """An `auth-provider` such as OIDC. The official library refreshes its tokens."""
     from kubernetes.client import Configuration
     from kubernetes.config.kube_config import ConfigNode, KubeConfigLoader  # only it takes our `_save_tokens`
@@ -195,7 +199,7 @@ def _from_auth_provider(user: Entry) -> Authorization:
     return lambda: str(scratch.get_api_key_with_prefix("BearerToken") or "")
 
 
-def _save_tokens(user: Entry) -> None:
+def _save_tokens(user: KubeconfigEntry) -> None:
     """Save refreshed tokens in the kubeconfig. OIDC servers invalidate the old ones, which kubectl would
     still use.
     """

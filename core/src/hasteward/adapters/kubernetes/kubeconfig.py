@@ -21,7 +21,7 @@ _MARKS = ((b"\xff\xfe\x00\x00", "utf-32"), (b"\xff\xfe", "utf-16"), (b"\xfe\xff"
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class KubeconfigEntry:
     """A cluster, user or context, and the file that contains it."""
 
     kind: str
@@ -53,9 +53,9 @@ class Merged:
     """The merged files. The first entry with a name counts, and the first current context."""
 
     current: str = ""
-    contexts: dict[str, Entry] = field(default_factory=dict)
-    clusters: dict[str, Entry] = field(default_factory=dict)
-    users: dict[str, Entry] = field(default_factory=dict)
+    contexts: dict[str, KubeconfigEntry] = field(default_factory=dict)
+    clusters: dict[str, KubeconfigEntry] = field(default_factory=dict)
+    users: dict[str, KubeconfigEntry] = field(default_factory=dict)
 
 
 def files(paths: str) -> list[Path]:
@@ -76,11 +76,11 @@ def read(found: Iterable[Path]) -> Merged:
             ("user", merged.users),
         ):
             for name, body in _entries(file, content, kind):
-                into.setdefault(name, Entry(kind, name, body, file))
+                into.setdefault(name, KubeconfigEntry(kind, name, body, file))
     return merged
 
 
-def chosen(merged: Merged, paths: str, context: str | None) -> Entry:
+def chosen(merged: Merged, paths: str, context: str | None) -> KubeconfigEntry:
     """The selected context, or the current one. Raises InvalidInput if it does not exist."""
     known = f"there are: {', '.join(sorted(merged.contexts)) or 'none'}"
     name = context or merged.current

@@ -18,7 +18,7 @@ from urllib.parse import quote, urlencode
 from hasteward.adapters.kubernetes.answers import (
     RETRY_AFTER_LIMIT,
     TRIES_OF_THROTTLED,
-    Request,
+    ApiRequest,
     clip,
     put_off,
     refusal,
@@ -107,7 +107,7 @@ class KubernetesApi:
 
     def get(self, resource: Resource, namespace: str, name: str) -> Json:
         """Read one object."""
-        return self._read(Request(("get",), resource, namespace, name), path_of(resource, namespace, name))
+        return self._read(ApiRequest(("get",), resource, namespace, name), path_of(resource, namespace, name))
 
     def list(self, resource: Resource, namespace: str, *, labels: str = "") -> Items:
         """All objects of a namespace ("" for all namespaces) that match a label selector."""
@@ -122,7 +122,7 @@ class KubernetesApi:
 
     def pages(self, resource: Resource, namespace: str, *, labels: str = "") -> Iterator[Page]:
         """The same as `list`, in pages; ApiConflict if the continue token has expired."""
-        request = Request(("list",), resource, namespace)
+        request = ApiRequest(("list",), resource, namespace)
         query = {"limit": str(_PAGE)} | ({"labelSelector": labels} if labels else {})
         while True:
             page = self._read(request, f"{path_of(resource, namespace)}?{urlencode(query)}")
@@ -135,22 +135,22 @@ class KubernetesApi:
     def create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> Json:
         """Create an object; ApiConflict if it exists."""
         name = str((body.get("metadata") or {}).get("name") or "")
-        request = Request(("create",), resource, namespace, name)
+        request = ApiRequest(("create",), resource, namespace, name)
         return self._send(request, "POST", path_of(resource, namespace), body)
 
     def try_create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> None:
         """Raise what `create` would, also for quotas and policies, but create nothing (``dryRun=All``)."""
-        request = Request(("create",), resource, namespace, str(body["metadata"]["name"]))
+        request = ApiRequest(("create",), resource, namespace, str(body["metadata"]["name"]))
         self._send(request, "POST", f"{path_of(resource, namespace)}?dryRun=All", body)
 
     def replace(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Replace an object; ApiConflict if the resourceVersion in `body` is not the current one."""
-        request = Request(("update",), resource, namespace, name)
+        request = ApiRequest(("update",), resource, namespace, name)
         return self._send(request, "PUT", path_of(resource, namespace, name), body)
 
     def patch(self, resource: Resource, namespace: str, name: str, body: Mapping[str, Any]) -> Json:
         """Apply a JSON merge patch."""
-        request = Request(("patch",), resource, namespace, name)
+        request = ApiRequest(("patch",), resource, namespace, name)
         path = path_of(resource, namespace, name)
         return self._send(request, "PATCH", path, body, content_type="application/merge-patch+json")
 
@@ -164,7 +164,7 @@ class KubernetesApi:
         orphan: bool = False,
     ) -> None:
         """Delete an object; ApiNotFound if it does not exist."""
-        request = Request(("delete",), resource, namespace, name)
+        request = ApiRequest(("delete",), resource, namespace, name)
         query = {} if grace is None else {"gracePeriodSeconds": str(grace)}
         if resource.group == "batch":
             # by default a Job's pods are orphaned, for compatibility with very old clients
@@ -183,7 +183,7 @@ class KubernetesApi:
         carries a newer resourceVersion. Raises ApiConflict (``kubernetes.expired``) if `since` has expired:
         start again with an empty one. Raises ApiUnavailable if the connection is lost.
         """
-        request = Request(("watch",), resource, namespace)
+        request = ApiRequest(("watch",), resource, namespace)
         query = {"watch": "1", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
         query |= {"resourceVersion": since} if since else {}
         query |= {"labelSelector": labels} if labels else {}
@@ -195,7 +195,7 @@ class KubernetesApi:
             raise refusal(request, response.status, self._body(request, response))
         return self._events(request, response)
 
-    def _events(self, request: Request, response: Any) -> Iterator[Json]:
+    def _events(self, request: ApiRequest, response: Any) -> Iterator[Json]:
         import urllib3
 
         try:
@@ -221,7 +221,7 @@ class KubernetesApi:
         """The last lines of a container's log; "" if the container has not run."""
         query = {"container": pod.container, "tailLines": str(lines), "limitBytes": str(_LOG_BYTES)}
         query |= {"previous": "true"} if previous else {}
-        request = Request(("get",), _LOGS, pod.namespace, pod.name)
+        request = ApiRequest(("get",), _LOGS, pod.namespace, pod.name)
         path = f"{path_of(_LOGS, pod.namespace, pod.name)}?{urlencode(query)}"
         response = self._request(request, "GET", path)
         body = self._body(request, response)
@@ -245,7 +245,7 @@ class KubernetesApi:
             "kind": "SelfSubjectAccessReview",
             "spec": {"resourceAttributes": attributes},
         }
-        answer = self._send(Request(("create",), _REVIEWS), "POST", path_of(_REVIEWS, ""), review)
+        answer = self._send(ApiRequest(("create",), _REVIEWS), "POST", path_of(_REVIEWS, ""), review)
         return (answer.get("status") or {}).get("allowed") is True
 
     def exec(
@@ -293,7 +293,7 @@ class KubernetesApi:
 
     def _request(
         self,
-        request: Request,
+        request: ApiRequest,
         method: str,
         path: str,
         *,
@@ -336,7 +336,7 @@ class KubernetesApi:
             self._sleep(pause)
         raise AssertionError("the last try returns or raises")
 
-    def _lost(self, request: Request, error: Exception) -> ApiUnavailable:
+    def _lost(self, request: ApiRequest, error: Exception) -> ApiUnavailable:
         import urllib3
 
         connected = not isinstance(error, urllib3.exceptions.ConnectTimeoutError)
@@ -345,7 +345,7 @@ class KubernetesApi:
             wrote = False
         return unreachable(request, self._host, error, wrote=wrote)
 
-    def _body(self, request: Request, response: Any) -> bytes:
+    def _body(self, request: ApiRequest, response: Any) -> bytes:
         import urllib3
 
         try:
@@ -357,7 +357,7 @@ class KubernetesApi:
 
     def _send(
         self,
-        request: Request,
+        request: ApiRequest,
         method: str,
         path: str,
         body: Mapping[str, Any] | None,
@@ -370,7 +370,7 @@ class KubernetesApi:
         response = self._request(request, method, path, body=sent, content_type=kind)
         return self._parsed(request, response.status, self._body(request, response))
 
-    def _read(self, request: Request, path: str) -> Json:
+    def _read(self, request: ApiRequest, path: str) -> Json:
         """Read, with retries if the server is busy or the connection was lost."""
         for attempt in range(1, _TRIES + 1):
             asked_to_wait, last = 0.0, attempt == _TRIES
@@ -387,7 +387,7 @@ class KubernetesApi:
             self._sleep(max(asked_to_wait, 0.2 * 2**attempt * random.SystemRandom().uniform(0.5, 1.5)))
         raise AssertionError("the last try returns or raises")
 
-    def _parsed(self, request: Request, status: int, body: bytes) -> Json:
+    def _parsed(self, request: ApiRequest, status: int, body: bytes) -> Json:
         if status not in _OK:
             raise refusal(request, status, body)
         try:

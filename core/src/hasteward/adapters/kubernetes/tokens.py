@@ -14,7 +14,7 @@ from typing import Any
 import yaml
 
 from hasteward.adapters.files import atomic_file
-from hasteward.adapters.kubernetes.kubeconfig import Entry, broken, parsed, text_of
+from hasteward.adapters.kubernetes.kubeconfig import KubeconfigEntry, broken, parsed, text_of
 
 #: tokens that need neither quotes nor escapes
 _PLAIN = re.compile(r"[A-Za-z][\w.~+/=-]*", re.ASCII)
@@ -22,7 +22,7 @@ _PLAIN = re.compile(r"[A-Za-z][\w.~+/=-]*", re.ASCII)
 _NOT_REPLACEABLE = frozenset({errno.EBUSY, errno.EROFS, errno.EACCES, errno.EPERM})
 
 
-def save(user: Entry, tokens: Mapping[str, str]) -> None:
+def save(user: KubeconfigEntry, tokens: Mapping[str, str]) -> None:
     """Replace these values of the user's auth-provider. Raises InvalidInput or OSError."""
     text = text_of(user.file)
     try:

@@ -48,7 +48,7 @@ _HELD_BY = re.compile(r"already locked (?:exclusively )?by (.*)")
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class ResticExit:
     """How restic has ended: exit status (negative for a signal), stdout, and the end of stderr."""
 
     status: int
@@ -133,7 +133,7 @@ class Redactor(Secrets):
 
 
 def failure(
-    outcome: Outcome, *, doing: str, location: str, redact: Redactor, named: Sequence[str] = ()
+    outcome: ResticExit, *, doing: str, location: str, redact: Redactor, named: Sequence[str] = ()
 ) -> HastewardError:
     """The error for a restic that failed. `named` are the flags that lead to the repository."""
     where = redact_location(location)
@@ -227,7 +227,7 @@ def _by_words(message: str, words: str) -> HastewardError:
 
 
 def stalled(
-    outcome: Outcome,
+    outcome: ResticExit,
     *,
     doing: str,
     seconds: float,

@@ -23,9 +23,9 @@ from hasteward.adapters.restic.environment import (
     secrets_in,
     temporary_directory,
 )
-from hasteward.adapters.restic.failures import Outcome, Redactor, Retries, failure, stalled
+from hasteward.adapters.restic.failures import Redactor, ResticExit, Retries, failure, stalled
 from hasteward.adapters.restic.password import Password, password_descriptor
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.stores.files import launching
 from hasteward.domain.errors import DependencyError, HastewardError, WrongPassword
 from hasteward.domain.restic import ResticOptions
@@ -108,7 +108,7 @@ class ResticProcess:
         poller.register(ended, select.POLLIN)
         try:
             while not poller.poll(_LOOK_SECONDS * 1000):
-                if reason := Outcome(0, b"", self.stderr_end()).last_retry:
+                if reason := ResticExit(0, b"", self.stderr_end()).last_retry:
                     self._retries.heard(self.redact(reason))
                 if self._heard is not None:
                     self._heard(_content(self._stdout))
@@ -135,7 +135,7 @@ class ResticProcess:
         """Wait at most `seconds` for the end."""
         return self._ended.wait(seconds)
 
-    def wait_finished(self, stall_seconds: float, tell: Callable[[int], None] = _nobody) -> Outcome:
+    def wait_finished(self, stall_seconds: float, tell: Callable[[int], None] = _nobody) -> ResticExit:
         """Wait for the end as long as restic makes progress; otherwise raise ResticStalled.
 
         `tell` is called with the number of bytes that were transferred so far.
@@ -161,14 +161,14 @@ class ResticProcess:
             return 0
         return sum(int(line.split()[1]) for line in lines if line.startswith(("rchar:", "wchar:")))
 
-    def outcome(self) -> Outcome:
+    def outcome(self) -> ResticExit:
         """How restic has ended. If it has only closed its output, it is ended first."""
         try:
             status = self._child.wait(_TERM_SECONDS)
         except subprocess.TimeoutExpired:
             self._kill()
             status = self._child.wait()
-        return Outcome(status, _content(self._stdout), self.stderr_end())
+        return ResticExit(status, _content(self._stdout), self.stderr_end())
 
     def stdout_end(self) -> str:
         """The end of its output."""
@@ -188,7 +188,7 @@ class ResticProcess:
 
     def stall_error(self, doing: str, seconds: float) -> HastewardError:
         """The domain error for ResticStalled."""
-        so_far = Outcome(0, b"", self.stderr_end())
+        so_far = ResticExit(0, b"", self.stderr_end())
         return stalled(
             so_far,
             doing=doing,
@@ -246,7 +246,7 @@ def _content(memory_file: int, last: int = 0) -> bytes:
 class Launcher:
     """Starts restic for one repository."""
 
-    program: Program
+    program: ResticProgram
     location: str = field(repr=False)
     password: Password
     environment: Mapping[str, str] = field(repr=False)

@@ -23,7 +23,7 @@ _ANSWER_SECONDS = 30
 
 
 @dataclass(frozen=True, slots=True)
-class Program:
+class ResticProgram:
     """A supported restic."""
 
     path: str
@@ -41,7 +41,7 @@ def program_name() -> str:
     return str(own) if own and os.access(own, os.F_OK) else "restic"
 
 
-def find_program(name: str = "") -> Program:
+def find_program(name: str = "") -> ResticProgram:
     """Find restic, by default as `program_name` says, and check its version."""
     name = name or program_name()
     path = shutil.which(name)
@@ -65,7 +65,7 @@ def find_program(name: str = "") -> Program:
             hint=_HINT,
             code="restic.version",
         )
-    return Program(path, numbers[0])
+    return ResticProgram(path, numbers[0])
 
 
 def _ask(path: str) -> str:

@@ -19,7 +19,7 @@ from hasteward.adapters.restic.known import Witness
 from hasteward.adapters.restic.location import backend_of, redact_location
 from hasteward.adapters.restic.password import Password
 from hasteward.adapters.restic.process import Launcher, Query
-from hasteward.adapters.restic.program import Program
+from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.restic.read import SmallFile, reading
 from hasteward.adapters.restic.save import saving
 from hasteward.adapters.stores.files import OpenFiles
@@ -75,7 +75,7 @@ class ResticRepository:
         self,
         location: str,
         password: Password,
-        program: Program,
+        program: ResticProgram,
         environment: Mapping[str, str] | None = None,
         *,
         credentials: Mapping[str, str] | None = None,

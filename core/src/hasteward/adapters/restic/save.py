@@ -22,7 +22,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 
 from hasteward.adapters.restic import locks
-from hasteward.adapters.restic.failures import Outcome
+from hasteward.adapters.restic.failures import ResticExit
 from hasteward.adapters.restic.process import PIPE_BYTES, Launcher, ResticProcess, ResticStalled, widen
 from hasteward.domain.errors import HastewardError, InvalidInput, RepositoryLocked, Unproven
 from hasteward.domain.snapshot import HOST, SnapshotTags
@@ -147,7 +147,7 @@ class ResticSaveStream:
             raise self._stalled_after_word() from None
         return self._accept(outcome)
 
-    def _accept(self, outcome: Outcome) -> Saved:
+    def _accept(self, outcome: ResticExit) -> Saved:
         from hasteward.adapters.restic.messages import SummaryMessage, find_message
 
         summary = find_message(SummaryMessage, outcome.stdout.decode("utf-8", "replace"))

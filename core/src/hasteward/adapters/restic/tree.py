@@ -8,7 +8,7 @@ from datetime import datetime
 from pathlib import PurePosixPath
 
 from hasteward.adapters.restic import locks
-from hasteward.adapters.restic.failures import Outcome, index_missing
+from hasteward.adapters.restic.failures import ResticExit, index_missing
 from hasteward.adapters.restic.messages import (
     ErrorMessage,
     StatusMessage,
@@ -95,7 +95,7 @@ def unread(stderr: str, paths: Sequence[str]) -> list[str]:
     reasons += [
         error.text for error in errors if error.item in paths or not error.error.message.endswith(_VANISHED)
     ]
-    return reasons if reasons or errors else [Outcome(_INCOMPLETE, b"", stderr).reason()]
+    return reasons if reasons or errors else [ResticExit(_INCOMPLETE, b"", stderr).reason()]
 
 
 def restore_tree(

@@ -1,7 +1,7 @@
 """Where restic finds its credentials for S3. Only files are read here; `client.py` does the asking.
 
-The order is restic's, not botocore's: variables of AWS, variables of MinIO, a profile in the credentials file of
-AWS, an alias of MinIO's client, and at last the identity of the workload or the machine. A place that has
+The order is restic's, not botocore's: variables of AWS, variables of MinIO, a profile in the credentials file
+of AWS, an alias of MinIO's client, and at last the identity of the workload or the machine. A place that has
 nothing, such as a profile that does not exist, is passed over.
 """
 
@@ -54,7 +54,7 @@ class WebIdentity:
 
 
 @dataclass(frozen=True, slots=True)
-class Container:
+class ContainerAgent:
     """The agent of ECS or of EKS Pod Identity."""
 
 
@@ -63,7 +63,7 @@ class Machine:
     """The metadata service of the machine."""
 
 
-Source = Keys | Process | WebIdentity | Container | Machine
+Source = Keys | Process | WebIdentity | ContainerAgent | Machine
 
 
 def source_of(environment: Mapping[str, str]) -> Source:
@@ -78,7 +78,7 @@ def source_of(environment: Mapping[str, str]) -> Source:
         }
         return WebIdentity(file, Role(sts_endpoint(region), region, parameters))
     agent = any(environment.get(f"AWS_CONTAINER_CREDENTIALS_{kind}_URI") for kind in ("RELATIVE", "FULL"))
-    return Container() if agent else Machine()
+    return ContainerAgent() if agent else Machine()
 
 
 def role_of(environment: Mapping[str, str]) -> Role | None:

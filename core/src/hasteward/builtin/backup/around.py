@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.ping import checked_url, ping, ping_url
 from hasteward.app.hook_programs import MARK, Moment, environment
-from hasteward.builtin.backup.closing import Program, closing
+from hasteward.builtin.backup.closing import HookProgram, closing
 from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.run import RunInfo
@@ -75,11 +75,11 @@ class Surrounded:
                     )
             yield
 
-    def _program(self, run: Execution, when: str, argv: tuple[str, ...]) -> Program:
+    def _program(self, run: Execution, when: str, argv: tuple[str, ...]) -> HookProgram:
         ref = self.cluster.cluster
         info = RunInfo(run.run.id, self.command, run.begun, ref.engine, ref.namespace, ref.name)
         variables = environment(Moment.PRE, info, None, os.environ) | {MARK: f"{when}_backup"}
-        return Program(f"{when}_backup {argv[0]!r} of {ref.name}", argv, variables, self.seconds)
+        return HookProgram(f"{when}_backup {argv[0]!r} of {ref.name}", argv, variables, self.seconds)
 
     def _ping(self, run: Execution, ending: str) -> None:
         try:

@@ -27,7 +27,7 @@ _KIND = "closing"
 
 
 @dataclass(frozen=True, slots=True)
-class Program:
+class HookProgram:
     """A hook program with all that is needed to run it. `name` is for messages."""
 
     name: str
@@ -41,7 +41,7 @@ class Program:
 
 
 @contextmanager
-def closing(run: Execution, cluster: ClusterRef, program: Program) -> Iterator[None]:
+def closing(run: Execution, cluster: ClusterRef, program: HookProgram) -> Iterator[None]:
     """Run the program after the block. Raises Refused if another run is in such a block for the cluster, and
     RunFailed if only the program has failed.
     """
@@ -90,7 +90,7 @@ def _opened(path: Path) -> BinaryIO:
 
 def _catch_up(run: Execution, file: BinaryIO) -> None:
     try:
-        program = Program(**json.loads(file.read()))
+        program = HookProgram(**json.loads(file.read()))
     except (ValueError, TypeError):
         file.truncate(0)  # empty, or cut while it was written: then nothing had been started
         return
@@ -98,7 +98,7 @@ def _catch_up(run: Execution, file: BinaryIO) -> None:
     run.warn("hook.leftover", f"a backup was killed; {why or f'{program.name} has now been run'}")
 
 
-def _close(run: Execution, file: BinaryIO, program: Program) -> str:
+def _close(run: Execution, file: BinaryIO, program: HookProgram) -> str:
     try:
         why = program.run(run.recorder.detail)
     except KeyboardInterrupt:

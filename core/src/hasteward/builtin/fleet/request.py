@@ -22,7 +22,7 @@ from hasteward.builtin.fleet.results import (
     FleetRepositoryData,
     RepositoryState,
 )
-from hasteward.builtin.fleet.rules import State
+from hasteward.builtin.fleet.rules import BackupState
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, entries
@@ -129,9 +129,9 @@ class Fleet:
     def _absent(
         self, found: set[ClusterData], repositories: Sequence[FleetRepositoryData]
     ) -> Iterator[FleetClusterData]:
-        state, why = State.MISSING, "no repository has a backup of it"
+        state, why = BackupState.MISSING, "no repository has a backup of it"
         if any(one.state == RepositoryState.UNREAD for one in repositories):
-            state, why = State.UNKNOWN, "no repository that could be read has a backup of it"
+            state, why = BackupState.UNKNOWN, "no repository that could be read has a backup of it"
         for cluster in self.expected:
             if cluster not in found:
                 yield FleetClusterData(cluster, "", self.tables.get(cluster, ""), state, why)
@@ -147,7 +147,12 @@ def by_cluster(found: Sequence[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]
 
 
 def _worst_first(one: FleetClusterData) -> tuple[int, str, str, str]:
-    return list(State).index(State(one.state)), one.cluster.namespace, one.cluster.name, one.cluster.engine
+    return (
+        list(BackupState).index(BackupState(one.state)),
+        one.cluster.namespace,
+        one.cluster.name,
+        one.cluster.engine,
+    )
 
 
 def _which(meant: Snapshot, other: Snapshot) -> str:

@@ -8,12 +8,12 @@ from enum import StrEnum
 
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
-from hasteward.builtin.fleet.rules import State
+from hasteward.builtin.fleet.rules import BackupState
 from hasteward.domain.errors import ExitCode
 
 #: the days that `days` and `trend` cover
 DAYS = 30
-ALARMING = (State.DAMAGED, State.MISSING, State.LATE)
+ALARMING = (BackupState.DAMAGED, BackupState.MISSING, BackupState.LATE)
 
 
 class RepositoryState(StrEnum):

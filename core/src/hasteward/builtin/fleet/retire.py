@@ -107,8 +107,8 @@ class RetireRequest:
         """The last backup of each selection to retire."""
         ending = rules.unretired((one for one in backups if rules.is_dated(one, now)), retired)
         judged = rules.judge(backups, retired, now, max_age="")
-        if self.late and any(one.state is rules.State.ON_TIME for one in judged):
-            ending = [one.series[0] for one in judged if one.state is rules.State.LATE]
+        if self.late and any(one.state is rules.BackupState.ON_TIME for one in judged):
+            ending = [one.series[0] for one in judged if one.state is rules.BackupState.LATE]
         return list({one.snapshot.tags.selection: one.snapshot for one in reversed(ending)}.values())
 
 

@@ -32,7 +32,7 @@ _SLOWER = 1.5
 Series = Sequence[SnapshotEntry]
 
 
-class State(StrEnum):
+class BackupState(StrEnum):
     """The state of a cluster's backups, the worst first."""
 
     DAMAGED = "damaged"
@@ -47,7 +47,7 @@ class State(StrEnum):
 class Judgement:
     """The state of `series`, which is empty if there is none. `due` is the time of its next backup."""
 
-    state: State
+    state: BackupState
     reason: str = ""
     series: Series = ()
     schedule: str = ""
@@ -95,17 +95,17 @@ def judge(
     """
     dated = [one for one in backups if is_dated(one, now)]
     if not dated:
-        return [Judgement(State.UNKNOWN, "its backups are dated in the future")]
+        return [Judgement(BackupState.UNKNOWN, "its backups are dated in the future")]
     current = unretired(dated, retired)
     if not current:
-        return [Judgement(State.RETIRED)]
+        return [Judgement(BackupState.RETIRED)]
     every = _series(one for one in current if one.proven)
     if not every:
-        return [Judgement(State.MISSING, "none of its snapshots is proven")]
+        return [Judgement(BackupState.MISSING, "none of its snapshots is proven")]
     scheduled = [series for series in every if _scheduled(series)]
     going_on = [old for old in scheduled if not any(_replaces(new, old) for new in scheduled)]
     judged = [_with_damage(_timeliness(series, now, max_age)) for series in going_on or every[:1]]
-    return sorted(judged, key=lambda one: list(State).index(one.state))
+    return sorted(judged, key=lambda one: list(BackupState).index(one.state))
 
 
 def _series(proven: Iterable[SnapshotEntry]) -> list[list[SnapshotEntry]]:
@@ -151,14 +151,14 @@ def _timeliness(series: Series, now: datetime, max_age: str) -> Judgement:
     if timetable is not None:
         due, text = timetable.next(newest.time), timetable.schedule.text
         if now < due + PATIENCE + _usual(scheduled, timetable):
-            return Judgement(State.ON_TIME, "", series, text, due)
-        return Judgement(State.LATE, f"a backup was due at {due:%Y-%m-%d %H:%M} UTC", series, text, due)
+            return Judgement(BackupState.ON_TIME, "", series, text, due)
+        return Judgement(BackupState.LATE, f"a backup was due at {due:%Y-%m-%d %H:%M} UTC", series, text, due)
     if not max_age:
         why = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
-        return Judgement(State.UNKNOWN, why, series)
+        return Judgement(BackupState.UNKNOWN, why, series)
     if newest.time < before(now, max_age):
-        return Judgement(State.LATE, f"the last backup is older than {max_age}", series)
-    return Judgement(State.ON_TIME, "", series)
+        return Judgement(BackupState.LATE, f"the last backup is older than {max_age}", series)
+    return Judgement(BackupState.ON_TIME, "", series)
 
 
 def _usual(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:
@@ -183,7 +183,7 @@ def _with_damage(judged: Judgement) -> Judgement:
         why = f"snapshot {tried.snapshot.short_id} differs from what was dumped"
     else:
         return judged
-    return replace(judged, state=State.DAMAGED, reason=why)
+    return replace(judged, state=BackupState.DAMAGED, reason=why)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.fleet.results import ALARMING, FleetClusterData, FleetData, RepositoryState
-from hasteward.builtin.fleet.rules import State
+from hasteward.builtin.fleet.rules import BackupState
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import age, moment, table
 from hasteward.domain.units import counted, size
@@ -27,7 +27,7 @@ def fleet(data: FleetData, now: datetime, paint: Paint, *, wide: bool) -> Iterat
     counted, unless `wide`.
     """
     checked = {one.name: one.checked for one in data.repositories}
-    marks: dict[str, Callable[[str], str]] = {State.ON_TIME: paint.good, State.RETIRED: paint.dim}
+    marks: dict[str, Callable[[str], str]] = {BackupState.ON_TIME: paint.good, BackupState.RETIRED: paint.dim}
     marks |= dict.fromkeys(ALARMING, paint.bad)
 
     def past(time: datetime | None) -> str:
@@ -49,13 +49,13 @@ def fleet(data: FleetData, now: datetime, paint: Paint, *, wide: bool) -> Iterat
             one.reason,
         )
         for one in data.clusters
-        if wide or one.state != State.RETIRED
+        if wide or one.state != BackupState.RETIRED
     ]
     if rows:
         yield from table((*_HEADER, "VERSION", *(_WIDE if wide else ()), "REASON"), rows, ("SIZE", "TREND"))
     yield from _repositories(data, paint)
     yield _sum(data)
-    if late := next((one for one in data.clusters if one.state == State.LATE), None):
+    if late := next((one for one in data.clusters if one.state == BackupState.LATE), None):
         cluster = late.cluster
         words = ("-e", cluster.engine, "-n", cluster.namespace, "-c", cluster.name)
         yield "  hint: look at the runs on its host; only if its backups have ended on purpose, retire it"

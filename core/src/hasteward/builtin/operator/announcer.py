@@ -31,7 +31,7 @@ from hasteward.builtin.operator.policies.promises import ANNOTATION, LAST, Recor
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.statuses import policy_status, write
-from hasteward.builtin.triage.verdict import State, verdict
+from hasteward.builtin.triage.verdict import TriageState, verdict
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.report import Health
@@ -45,10 +45,10 @@ from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Subject, Task, TaskKind
 
 _REASONS = {
-    State.HEALTHY: "Healthy",
-    State.UNHEALTHY: "Unhealthy",
-    State.SPLIT_BRAIN: "SplitBrain",
-    State.UNKNOWN: "Unknown",
+    TriageState.HEALTHY: "Healthy",
+    TriageState.UNHEALTHY: "Unhealthy",
+    TriageState.SPLIT_BRAIN: "SplitBrain",
+    TriageState.UNKNOWN: "Unknown",
 }
 #: Events expire after an hour, so those of broken promises are repeated
 _REPEAT = timedelta(minutes=50)
@@ -200,7 +200,7 @@ class Announcer:
         """A triage has ended. An Event is written only if the result has changed."""
         cluster = managed.found.cluster
         if finished.error is not None:
-            state, reason, healths = State.UNKNOWN, finished.error.message, Counter[str]()
+            state, reason, healths = TriageState.UNKNOWN, finished.error.message, Counter[str]()
         else:
             state, reason = verdict(finished.data)
             healths = Counter(member.health for member in finished.data.members)
@@ -208,15 +208,17 @@ class Announcer:
         self._metrics.triaged(cluster, state, healthy=healths[Health.HEALTHY], total=healths.total(), at=now)
         before = self._results.get(cluster) or managed.found.annotation("last-triage-result")
         self._results[cluster] = state
-        if self._messenger and state is not State.UNKNOWN:
+        if self._messenger and state is not TriageState.UNKNOWN:
             text = (f"{cluster} is {state}", f"  {reason}", f"    next: {managed.request.command('triage')}")
             failing = (
-                [] if state is State.HEALTHY else [RunPart(str(cluster), f"{cluster}: triage", state, text)]
+                []
+                if state is TriageState.HEALTHY
+                else [RunPart(str(cluster), f"{cluster}: triage", state, text)]
             )
             self._messenger.update(cluster, "health", failing, [managed.policy.policy])
-        if state != before and (before or state != State.HEALTHY):
+        if state != before and (before or state != TriageState.HEALTHY):
             message = f"{reason or 'every member is healthy'}   [{managed.request.command('triage')}]"
-            self._publish(managed, EventText(_REASONS[state], message, warning=state != State.HEALTHY))
+            self._publish(managed, EventText(_REASONS[state], message, warning=state != TriageState.HEALTHY))
         changes = {"last-triage": stamp(now.replace(microsecond=0)), "last-triage-result": str(state)}
         findings = {
             "last-triage-reason": reason[:1000] or None,

@@ -152,7 +152,7 @@ def _unhealthy(before: Unhealthy | None, time: datetime, remediation: Remediatio
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class AutoRepairDecision:
     """Whether to repair the cluster now, with the reason, and when to triage it again."""
 
     repair: bool
@@ -162,12 +162,12 @@ class Decision:
 
 def decide_repair(
     history: History, repairs: Sequence[Outcome], *, now: datetime, scheduled: datetime
-) -> Decision:
+) -> AutoRepairDecision:
     """Decide after a triage. `repairs` are the earlier repairs of the cluster, the oldest first. `scheduled`
     is the next triage of a healthy cluster.
     """
     if history.since is None:
-        return Decision(repair=False, reason="healthy", next_triage=scheduled)
+        return AutoRepairDecision(repair=False, reason="healthy", next_triage=scheduled)
     # the longer the cluster has been unhealthy, the less often it is triaged
     soon = min(scheduled, now + max(_UNHEALTHY_FOR / (_TRIAGES - 1), (now - history.since) / 2))
     reason = _objection(history)
@@ -180,7 +180,7 @@ def decide_repair(
         )
         reason = f"{last}; the next one starts after {allowed:%Y-%m-%d %H:%M} UTC"
         soon = min(soon, allowed)
-    return Decision(not reason, reason or _remediations(history), soon)
+    return AutoRepairDecision(not reason, reason or _remediations(history), soon)
 
 
 def _objection(history: History) -> str:

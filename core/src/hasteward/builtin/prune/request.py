@@ -20,7 +20,7 @@ from hasteward.builtin.prune import restic
 from hasteward.builtin.prune.choices import choices
 from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.retentions import Retentions, key_of, read_retentions
-from hasteward.builtin.prune.rules import Decision, decide, leftovers
+from hasteward.builtin.prune.rules import PruneDecision, decide, leftovers
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     ExitCode,
@@ -240,7 +240,7 @@ class PruneRequest:
 
     def _decide(
         self, run: Execution, repository: Repository, rules: Retentions | None, there: Sequence[SnapshotEntry]
-    ) -> list[Decision]:
+    ) -> list[PruneDecision]:
         data = [entry for entry in there if self.type in {"", entry.snapshot.tags.type}]
         data, now = _with_selections(run, repository, data), run.clock.now()
         return rules.decide(data, now) if rules else decide(data, self.policy, now)
@@ -345,7 +345,7 @@ def _rebuild_index(
     if run.approve(Plan("prune a full repository", (step,), notes=(note,))):
         restic.rebuild_index(launcher, disk, repository_id)
         restic.prune(launcher)
-    kept = Decision(tuple(entries(snapshots)), kept=True, reasons=("--rebuild-index",))
+    kept = PruneDecision(tuple(entries(snapshots)), kept=True, reasons=("--rebuild-index",))
     return PruneData(repository_id, removed=(), kept=tuple(_data([kept])), locked=0, dry_run=run.dry_run)
 
 
@@ -374,7 +374,7 @@ def _approved(run: Execution, plan: Plan, gone: Sequence[str]) -> bool:
     return True  # an interrupted run has removed them, but not their data
 
 
-def _require_unkept(gone: Sequence[str], decisions: Sequence[Decision]) -> None:
+def _require_unkept(gone: Sequence[str], decisions: Sequence[PruneDecision]) -> None:
     """A drill, a check or another prune may have changed which backups are the good ones."""
     kept = {entry.snapshot.id for decision in decisions if decision.kept for entry in decision.entries}
     if needed := sorted(snapshot[:8] for snapshot in kept.intersection(gone)):
@@ -430,7 +430,7 @@ def _names(found: Iterable[Snapshot]) -> set[str]:
     return {"/".join(key_of(one.snapshot)) for one in entries(list(found))}
 
 
-def _plan(decisions: Sequence[Decision], *, by_cluster: bool) -> Plan:
+def _plan(decisions: Sequence[PruneDecision], *, by_cluster: bool) -> Plan:
     """The plan. If each cluster has its own policy, it has a step for each."""
     counts: dict[str, Counter[bool]] = defaultdict(Counter)
     for one in decisions:
@@ -453,7 +453,7 @@ def _plan(decisions: Sequence[Decision], *, by_cluster: bool) -> Plan:
     return Plan("prune the repository", (*steps, free), notes=tuple(stay) if by_cluster else ())
 
 
-def _data(decisions: Iterable[Decision]) -> Iterator[PrunedData]:
+def _data(decisions: Iterable[PruneDecision]) -> Iterator[PrunedData]:
     for decision in decisions:
         for entry in decision.entries:
             snapshot, tags = entry.snapshot, entry.snapshot.tags

@@ -11,7 +11,7 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search, discovering
-from hasteward.builtin.prune.rules import Decision, decide
+from hasteward.builtin.prune.rules import PruneDecision, decide
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.retention_policy import ConfiguredRetention, Policy, widened
@@ -49,7 +49,7 @@ class Retentions:
         """Whether there is a policy for the cluster of a snapshot."""
         return key_of(snapshot) in self.policies
 
-    def decide(self, found: Sequence[SnapshotEntry], now: datetime) -> list[Decision]:
+    def decide(self, found: Sequence[SnapshotEntry], now: datetime) -> list[PruneDecision]:
         """The decisions for all clusters, newest first."""
         groups: dict[Key, list[SnapshotEntry]] = defaultdict(list)
         for entry in found:

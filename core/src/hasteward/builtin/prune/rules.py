@@ -48,7 +48,7 @@ class _Doubt(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class PruneDecision:
     """Whether the snapshots of a job are kept, and the reasons."""
 
     entries: tuple[SnapshotEntry, ...]
@@ -74,7 +74,7 @@ class _Job:
     local: datetime
 
 
-def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[Decision]:
+def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[PruneDecision]:
     """The decision for every job in `found`, newest first."""
     series: dict[Hashable, list[_Job]] = defaultdict(list)
     for job in sorted(_jobs(found, now), key=lambda job: (job.best.time, job.best.id), reverse=True):
@@ -132,7 +132,7 @@ def _misdated(found: Sequence[Snapshot]) -> set[str]:
     return wrong
 
 
-def _judge_warily(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Decision]:
+def _judge_warily(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[PruneDecision]:
     """Also keep what was kept before a jump. While the clock is ahead, nothing else tells that it is."""
     spared: set[str] = set()
     if first := _after_a_jump(jobs, now):
@@ -160,7 +160,7 @@ def _cluster_key(snapshot: Snapshot) -> Hashable:
     return series_of(snapshot), snapshot.tags.identity
 
 
-def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Decision]:
+def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[PruneDecision]:
     for rank, flaws in dict.fromkeys((job.rank, job.flaws) for job in jobs):
         rivals = [job for job in jobs if job.flaws <= flaws]
         stay = _always_kept(rivals, policy.min_backups)
@@ -168,7 +168,7 @@ def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Deci
             for job, keeps, against in _count(history, policy, now):
                 if (job.rank, job.flaws) == (rank, flaws):
                     reasons = (*keeps, *stay[job.best.id])
-                    yield Decision(job.entries, bool(reasons), reasons or (against,))
+                    yield PruneDecision(job.entries, bool(reasons), reasons or (against,))
 
 
 def _histories(jobs: Iterable[_Job]) -> Iterator[list[_Job]]:

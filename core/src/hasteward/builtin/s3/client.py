@@ -26,7 +26,7 @@ from botocore.utils import InstanceMetadataFetcher
 
 from hasteward.adapters.stores.address import Address, proxy_for
 from hasteward.adapters.stores.credentials import (
-    Container,
+    ContainerAgent,
     Keys,
     Machine,
     Process,
@@ -107,7 +107,7 @@ def credentials_from(source: Source, environment: Mapping[str, str]) -> Any:
             sts = _client("sts", role.endpoint, role.region, None, environment)
             ask = partial(sts.assume_role_with_web_identity, **role.parameters)
             return _renewed(role, lambda: ask(WebIdentityToken=_token(file)))
-        case Container():
+        case ContainerAgent():
             found = aws.ContainerProvider(environment).load()
         case Machine():
             service = {"ec2_metadata_service_endpoint": environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT")}

@@ -16,7 +16,7 @@ from hasteward.app.rights import connect
 from hasteward.builtin.fleet.results import FleetData
 from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData, read_promises
 from hasteward.builtin.triage.request import data_of
-from hasteward.builtin.triage.verdict import State, verdict
+from hasteward.builtin.triage.verdict import TriageState, verdict
 from hasteward.domain.capability import Capability
 from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
@@ -91,9 +91,9 @@ class StatusData(Result):
         if self.fleet is not None:
             return self.fleet.status
         states = {one.state for one in self.clusters}
-        if self.broken or states & {State.UNHEALTHY, State.SPLIT_BRAIN, State.UNKNOWN}:
+        if self.broken or states & {TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN}:
             return ExitCode.UNHEALTHY
-        if State.UNREAD in states or any(one.asked for one in self.unlisted):
+        if TriageState.UNREAD in states or any(one.asked for one in self.unlisted):
             return ExitCode.PARTIAL if self.clusters else ExitCode.DEPENDENCY
         return ExitCode.OK
 
@@ -176,38 +176,38 @@ def _published(found: FoundCluster) -> ClusterStatusData:
     ours = {name.removeprefix(LABEL_PREFIX): text for name, text in written if name.startswith(LABEL_PREFIX)}
     state, reason = ours.get("last-triage-result", ""), ours.get("last-triage-reason", "")
     if found.problem:
-        state, reason = State.UNREAD, found.problem
-    elif state not in set(State):
-        state, reason = State.UNTRIAGED, found.untriaged or "no operator has triaged it"
+        state, reason = TriageState.UNREAD, found.problem
+    elif state not in set(TriageState):
+        state, reason = TriageState.UNTRIAGED, found.untriaged or "no operator has triaged it"
     triaged = annotated_time(found, "last-triage")
     return ClusterStatusData(ClusterData.of(found.cluster), state, reason, triaged=triaged, annotations=ours)
 
 
 def _look(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
     status = _triaged(run, search, engine, found)
-    if found.untriaged_without_exec and status.state in {State.UNKNOWN, State.UNREAD}:
+    if found.untriaged_without_exec and status.state in {TriageState.UNKNOWN, TriageState.UNREAD}:
         with suppress(HastewardError):
             if not run.kubernetes(search.access).may("create", PODS, found.cluster.namespace, "exec"):
                 reason = "this role may not query its servers; --published shows the operator's triage"
-                return ClusterStatusData(status.cluster, State.UNTRIAGED, reason)
+                return ClusterStatusData(status.cluster, TriageState.UNTRIAGED, reason)
     return status
 
 
 def _triaged(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
     about = ClusterData.of(found.cluster)
     if found.problem:
-        return ClusterStatusData(about, State.UNREAD, found.problem)
+        return ClusterStatusData(about, TriageState.UNREAD, found.problem)
     if found.untriaged:
-        return ClusterStatusData(about, State.UNTRIAGED, found.untriaged)
+        return ClusterStatusData(about, TriageState.UNTRIAGED, found.untriaged)
     try:
         spec = engine.require(Capability.TRIAGE)
     except InvalidInput as error:
-        return ClusterStatusData(about, State.UNTRIAGED, error.message)
+        return ClusterStatusData(about, TriageState.UNTRIAGED, error.message)
     context = replace(run.context(search.request(engine, found)), reporter=_Warnings(run, found.cluster))
     try:
         report = spec.triage(context=context, cluster=found.cluster)
     except Exception as failure:  # noqa: BLE001  it must not stop the triage of other clusters
-        return ClusterStatusData(about, State.UNREAD, known(failure).message)
+        return ClusterStatusData(about, TriageState.UNREAD, known(failure).message)
     state, reason = verdict(data_of(report))
     return ClusterStatusData(
         cluster=about,

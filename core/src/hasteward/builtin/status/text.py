@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.fleet import text as fleet_text
-from hasteward.builtin.triage.verdict import State
+from hasteward.builtin.triage.verdict import TriageState
 from hasteward.cli.human import flags
 from hasteward.cli.render.units import age, moment, table
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _HEADER = ("NAMESPACE", "CLUSTER", "ENGINE", "STATUS", "HEALTHY", "PRIMARY")
 _PLANNED = ("LAST BACKUP", "VERIFIED", "NEXT RUN")
 #: states for which `triage` shows more
-_TO_LOOK_AT = {State.UNHEALTHY, State.SPLIT_BRAIN, State.UNKNOWN, State.UNREAD}
+_TO_LOOK_AT = {TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN, TriageState.UNREAD}
 
 
 def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[str]:
@@ -31,10 +31,10 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         yield from fleet_text.fleet(data.fleet, data.time, paint, wide=wide)
         return
     marks: dict[str, Callable[[str], str]] = {
-        State.HEALTHY: paint.good,
-        State.UNHEALTHY: paint.bad,
-        State.SPLIT_BRAIN: paint.bad,
-        State.UNTRIAGED: paint.dim,
+        TriageState.HEALTHY: paint.good,
+        TriageState.UNHEALTHY: paint.bad,
+        TriageState.SPLIT_BRAIN: paint.bad,
+        TriageState.UNTRIAGED: paint.dim,
     }
     planned = wide or any(one.policy for one in data.clusters)
     rows = [

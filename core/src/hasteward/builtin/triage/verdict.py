@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.triage.request import TriageData
 
 
-class State(StrEnum):
+class TriageState(StrEnum):
     """The state of a cluster."""
 
     HEALTHY = "healthy"
@@ -25,12 +25,12 @@ class State(StrEnum):
     UNTRIAGED = "untriaged"
 
 
-def verdict(found: TriageData) -> tuple[State, str]:
+def verdict(found: TriageData) -> tuple[TriageState, str]:
     """The state and the reason, "" if the cluster is healthy. The reason is the first critical diagnosis, or
     why the latest data could not be located, or else the unhealthy members.
     """
     if found.healthy:
-        return State.HEALTHY, ""
+        return TriageState.HEALTHY, ""
     critical = next((one for one in found.diagnoses if one.severity == Severity.CRITICAL), None)
     unhealthy = [one for one in found.members if one.health != Health.HEALTHY]
     if critical:
@@ -44,7 +44,7 @@ def verdict(found: TriageData) -> tuple[State, str]:
     else:
         reason = "; ".join(f"{one.member} is {one.health}" for one in unhealthy)
     if found.authority == Authority.DIVERGED:
-        return State.SPLIT_BRAIN, reason
+        return TriageState.SPLIT_BRAIN, reason
     seen = critical or any(one.health != Health.UNDETERMINABLE for one in unhealthy)
     known = seen or found.authority != Authority.UNDETERMINABLE
-    return State.UNHEALTHY if known else State.UNKNOWN, reason
+    return TriageState.UNHEALTHY if known else TriageState.UNKNOWN, reason

@@ -32,7 +32,7 @@ _ANY = re.compile(f"{_SGR}|{_CONTROL}")
 _TO_PASTE = re.compile(r"(\s*(?:next|Get it back|Look at it): )((?:hasteward|kubectl) .*)")
 
 
-class Mode(StrEnum):
+class OutputMode(StrEnum):
     """The format of the answer."""
 
     HUMAN = "human"
@@ -44,7 +44,7 @@ class Mode(StrEnum):
     @property
     def has_envelope(self) -> bool:
         """Whether standard output also contains errors."""
-        return self in {Mode.JSON, Mode.YAML, Mode.JSONL}
+        return self in {OutputMode.JSON, OutputMode.YAML, OutputMode.JSONL}
 
 
 def _colour(stream: TextIO, environ: Mapping[str, str], *, wanted: bool) -> bool:
@@ -67,7 +67,7 @@ class Console:
     """Standard output and standard error of a run. Safe to use from several threads."""
 
     def __init__(
-        self, mode: Mode, *, color: bool = True, verbose: bool = False, log: Log | None = None
+        self, mode: OutputMode, *, color: bool = True, verbose: bool = False, log: Log | None = None
     ) -> None:
         self.mode = mode
         self.verbose = verbose
@@ -85,7 +85,12 @@ class Console:
     @property
     def interactive(self) -> bool:
         """Whether there is a user who can answer a question."""
-        return self.mode is Mode.HUMAN and sys.stdin is not None and sys.stdin.isatty() and self._err.isatty()
+        return (
+            self.mode is OutputMode.HUMAN
+            and sys.stdin is not None
+            and sys.stdin.isatty()
+            and self._err.isatty()
+        )
 
     @property
     def live(self) -> bool:
@@ -116,7 +121,7 @@ class Console:
 
     def answer(self, lines: Iterable[str]) -> None:
         """Print the answer."""
-        if self.mode is Mode.HUMAN:
+        if self.mode is OutputMode.HUMAN:
             lines = self._fitted((pasted(readable(line), self.complete) for line in lines), self._out)
         text = "".join(self._clean(line, self.paint) + "\n" for line in lines)
         with self._lock, written(self._out):

@@ -8,14 +8,14 @@ from typing import Any
 
 from hasteward.app.document import dumps
 from hasteward.app.results import Envelope
-from hasteward.cli.render.console import Console, Mode
+from hasteward.cli.render.console import Console, OutputMode
 
 
 def print_envelope(console: Console, made: Envelope) -> None:
     """Print one document, or with JSON lines, one line of type ``result``."""
-    if console.mode is Mode.JSONL:
+    if console.mode is OutputMode.JSONL:
         console.answer([dumps(made, lead={"type": "result"})])
-    elif console.mode is Mode.YAML:
+    elif console.mode is OutputMode.YAML:
         # hide secrets in the JSON first: YAML may quote or escape them so that they no longer match
         document = json.loads(console.clean(dumps(made)))
         console.answer(_yaml(document))

@@ -10,7 +10,7 @@ from hasteward.app.document import dumps
 from hasteward.app.lines import Line
 from hasteward.app.recorder import Recorder
 from hasteward.cli import human
-from hasteward.cli.render.console import Console, Mode
+from hasteward.cli.render.console import Console, OutputMode
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
 
@@ -21,7 +21,7 @@ _LOG_SECONDS = 10.0
 _UNTOLD = ("observer.", "hook.", "state.")
 
 
-class Journal(Recorder):
+class EventPrinter(Recorder):
     """Prints the events of a run on its console."""
 
     def __init__(
@@ -52,7 +52,7 @@ class Journal(Recorder):
         """Print an event in the requested format."""
         if self.quiet and not (isinstance(event, Warned) and event.code.startswith(_UNTOLD)):
             return
-        if self._console.mode is Mode.JSONL:
+        if self._console.mode is OutputMode.JSONL:
             if self._is_due(event, _JSONL_SECONDS):
                 self._console.answer([dumps(line)])
         elif self._console.structured:
@@ -113,7 +113,7 @@ class Journal(Recorder):
         """Print a detail, with ``--verbose`` only."""
         if self._console.verbose and self._console.structured:
             self._console.debug(text)
-        elif self._console.verbose and self._console.mode is not Mode.JSONL:
+        elif self._console.verbose and self._console.mode is not OutputMode.JSONL:
             self._console.note(f"{self._elapsed()}{text}")
 
     def _elapsed(self) -> str:

@@ -63,15 +63,15 @@ def handlers(cluster: ClusterRef, order: HealRequest) -> StepHandlers:
     return {
         "fence": Fence(cluster),
         CAPTURE: Capture(cluster, order),
-        "toywipe": Program(cluster),
-        "toyclone": Program(cluster),
-        "toystart": Program(cluster, fenced=False),
+        "toywipe": ProgramStep(cluster),
+        "toyclone": ProgramStep(cluster),
+        "toystart": ProgramStep(cluster, fenced=False),
         "tidy": Tidy(cluster),
     }
 
 
 @dataclass(frozen=True, slots=True)
-class _Handler(StepHandler):
+class _Step(StepHandler):
     cluster: ClusterRef
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -83,7 +83,7 @@ class _Handler(StepHandler):
         raise AssertionError(f"{act.text} was taken back")
 
 
-class Fence(_Handler):
+class Fence(_Step):
     """Adds a member to the ConfigMap of fences. Undo removes it only if this act has added it."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
@@ -110,7 +110,7 @@ def set_fences(context: EngineContext, cluster: ClusterRef, body: Json, names: s
 
 
 @dataclass(frozen=True, slots=True)
-class Capture(_Handler):
+class Capture(_Step):
     """Saves the files of a stopped member."""
 
     order: HealRequest
@@ -127,7 +127,7 @@ class Capture(_Handler):
 
 
 @dataclass(frozen=True, slots=True)
-class Program(_Handler):
+class ProgramStep(_Step):
     """Runs the program that is named like the kind of the act. If it changes files, the server must be
     fenced.
     """
@@ -142,7 +142,7 @@ class Program(_Handler):
         tell(context, pod(self.cluster, act.member), act.kind, *act.args.values())
 
 
-class Tidy(_Handler):
+class Tidy(_Step):
     """Deletes the old data when all members are healthy."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:

@@ -22,7 +22,7 @@ from multiprocessing.connection import Connection
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from hasteward.adapters.programs import Finished
+from hasteward.adapters.programs import ProgramExit
 from hasteward.adapters.system import SystemClock, leave_no_core_dump
 from hasteward.app.relay import Relay, replay
 from hasteward.app.results import Envelope
@@ -85,7 +85,7 @@ def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callab
             code="job.timeout",
         )
     if answer is None:
-        raise RunFailed(f"its process {Finished(status).ending}, without an answer", code="job.killed")
+        raise RunFailed(f"its process {ProgramExit(status).ending}, without an answer", code="job.killed")
     return answer
 
 

@@ -8,10 +8,10 @@ from contextlib import suppress
 from datetime import datetime
 
 from hasteward.app.state import unwritable
-from hasteward.builtin.hosts.jobs.history import History, next_time
+from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
-from hasteward.builtin.hosts.jobs.tables import Jobs, Planned
+from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
 from hasteward.builtin.hosts.jobs.text import jobs
 from hasteward.cli.command import Work
 from hasteward.cli.inputs import Inputs
@@ -39,18 +39,18 @@ def work(inputs: Inputs) -> Work:
             # the hooks of this run could take away what the other one works with
             planned = [] if planned and any(map(locks.taken, file.names)) else planned
         elif chosen.flag("failed"):
-            planned = [one for one in planned if (last := History(one.key).last()) and last.failures]
+            planned = [one for one in planned if (last := JobHistory(one.key).last()) and last.failures]
     except HastewardError:
         run.begin()  # so that the error hook and the messages tell of a wrong file
         raise
     return work_on(inputs, file, planned, by_schedule=by_schedule)
 
 
-def due(planned: Sequence[Planned], now: datetime) -> list[Planned]:
+def due(planned: Sequence[PlannedJob], now: datetime) -> list[PlannedJob]:
     """Those whose time has come. Raises DependencyError if they would stay due however often they ran."""
     found = []
     for one in planned:
-        history = History(one.key)
+        history = JobHistory(one.key)
         if (time := next_time(one.job.schedule, history.last(), now)) and time <= now:
             if not os.access(folder := history.file.path().parent, os.W_OK):
                 raise unwritable(folder, PermissionError(0, "Permission denied"))
@@ -59,7 +59,12 @@ def due(planned: Sequence[Planned], now: datetime) -> list[Planned]:
 
 
 def work_on(
-    inputs: Inputs, file: Jobs, planned: Sequence[Planned], *, by_schedule: bool, shared: Shared | None = None
+    inputs: Inputs,
+    file: Jobs,
+    planned: Sequence[PlannedJob],
+    *,
+    by_schedule: bool,
+    shared: Shared | None = None,
 ) -> Work:
     """Begin the run of `inputs`, unless nothing is planned, and make its requests."""
     chosen, run = inputs.settings, inputs.execution
@@ -71,7 +76,9 @@ def work_on(
         for one in planned if by_schedule and not run.dry_run else ():
             with suppress(HastewardError):
                 code = "hook.refused" if isinstance(error, Refused) else error.code
-                History(one.key).add(one.job.command, error.exit_code, code, begun=run.begun, ended=run.begun)
+                JobHistory(one.key).add(
+                    one.job.command, error.exit_code, code, begun=run.begun, ended=run.begun
+                )
         raise
     entries = [file.entry(one, inputs, by_schedule=by_schedule) for one in planned]
     parallel = chosen.integer("parallel") or 1

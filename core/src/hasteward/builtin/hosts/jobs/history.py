@@ -20,7 +20,7 @@ _TEMPORARY = frozenset({"hook.refused", "job.killed", "lock.held", "lease.held"}
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class JobAttempt:
     """The last one that came to an end. `begun` is the start of its run, so that jobs which ran together are
     due together. It is the last of `failures` in a row, the first of which was at `failing_since`.
     """
@@ -41,7 +41,7 @@ def kind_of(command: str) -> TaskKind:
     return TaskKind(command) if command in set(TaskKind) else TaskKind.VERIFY
 
 
-def next_time(schedule: Schedule | None, last: Attempt | None, now: datetime) -> datetime | None:
+def next_time(schedule: Schedule | None, last: JobAttempt | None, now: datetime) -> datetime | None:
     """When it is due; None if it only runs by hand. Several missed times count as one."""
     if schedule is None:
         return None
@@ -50,18 +50,18 @@ def next_time(schedule: Schedule | None, last: Attempt | None, now: datetime) ->
     return min(filter(None, (schedule.next(last.begun), last.retry)))
 
 
-class History:
+class JobHistory:
     """The history of the job for one cluster and repository, which `key` names."""
 
     def __init__(self, key: str) -> None:
         self.file = StateFile("jobs", key)
 
-    def last(self) -> Attempt | None:
+    def last(self) -> JobAttempt | None:
         """None if it has never ended, or that is forgotten."""
         found = self.file.read()
         try:
             times = (found[name] for name in ("failingSince", "retry", "succeeded"))
-            return Attempt(
+            return JobAttempt(
                 datetime.fromisoformat(found["begun"]),
                 int(found["status"]),
                 str(found["error"]),
@@ -74,14 +74,14 @@ class History:
     def add(self, command: str, status: ExitCode, error: str, *, begun: datetime, ended: datetime) -> None:
         """Record an attempt. A failed one is retried by the operator's rule. Raises DependencyError."""
         if status is ExitCode.OK:
-            self.file.write(Attempt(begun, status, succeeded=ended))
+            self.file.write(JobAttempt(begun, status, succeeded=ended))
             return
         from hasteward.scheduling.queue import is_retried, retry_delay
         from hasteward.scheduling.tasks import Outcome
 
-        last = self.last() or Attempt(begun, ExitCode.OK)
+        last = self.last() or JobAttempt(begun, ExitCode.OK)
         kind, failures = kind_of(command), last.failures + 1
         outcome = Outcome(None if error in _TEMPORARY else status, begun, ended)
         retry = ended + retry_delay(kind, outcome, failures) if is_retried(kind, outcome) else None
         since = last.failing_since or begun
-        self.file.write(Attempt(begun, status, error, failures, since, retry, last.succeeded))
+        self.file.write(JobAttempt(begun, status, error, failures, since, retry, last.succeeded))

@@ -52,12 +52,12 @@ class ScheduledJobs(Result):
 
 def scheduled_jobs(inputs: Inputs) -> tuple[ScheduledJob, ...]:
     """The jobs of the configuration file; none if it has none. Raises InvalidInput if it is wrong."""
-    from hasteward.builtin.hosts.jobs.history import History, next_time
+    from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
     from hasteward.builtin.hosts.jobs.tables import Jobs
 
     now, found = inputs.execution.clock.now(), []
     for one in Jobs(inputs).planned() if inputs.settings.file.tables.get("jobs") else ():
-        last, schedule = History(one.key).last(), one.job.schedule
+        last, schedule = JobHistory(one.key).last(), one.job.schedule
         names = one.job.name, one.job.command, one.cluster, one.repository
         begun, status = (last.begun, last.status) if last else (None, None)
         text = schedule.text if schedule else NEVER

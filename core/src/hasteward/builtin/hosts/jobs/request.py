@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.report import known, report
 from hasteward.app.results import Envelope
 from hasteward.builtin.backup.closing import close_leftovers
-from hasteward.builtin.hosts.jobs.history import History
+from hasteward.builtin.hosts.jobs.history import JobHistory
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.results import Job, JobData, JobsData, code_of
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, RunFailed
@@ -227,7 +227,7 @@ class _Progress:
             self._answers[place] = replace(answer, exit_code=ExitCode.INTERRUPTED)
         elif remember and job.key and not outer.dry_run:
             try:
-                History(job.key).add(
+                JobHistory(job.key).add(
                     job.command, status, code_of(answer), begun=outer.begun, ended=outer.clock.now()
                 )
             except DependencyError as error:

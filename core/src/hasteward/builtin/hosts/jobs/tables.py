@@ -20,7 +20,7 @@ from hasteward.app.hook_programs import MARK, HookPrograms, Moment
 from hasteward.app.run import Request
 from hasteward.builtin.hosts.jobs.results import Job, Limits
 from hasteward.builtin.hosts.jobs.settings import OWN, TIMING
-from hasteward.builtin.hosts.jobs.text import Entry, explanation
+from hasteward.builtin.hosts.jobs.text import JobView, explanation
 from hasteward.builtin.hosts.jobs.timing import schedule_of
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.clusters import cluster_inputs, cluster_tables, cluster_values
@@ -55,7 +55,7 @@ def job_settings(verb: Command) -> dict[str, Setting]:
 
 
 @dataclass(frozen=True, slots=True)
-class _Job:
+class _JobTable:
     """A job of the file, with its values for the settings of its command. `scheduled` if the user has
     given its schedule.
     """
@@ -72,12 +72,12 @@ class _Job:
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
+class PlannedJob:
     """A job for one cluster and repository, with their names. It has no request yet, because making one may
     ask a server. `key` is the same whenever the file is read.
     """
 
-    job: _Job
+    job: _JobTable
     clusters: Sequence[Table]
     settings: Settings
     cluster: str
@@ -105,7 +105,7 @@ class Jobs:
         for repository in self._repositories.values():
             self._required(repository, _PATH)
 
-    def planned(self, only: Sequence[str] = ()) -> list[Planned]:
+    def planned(self, only: Sequence[str] = ()) -> list[PlannedJob]:
         """The jobs with the names `only`, or all, in the order of the file."""
         if not self._jobs:
             raise InvalidInput(
@@ -146,7 +146,7 @@ class Jobs:
             raise table.lacks(setting.name)
         return text
 
-    def _entries_of(self, table: Table) -> Iterator[Planned]:
+    def _entries_of(self, table: Table) -> Iterator[PlannedJob]:
         """One entry for each cluster and repository. A command on a repository gets all clusters in one
         entry.
         """
@@ -159,7 +159,7 @@ class Jobs:
             for repository in repositories:
                 yield self._planned(job, group, repository)
 
-    def _read(self, table: Table) -> tuple[_Job, Settings]:
+    def _read(self, table: Table) -> tuple[_JobTable, Settings]:
         """The job, and the settings of its command without those of a cluster or repository."""
         command = table.text("command", table.name)
         verb = self._catalog.find(command)
@@ -184,7 +184,7 @@ class Jobs:
         in_file = {option.name: option for options in engines for option in options if option.in_file}
         return in_file | job_settings(verb)
 
-    def _job(self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]) -> _Job:
+    def _job(self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]) -> _JobTable:
         """Separate the job's own keys from the options of its command."""
         given = {name: one for name, one in values.items() if one.setting is OWN.get(name)}
         own = Settings(
@@ -192,7 +192,7 @@ class Jobs:
         )
         # a drill restores the whole cluster, so the space that was enough for one may not be for several
         parallel = own.integer("parallel") or (1 if command == "verify" else None)
-        return _Job(
+        return _JobTable(
             table.name,
             command,
             verb,
@@ -227,7 +227,7 @@ class Jobs:
         targets = chosen.items("to") if "to" in chosen else ()
         return [one for name, one in self._repositories.items() if name not in targets]
 
-    def _planned(self, job: _Job, clusters: Sequence[Table], repository: Table | None) -> Planned:
+    def _planned(self, job: _JobTable, clusters: Sequence[Table], repository: Table | None) -> PlannedJob:
         place = repository and (repository.name or without_passwords(self._required(repository, _PATH)))
         about = _ANY_CLUSTER
         if job.verb.about_cluster:
@@ -248,9 +248,9 @@ class Jobs:
         cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
         key = json.dumps([self.path, job.name, cluster if job.verb.about_cluster else "", place or ""])
         digest = hashlib.sha256(key.encode()).hexdigest()[:32]
-        return Planned(job, clusters, settings, cluster, place or "", digest)
+        return PlannedJob(job, clusters, settings, cluster, place or "", digest)
 
-    def entry(self, planned: Planned, inputs: Inputs, *, by_schedule: bool) -> Entry:
+    def entry(self, planned: PlannedJob, inputs: Inputs, *, by_schedule: bool) -> JobView:
         """Make the request, for the run of `inputs`."""
         job, run = planned.job, inputs.execution
         # the default schedule says nothing about a run that cron starts at times of its own
@@ -291,7 +291,7 @@ class Jobs:
             explain=partial(explanation, text, complete, keys, again),
             about=(found[0].engine, found[0].namespace, found[0].name) if len(found) == 1 else ("", "", ""),
         )
-        return Entry(made, text, complete, keys)
+        return JobView(made, text, complete, keys)
 
     def ref(self, table: Table) -> ClusterRef | None:
         """The cluster of a table; None if the file does not name one."""
@@ -310,7 +310,7 @@ def _canonical(location: str) -> str:
     return without_passwords(location).rstrip("/") if path is None else os.path.realpath(path)
 
 
-def _with_schedule(planned: Planned) -> Settings:
+def _with_schedule(planned: PlannedJob) -> Settings:
     """A backup records its schedule, so that other machines can tell when it is late."""
     job, settings = planned.job, planned.settings
     if job.schedule is None or "schedule_name" not in settings:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class JobView:
     """A job, the function that formats its answer, and the one that completes the commands in it.
 
     `keys` has the key in the job's table for each flag.
@@ -33,7 +33,7 @@ class Entry:
     keys: Mapping[str, str]
 
 
-def jobs(entries: Sequence[Entry], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
+def jobs(entries: Sequence[JobView], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
     """The answers of failed jobs, or in a dry run of all, then one line per job. `quiet` leaves out those
     that are done.
     """

@@ -8,7 +8,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.hosts.jobs.history import Attempt, History, kind_of, next_time
+from hasteward.builtin.hosts.jobs.history import JobAttempt, JobHistory, kind_of, next_time
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.request import ClusterRequest
@@ -18,7 +18,7 @@ from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKin
 if TYPE_CHECKING:
     from hasteward.app.results import Envelope
     from hasteward.builtin.hosts.jobs.results import Job
-    from hasteward.builtin.hosts.jobs.tables import Jobs, Planned
+    from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
     from hasteward.ports.context import Clock
     from hasteward.scheduling.queue import Queue
     from hasteward.scheduling.tasks import Subject
@@ -52,14 +52,14 @@ class Gauges:
         elif job.command == TaskKind.VERIFY:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=at)
 
-    def update(self, file: Jobs, planned: Sequence[Planned], busy: Collection[str], now: datetime) -> None:
+    def update(self, file: Jobs, planned: Sequence[PlannedJob], busy: Collection[str], now: datetime) -> None:
         """Judge each job by its history, as the operator judges a promise. `busy` are the keys under way."""
         broken: defaultdict[Subject, list[Breach]] = defaultdict(list)
         for one in planned:
             subject: Subject = one.repository
             with suppress(HastewardError):
                 subject = (one.job.verb.about_cluster and file.ref(one.clusters[0])) or subject
-            kind, last = kind_of(one.job.command), History(one.key).last() or Attempt(now, ExitCode.OK)
+            kind, last = kind_of(one.job.command), JobHistory(one.key).last() or JobAttempt(now, ExitCode.OK)
             due = next_time(one.job.schedule, last, now)
             due = due and (last.failing_since or due)
             record = PromiseRecord(due, queued=due if one.key in busy else None, error=last.error)

@@ -19,12 +19,12 @@ from hasteward.app.observed import refuse_unserved
 from hasteward.app.results import Envelope, ServeData
 from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.choice import SCHEDULE, due, work_on
-from hasteward.builtin.hosts.jobs.history import History, next_time
+from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.request import Shared
 from hasteward.builtin.hosts.jobs.results import Job
 from hasteward.builtin.hosts.jobs.scheduler import Scheduler
-from hasteward.builtin.hosts.jobs.tables import Jobs, Planned
+from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
 from hasteward.builtin.hosts.serve.gauges import Gauges
 from hasteward.cli.catalog import Catalog
 from hasteward.cli.command import Work
@@ -32,7 +32,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.cli.session import Session
 from hasteward.cli.shared import BASIC, SHARED
 from hasteward.config.resolve import Origin, Settings, resolve
-from hasteward.config.setting import Known, engine_settings
+from hasteward.config.setting import KnownSettings, engine_settings
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.scheduling.http import Listener, metrics
@@ -100,7 +100,7 @@ class _Service:
 
     def _read(self) -> None:
         engines = (one for options in engine_settings(self._run.plugins.options).values() for one in options)
-        known = Known((*SHARED.values(), *engines), self._catalog.file_settings)
+        known = KnownSettings((*SHARED.values(), *engines), self._catalog.file_settings)
         settings = resolve(
             self._catalog.settings_of("run"), self._flags | {"output": "human"}, os.environ, known
         )
@@ -133,10 +133,10 @@ class _Service:
         free = [one for one in self._planned if one.key not in busy]
         if chosen := self._startable(due(free, now)):
             self._start(chosen)
-        times = (next_time(one.job.schedule, History(one.key).last(), now) for one in free)
+        times = (next_time(one.job.schedule, JobHistory(one.key).last(), now) for one in free)
         return min([_PACE_SECONDS, *((one - now).total_seconds() for one in times if one and one > now)])
 
-    def _startable(self, planned: Sequence[Planned]) -> list[Planned]:
+    def _startable(self, planned: Sequence[PlannedJob]) -> list[PlannedJob]:
         """Hooks come in pairs, such as mount and umount, so two runs with the same hooks do not overlap."""
         locks = self._shared.locks
         taken = {name for name in self._file.names if planned and locks.taken(name)}
@@ -146,7 +146,7 @@ class _Service:
         taken.update(*(hooked for _, hooked in self._runs.values()))
         return [one for one in planned if one.job.name not in taken]
 
-    def _start(self, planned: Sequence[Planned]) -> None:
+    def _start(self, planned: Sequence[PlannedJob]) -> None:
         file, shared = self._file, self._shared
 
         def work(session: Session) -> Work:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
-from hasteward.builtin.hosts.timer.schedulers import Scheduler
+from hasteward.builtin.hosts.timer.schedulers import SystemScheduler
 from hasteward.builtin.hosts.timer.units import MARK, Call
 from hasteward.domain.errors import DependencyError, ExitCode, Refused
 
@@ -53,7 +53,7 @@ class InstallTimerRequest:
     """
 
     command: ClassVar[str] = "timer install"
-    schedulers: Sequence[Scheduler]
+    schedulers: Sequence[SystemScheduler]
     name: str
     call: Call
     trusted: Sequence[Path]
@@ -76,7 +76,7 @@ class InstallTimerRequest:
         _remove(self.schedulers, others)
         return TimerData(files, removed, *chosen.obstacle() or ("", ""))
 
-    def _chosen(self) -> Scheduler:
+    def _chosen(self) -> SystemScheduler:
         for one in self.schedulers:
             if one.name == self.name or (not self.name and one.is_running()):
                 return one
@@ -92,7 +92,7 @@ class TimerStatusRequest:
     """Find the timer, and whether it would start."""
 
     command: ClassVar[str] = "timer status"
-    schedulers: Sequence[Scheduler]
+    schedulers: Sequence[SystemScheduler]
 
     def perform(self, run: Execution) -> TimerData:
         """It changes nothing."""
@@ -114,7 +114,7 @@ class RemoveTimerRequest:
     """Remove the timer, if there is one."""
 
     command: ClassVar[str] = "timer remove"
-    schedulers: Sequence[Scheduler]
+    schedulers: Sequence[SystemScheduler]
     force: bool
 
     def perform(self, run: Execution) -> TimerData:
@@ -127,11 +127,11 @@ class RemoveTimerRequest:
         return TimerData((), tuple(one.place for one in files), dry_run=run.dry_run)
 
 
-def _installed(schedulers: Sequence[Scheduler]) -> list[TimerFile]:
+def _installed(schedulers: Sequence[SystemScheduler]) -> list[TimerFile]:
     return [TimerFile(one.name, *file) for one in schedulers for file in one.installed().items()]
 
 
-def _remove(schedulers: Sequence[Scheduler], files: Sequence[TimerFile]) -> None:
+def _remove(schedulers: Sequence[SystemScheduler], files: Sequence[TimerFile]) -> None:
     for one in schedulers:
         if any(file.scheduler == one.name for file in files):
             one.remove()

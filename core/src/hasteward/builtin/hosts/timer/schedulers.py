@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Protocol
 
-from hasteward.adapters.programs import Finished, run_program
+from hasteward.adapters.programs import ProgramExit, run_program
 from hasteward.app import output_file
 from hasteward.builtin.hosts.timer import units
 from hasteward.domain.errors import DependencyError, RunFailed
@@ -21,7 +21,7 @@ _SECONDS = 120
 _TIMER = "hasteward.timer"
 
 
-class Scheduler(Protocol):
+class SystemScheduler(Protocol):
     """Texts are given by their place: a path, or ``crontab``."""
 
     name: str
@@ -45,7 +45,7 @@ class Scheduler(Protocol):
         """Why an installed timer would not start, and the remedy."""
 
 
-def schedulers(environment: Mapping[str, str]) -> tuple[Scheduler, ...]:
+def schedulers(environment: Mapping[str, str]) -> tuple[SystemScheduler, ...]:
     """Those of this user, the preferred one first."""
     return Systemd(environment), CronFile() if os.geteuid() == 0 else Crontab(environment)
 
@@ -187,7 +187,7 @@ def _require(program: str, scheduler: str) -> None:
         raise DependencyError(f"{program} was not found", hint=f"install {scheduler}", code="timer.scheduler")
 
 
-def _run(argv: list[str], environment: Mapping[str, str], stdin: bytes = b"") -> Finished:
+def _run(argv: list[str], environment: Mapping[str, str], stdin: bytes = b"") -> ProgramExit:
     try:
         return run_program(argv, environment, seconds=_SECONDS, stdin=stdin, with_stderr=True)
     except OSError as error:
@@ -199,7 +199,7 @@ def _must(argv: list[str], environment: Mapping[str, str], stdin: bytes = b"") -
         raise _failed(argv, done)
 
 
-def _failed(argv: list[str], done: Finished) -> RunFailed:
+def _failed(argv: list[str], done: ProgramExit) -> RunFailed:
     said = " ".join(done.output.decode(errors="replace").splitlines()[-2:])
     return RunFailed(f"{shlex.join(argv)} {done.ending}: {said}", code="timer.failed")
 

@@ -18,7 +18,7 @@ from hasteward.builtin.operator.claims.messages import (
     Done,
     Frame,
     Order,
-    Question,
+    PlanQuestion,
     Reply,
     Stop,
 )
@@ -85,9 +85,9 @@ class Follower:
             match decoded(body) if kind is Frame.MESSAGE else None:
                 case Done() as done:
                     return done
-                case Question() if output:
+                case PlanQuestion() if output:
                     connection.send(encoded(Reply(self._run.confirmation.ask())))
-                case Question() | None:
+                case PlanQuestion() | None:
                     pass
                 case message:
                     replay(message, self._run.recorder)

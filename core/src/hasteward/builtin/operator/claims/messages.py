@@ -58,13 +58,13 @@ class Stop:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class PlanQuestion:
     """Whether the plan that was sent last is confirmed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """The answer to a `Question`; None if there is no user to ask."""
+    """The answer to a `PlanQuestion`; None if there is no user to ask."""
 
     confirmed: bool | None
 

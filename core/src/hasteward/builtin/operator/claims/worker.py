@@ -27,7 +27,7 @@ from hasteward.builtin.operator.claims.messages import (
     Done,
     Frame,
     Order,
-    Question,
+    PlanQuestion,
     Reply,
     Stop,
 )
@@ -75,7 +75,7 @@ class WorkerRequest:
 
 def _carry_out(order: Order, link: _Link, outer: Execution) -> Done:
     def ask() -> bool | None:
-        link.say(Question())
+        link.say(PlanQuestion())
         reply = link.receive()
         return reply.confirmed if isinstance(reply, Reply) else False
 
@@ -83,7 +83,7 @@ def _carry_out(order: Order, link: _Link, outer: Execution) -> Done:
         link.say(message)
         replay(message, outer.recorder)  # the pod's log
 
-    output = _Output(link)
+    output = _RemoteOutput(link)
     finished = run(
         order,
         world=replace(outer.world, output=output, loaded=outer.plugins),
@@ -181,7 +181,7 @@ class _Link:
         self._closed.set()
 
 
-class _Output:
+class _RemoteOutput:
     """Implements `hasteward.app.output_file.Files`: the file is the follower's."""
 
     def __init__(self, link: _Link) -> None:

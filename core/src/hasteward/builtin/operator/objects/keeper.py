@@ -11,8 +11,8 @@ from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.cache import ObjectKey
 from hasteward.builtin.operator.objects import phases
 from hasteward.builtin.operator.objects.models import Phase
-from hasteward.builtin.operator.objects.phases import State, Tasks
-from hasteward.builtin.operator.objects.reach import FOREIGN, Known
+from hasteward.builtin.operator.objects.phases import ObjectState, Tasks
+from hasteward.builtin.operator.objects.reach import FOREIGN, KnownClusters
 from hasteward.builtin.operator.outcomes import EventText
 from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES, status_of
 from hasteward.builtin.operator.repositories import Repositories
@@ -68,7 +68,7 @@ class Objects:
                 self._tasks[key][task] = outcome or self._tasks[key].get(task)
                 self._marked.add(key)
 
-    def review(self, known: Known, repositories: Repositories, queue: Queue, now: datetime) -> None:
+    def review(self, known: KnownClusters, repositories: Repositories, queue: Queue, now: datetime) -> None:
         """Let each marked object take its next step."""
         if not self._listed:
             self._list()
@@ -105,7 +105,7 @@ class Objects:
             return None
 
     def _review(
-        self, key: ObjectKey, body: Json | None, decide: partial[State], now: datetime
+        self, key: ObjectKey, body: Json | None, decide: partial[ObjectState], now: datetime
     ) -> Task | None:
         """Returns the task that the object waits for."""
         self._unfinished.discard(key)
@@ -163,7 +163,7 @@ class Objects:
             with contextlib.suppress(ApiNotFound):
                 self._api.delete(key.resource, key.namespace, key.name)
 
-    def _write(self, key: ObjectKey, body: Json, status: Json, state: State) -> None:
+    def _write(self, key: ObjectKey, body: Json, status: Json, state: ObjectState) -> None:
         """Write the status only to the version that it was made from. A newer one gets its own review."""
         meta = body["metadata"]
         change = {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": status}

@@ -17,7 +17,7 @@ from datetime import datetime
 from hasteward.app.document import stamp
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
 from hasteward.builtin.operator.objects.once import TAKEN
-from hasteward.builtin.operator.objects.reach import Known, Obstacle, reach
+from hasteward.builtin.operator.objects.reach import KnownClusters, Obstacle, reach
 from hasteward.builtin.operator.outcomes import FLAGGED, failure_of, result_of
 from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward.builtin.operator.policies.objects import read
@@ -37,7 +37,7 @@ _ID_LENGTH = 64
 
 
 @dataclass(frozen=True, slots=True)
-class State:
+class ObjectState:
     """`reason` is one word in CamelCase. `fields` go into the status. `task` is to be queued."""
 
     phase: Phase
@@ -54,8 +54,8 @@ def is_finished(body: Json) -> bool:
 
 
 def state_of(
-    resource: Resource, body: Json, tasks: Tasks, known: Known, repositories: Callable[[str], Json]
-) -> State:
+    resource: Resource, body: Json, tasks: Tasks, known: KnownClusters, repositories: Callable[[str], Json]
+) -> ObjectState:
     """The state of an object that is not finished. `tasks` are those that were started for it.
     `repositories` returns the status of a BackupRepository.
     """
@@ -65,10 +65,10 @@ def state_of(
     try:
         spec = _spec(resource, body)
     except InvalidInput as error:
-        return State(Phase.FAILED, "Invalid", error.message)
+        return ObjectState(Phase.FAILED, "Invalid", error.message)
     found = reach(spec, meta["namespace"], known)
     if isinstance(found, Obstacle):
-        return State(Phase.PENDING, found.reason, found.message)
+        return ObjectState(Phase.PENDING, found.reason, found.message)
     created, owner = datetime.fromisoformat(meta["creationTimestamp"]), f"{meta['name']}/{meta['uid']}"
     task = Task(TaskKind.BACKUP, created, found.cluster, found.repository, owner=owner)
     if isinstance(spec, DatabaseBackupSpec):
@@ -77,7 +77,7 @@ def state_of(
     return _restore(body, spec, run, tasks)
 
 
-def status_of(resource: Resource, body: Json, state: State, now: datetime) -> Json:
+def status_of(resource: Resource, body: Json, state: ObjectState, now: datetime) -> Json:
     """The whole status, except `run`, which the run writes."""
     second, before = stamp(now.replace(microsecond=0)), body.get("status") or {}
     message = state.message[:_MAX_MESSAGE]
@@ -101,19 +101,19 @@ def _spec(resource: Resource, body: Json) -> DatabaseBackupSpec | DatabaseRestor
     return read(DatabaseRestoreSpec, OBJECTS[resource], body, "spec")
 
 
-def _backup(task: Task, repository: Json) -> State:
+def _backup(task: Task, repository: Json) -> ObjectState:
     if not task.repository:
         return _queued(replace(task, kind=TaskKind.NATIVE), {})
     if repository.get("ready") or "snapshotCount" in repository:
         return _queued(task, {})
     # right after an installation, the repository is still being created
     why = f": {repository['lastError']}" if repository.get("lastError") else ""
-    return State(
+    return ObjectState(
         Phase.PENDING, "NoRepository", f"BackupRepository {task.repository} has not been opened yet{why}"
     )
 
 
-def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> State:
+def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> ObjectState:
     planned = _planned(body)
     token = planned.get("token")
     # the edit that sets `confirm` needs no new plan: if it has changed more, the run refuses the token
@@ -123,14 +123,16 @@ def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> 
         outcome = tasks.get(plan)
         if outcome is None:
             task = None if plan in tasks else plan
-            return State(Phase.PLANNING, "Planning", "a dry run makes the plan", {"job": plan.name}, task)
+            return ObjectState(
+                Phase.PLANNING, "Planning", "a dry run makes the plan", {"job": plan.name}, task
+            )
         if not (outcome.succeeded and outcome.facts.get("token")):
             why = "there is nothing to undo" if outcome.succeeded and spec.undo else _failure(plan, outcome)
-            return State(Phase.FAILED, "PlanFailed", why, {"job": plan.name})
+            return ObjectState(Phase.FAILED, "PlanFailed", why, {"job": plan.name})
         planned = _plan_of(plan, outcome)
     replaces = planned["plan"].get("replaces")
     if spec.confirm != planned["token"] and (replaces or spec.undo or spec.confirm):
-        return State(Phase.AWAITING, "AwaitingConfirmation", _request(body, spec, planned), planned)
+        return ObjectState(Phase.AWAITING, "AwaitingConfirmation", _request(body, spec, planned), planned)
     values = {**run.values, "confirm": planned["token"]}
     if spec.snapshot in {"", "latest", "latest-verified"}:
         values["snapshot"] = planned.get("snapshot")  # a backup that was made since does not change the plan
@@ -142,8 +144,10 @@ def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> 
     return state if token == planned["token"] else replace(state, task=None)
 
 
-def _queued(task: Task, fields: Json) -> State:
-    return State(Phase.PENDING, "Queued", f"the {task.kind} waits in the operator's queue", fields, task)
+def _queued(task: Task, fields: Json) -> ObjectState:
+    return ObjectState(
+        Phase.PENDING, "Queued", f"the {task.kind} waits in the operator's queue", fields, task
+    )
 
 
 def _plan_of(task: Task, outcome: Outcome) -> Json:
@@ -171,20 +175,20 @@ def _request(body: Json, spec: DatabaseRestoreSpec, planned: Json) -> str:
     return f"{wrong}{replaces}Read status.plan, then confirm it: {command}"
 
 
-def _started(body: Json, runs: Tasks) -> State:
+def _started(body: Json, runs: Tasks) -> ObjectState:
     """Two leaders that saw different edits may have started a task each. Only one can take the object."""
     task, outcome = min(runs.items(), key=lambda row: (row[1] is not None, row[1] and row[1].error == TAKEN))
     fields = _planned(body) | _named(task, outcome)
     if outcome is None:
-        return State(Phase.RUNNING, "Running", f"the {task.kind} runs as {task.name}", fields)
+        return ObjectState(Phase.RUNNING, "Running", f"the {task.kind} runs as {task.name}", fields)
     times = {"startTime": outcome.begun, "completionTime": outcome.ended}
     fields |= {name: stamp(time.replace(microsecond=0)) for name, time in times.items()}
     flagged = None if outcome.succeeded else FLAGGED.get(failure_of(task, outcome)[0])
     if outcome.succeeded or flagged:
         fields |= {name: value for name in ("size", "restored", "kept") if (value := outcome.facts.get(name))}
         if flagged:
-            return State(Phase.SUCCEEDED, flagged, failure_of(task, outcome)[1], fields)
-        return State(Phase.SUCCEEDED, "Succeeded", result_of(task, outcome), fields)
+            return ObjectState(Phase.SUCCEEDED, flagged, failure_of(task, outcome)[1], fields)
+        return ObjectState(Phase.SUCCEEDED, "Succeeded", result_of(task, outcome), fields)
     why = _failure(task, outcome)
     if run := (body.get("status") or {}).get("run"):
         why += (
@@ -193,7 +197,9 @@ def _started(body: Json, runs: Tasks) -> State:
         )
     elif task.kind is TaskKind.RESTORE:
         why += ". No live data was replaced"
-    return State(Phase.FAILED, "PlanChanged" if outcome.error == "gate.token" else "Failed", why, fields)
+    return ObjectState(
+        Phase.FAILED, "PlanChanged" if outcome.error == "gate.token" else "Failed", why, fields
+    )
 
 
 def _failure(task: Task, outcome: Outcome) -> str:

@@ -22,7 +22,7 @@ from hasteward.ports.discovery import FoundCluster
 CONSENT = f"{PREFIX}restore-to"
 
 
-class Known(Protocol):
+class KnownClusters(Protocol):
     """The clusters that the operator knows."""
 
     #: those whose policy is that of another operator
@@ -56,7 +56,9 @@ class Obstacle:
 FOREIGN = Obstacle("Foreign", "another operator carries it out")
 
 
-def reach(spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known: Known) -> Reach | Obstacle:
+def reach(
+    spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known: KnownClusters
+) -> Reach | Obstacle:
     """What an object of this namespace may work on."""
     cluster = _target(spec, namespace, known)
     if isinstance(cluster, Obstacle):
@@ -73,7 +75,7 @@ def reach(spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known:
     return Reach(cluster) if spec.undo else _for_restore(spec, cluster, known)
 
 
-def _for_restore(spec: DatabaseRestoreSpec, cluster: ClusterRef, known: Known) -> Reach | Obstacle:
+def _for_restore(spec: DatabaseRestoreSpec, cluster: ClusterRef, known: KnownClusters) -> Reach | Obstacle:
     namespace = cluster.namespace
     source = _source(spec, cluster)
     if source in known.foreign and not known.policy(cluster):
@@ -95,7 +97,7 @@ def _source(spec: DatabaseRestoreSpec, cluster: ClusterRef) -> ClusterRef | None
         return None
 
 
-def _target(spec: Spec, namespace: str, known: Known) -> ClusterRef | Obstacle:
+def _target(spec: Spec, namespace: str, known: KnownClusters) -> ClusterRef | Obstacle:
     there = known.of(namespace)
     named = [one for one in there if one.name == spec.cluster and spec.engine in {None, one.engine}]
     if not named:
@@ -112,7 +114,7 @@ def _target(spec: Spec, namespace: str, known: Known) -> ClusterRef | Obstacle:
     return Obstacle("InvalidCluster", problem) if problem else named[0]
 
 
-def _consents(source: ClusterRef, namespace: str, known: Known) -> bool:
+def _consents(source: ClusterRef, namespace: str, known: KnownClusters) -> bool:
     found = known.of(source.namespace).get(source)
     return found is not None and namespace in re.split(r"[\s,]+", found.annotations.get(CONSENT, ""))
 

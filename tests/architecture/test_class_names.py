@@ -1,0 +1,26 @@
+"""In core, the name of a class has one meaning."""
+
+from __future__ import annotations
+
+import ast
+from collections import defaultdict
+
+#: Both classes were released under the name, so neither can give it up.
+PUBLIC = {
+    "Answer": ["cli/command.py", "kit/answers.py"],  # the first as hasteward.cli.verb.Answer
+    "BrokenData": ["builtin/engines/request.py", "builtin/status/promises.py"],  # in the JSON Schemas
+    "Entry": ["cli/legacy.py", "domain/repair.py"],  # the first as hasteward.cli.verb.Entry
+    "RepairRequest": ["builtin/repair/request.py", "domain/repair.py"],
+    "Result": ["app/document.py", "testing/streams.py"],
+    "World": ["app/world.py", "testing/world.py"],
+}
+
+
+def test_only_public_classes_share_a_name(sources: list[tuple[str, str, ast.Module]]) -> None:
+    places = defaultdict(list)
+    for place, _text, tree in sources:
+        for node in tree.body:
+            if isinstance(node, ast.ClassDef) and place.startswith("core/"):
+                places[node.name].append(place.removeprefix("core/src/hasteward/"))
+
+    assert {name: files for name, files in places.items() if len(files) > 1} == PUBLIC
