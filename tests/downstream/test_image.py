@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
+import sys
 import tarfile
 from collections.abc import Callable
 from pathlib import Path
@@ -49,9 +51,9 @@ def test_the_archive_has_the_name_that_containerd_gives_it(archive: Path) -> Non
     }
 
 
-def test_it_backs_up_and_restores_as_the_user_of_the_image_on_a_read_only_root(
-    archive: Path, blobs: Callable[[dict[str, Any]], bytes], tmp_path: Path
-) -> None:
+@pytest.fixture
+def sandbox(archive: Path, blobs: Callable[[dict[str, Any]], bytes], tmp_path: Path) -> list[str]:
+    """What runs a command in the image, which is unpacked into ``root``."""
     with tarfile.open(archive) as tar:
         index = json.load(tar.extractfile("index.json") or pytest.fail("no index"))
     manifest = json.loads(blobs(index["manifests"][0]))
@@ -64,6 +66,10 @@ def test_it_backs_up_and_restores_as_the_user_of_the_image_on_a_read_only_root(
     sandbox += ["--tmpfs", "/tmp", "--unshare-all", "--uid", user, "--gid", group, "--clearenv"]
     for variable in [*config["Env"], "RESTIC_PASSWORD=sesame", "HASTEWARD_BACKUPS_PATH=/tmp/store"]:
         sandbox += ["--setenv", *variable.split("=", 1)]
+    return sandbox
+
+
+def test_it_backs_up_and_restores_as_the_user_of_the_image_on_a_read_only_root(sandbox: list[str]) -> None:
     script = """set -e
     mkdir /tmp/data; echo before >/tmp/data/file
     hasteward init
@@ -78,3 +84,16 @@ def test_it_backs_up_and_restores_as_the_user_of_the_image_on_a_read_only_root(
     assert done.returncode == 0, done.stderr
     assert "\nbefore\n" in done.stdout
     assert [name for name in ("cnpg", "standalone") if f"\n{name} " in done.stdout] == ["standalone"]
+
+
+def test_the_dockerfile_of_the_manual_adds_an_engine(sandbox: list[str], toy: Path, tmp_path: Path) -> None:
+    page = (ROOT / "docs/how-to/run-your-engine-in-the-operator.md").read_text(encoding="utf-8")
+    (install,) = re.findall(r"^RUN (.*)", page, re.MULTILINE)
+    wheels = ["wheel", "--no-deps", "--wheel-dir", tmp_path / "root/wheels", toy, "pip"]
+    subprocess.run([sys.executable, "-m", "pip", *wheels], check=True)
+    writable = [word.replace("--ro-bind", "--bind") for word in sandbox]
+    subprocess.run([*writable, "sh", "-c", install], check=True)
+
+    done = subprocess.run([*sandbox, "hasteward", "engines"], capture_output=True, text=True, check=True)
+
+    assert "keyval has no operator that could back it up" in done.stdout
