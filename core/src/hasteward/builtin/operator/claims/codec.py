@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from hasteward.deprecated import released_name
-from hasteward.domain.errors import DependencyError, HastewardError
+from hasteward.domain.errors import DependencyError, HastewardError, Held, Overtaken
 
 _COLLECTIONS = {"tuple": tuple, "list": list, "frozenset": frozenset, "set": set}
 
@@ -57,7 +57,8 @@ def _plain(value: Any, swap: Callable[[Any], Any]) -> Any:
         kind = released_name(type(sent))
         content = {one.name: _plain(held, swap) for one, held in fields if held is not one.default}
     elif isinstance(value, HastewardError):
-        kind, content = released_name(type(value)), [value.message, value.hint, value.code, value.retryable]
+        kind = released_name(next(filter(_is_known_everywhere, type(value).__mro__)))
+        content = [value.message, value.hint, value.code, value.retryable]
     elif isinstance(value, Mapping):
         kind, content = "dict", [_plain(pair, swap) for pair in value.items()]
     elif isinstance(value, datetime | Path):
@@ -67,6 +68,11 @@ def _plain(value: Any, swap: Callable[[Any], Any]) -> Any:
     else:
         raise TypeError(f"a {kind} cannot be sent to or from a Job")
     return [kind, content]
+
+
+def _is_known_everywhere(error: type) -> bool:
+    """Other errors go as their base class, with their own code. 4866807c lacks the two that are named."""
+    return error not in {Held, Overtaken} and not error.__name__.startswith("_")
 
 
 def _typed(plain: Any, request: bool) -> Any:

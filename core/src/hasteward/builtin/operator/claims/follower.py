@@ -22,7 +22,9 @@ from hasteward.builtin.operator.claims.messages import (
     Reply,
     Stop,
 )
-from hasteward.domain.errors import HastewardError, Interrupted, InvalidInput, Unproven
+from hasteward.builtin.operator.claims.older_prune import ANY_PRUNE, with_one_policy
+from hasteward.builtin.prune.request import PruneRequest
+from hasteward.domain.errors import DependencyError, HastewardError, Interrupted, InvalidInput, Unproven
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 
 
@@ -40,6 +42,15 @@ class Follower:
 
     def perform(self, request: Any) -> Any:
         """The result of the request. Raises its error."""
+        try:
+            return self._order(request)
+        except DependencyError as error:
+            # without a cause it is the Job's own: it could not read the order, and has done nothing
+            if error.code == "claim.release" and not error.__cause__ and getattr(request, "by_hand", None):
+                return self._order(with_one_policy(self._run, request, request.by_hand))
+            raise
+
+    def _order(self, request: Any) -> Any:
         run = self._run
         confirmation = replace(run.confirmation, ask=Confirmation().ask)
         order = Order(request, run.run.id, run.command, confirmation, run.notes)
@@ -118,6 +129,12 @@ class Follower:
                 return replace(part, password=PasswordText(secret.value, secret.source, secret.exact))
             case ClusterRequest() if part.via is not None:
                 raise self._elsewhere(part.cluster.name, "use another repository for it")
+            case PruneRequest() if self._run.confirmation.token == ANY_PRUNE:
+                raise DependencyError(
+                    "this token is from an older image of the operator, and would confirm any prune",
+                    hint="upgrade the operator, or prune without --confirm",
+                    code="claim.release",
+                )
             case Access() if part != self._claimed.access:
                 raise self._elsewhere("another Kubernetes cluster", "use a repository that both can reach")
             case Access():

@@ -1,0 +1,34 @@
+"""Prune in a Job of 4866807c, which knows one policy for all clusters, and no token for a prune."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward.app.execution import Execution
+from hasteward.builtin.backups.request import BackupsRequest
+from hasteward.builtin.prune.configured import ByHand
+from hasteward.builtin.prune.request import PruneRequest
+from hasteward.domain.plan import Plan
+from hasteward.domain.retention_policy import widened
+from hasteward.domain.snapshot import Snapshot, SnapshotTags
+
+#: such a Job gives every prune this token, whatever it removes; all others it refuses itself
+ANY_PRUNE = Plan("prune the repository", ()).token
+
+
+def with_one_policy(run: Execution, request: PruneRequest, by_hand: ByHand) -> PruneRequest:
+    """The request with a policy that keeps what is configured for any of its clusters."""
+    listed = run.perform(BackupsRequest(request.repository, "", request.namespace, request.cluster))
+    backups = [
+        Snapshot(
+            row.id, row.time, row.path, SnapshotTags(row.engine, row.cluster, row.namespace, row.type), ""
+        )
+        for row in listed.backups
+    ]
+    policy, retentions = request.policy, by_hand.retentions(run, request.policy, backups)
+    for configured in retentions.policies.values():
+        policy = widened(policy, configured, by_hand.rules, run.begun)
+    if sources := sorted({source for own in retentions.sources.values() for source in own}):
+        text = f"every cluster of this prune gets the retention of {' and '.join(sources)}"
+        run.warn("claim.release", f"the operator's image is older, so {text}")
+    return replace(request, policy=policy, by_hand=None)

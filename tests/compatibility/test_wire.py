@@ -1,0 +1,132 @@
+"""A workstation and a claim's Job understand each other if one of them is of 4866807c.
+
+`wire.json` has that release's messages, events, errors, requests on a repository, and all that they hold.
+"""
+
+from __future__ import annotations
+
+import importlib
+import json
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import get_args
+
+import pytest
+from office import PASSWORD, Office
+from wire_fields import ALWAYS_SENT, REQUIRED, fields_of
+
+from hasteward.app.clusters import Search
+from hasteward.app.execution import Execution
+from hasteward.app.world import World
+from hasteward.builtin.operator.claims.codec import decoded, encoded
+from hasteward.builtin.operator.claims.older_prune import with_one_policy
+from hasteward.builtin.prune.configured import ByHand
+from hasteward.builtin.prune.request import PruneRequest
+from hasteward.deprecated import released_name
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import DependencyError, HastewardError
+from hasteward.domain.events import Event
+from hasteward.domain.retention_policy import ConfiguredRetention, Policy
+from hasteward.ports.request import Access, Confirmation, PasswordText, RepositoryRequest
+
+ROOT = Path(__file__).parents[2]
+RELEASED: dict[str, dict[str, str]] = json.loads((Path(__file__).parent / "4866807c/wire.json").read_text())
+#: An old Job refuses a request in which a new field is set, and an old workstation drops it from an event.
+#: Each is here with the reason why the commands of that release work nevertheless.
+ADDED = {
+    "ClusterRequest.own_paths": "only with --via, which never goes to a Job",
+    "Plan.after": "the token of the result is made in the Job",
+    "Plan.verb": "only wording",
+    "PruneRequest.by_hand": "with_one_policy replaces it",
+    "PruneRequest.rebuild_index": "only with --rebuild-index",
+    "RepositoryRequest.needed": "only with --manifest",
+    "SnapshotFilter.required": "set in the Job",
+    "SnapshotFilter.table": "set in the Job",
+}
+
+
+def test_fields_keep_their_defaults_and_new_ones_can_be_left_out() -> None:
+    for name, released in RELEASED.items():
+        now = fields_of(resolve_name(name))
+        needed = {key: now[key] for key in now if key in released or now[key] in {REQUIRED, ALWAYS_SENT}}
+
+        assert needed == released, name
+
+
+def test_each_new_field_of_a_request_or_event_was_considered() -> None:
+    added = {
+        f"{name.partition(':')[2]}.{field}"
+        for name, released in RELEASED.items()
+        for field in fields_of(resolve_name(name)).keys() - released.keys()
+        if not name.endswith("Data")
+    }
+
+    assert added == set(ADDED)
+
+
+def test_there_is_no_new_event() -> None:
+    assert set(map(released_name, get_args(Event))) <= set(RELEASED)
+
+
+def subclasses(base: type[HastewardError]) -> Iterator[type[HastewardError]]:
+    yield base
+    for kind in base.__subclasses__():
+        yield from subclasses(kind)
+
+
+def our_errors() -> list[type[HastewardError]]:
+    """Those of core and of the engines."""
+    defines = re.compile(
+        rf"^class \w+\(({'|'.join(kind.__name__ for kind in subclasses(HastewardError))})\b", re.MULTILINE
+    )
+    modules = {
+        importlib.import_module(
+            ".".join(file.relative_to(source).with_suffix("").parts).removesuffix(".__init__")
+        ).__name__
+        for source in (ROOT / "core/src", *ROOT.glob("engines/*/src"))
+        for file in source.rglob("*.py")
+        if defines.search(file.read_text())
+    }
+    return [kind for kind in subclasses(HastewardError) if kind.__module__ in modules]
+
+
+def test_every_error_goes_as_a_released_class_with_its_own_code_and_status() -> None:
+    for kind in our_errors():
+        error = kind.__new__(kind)
+        HastewardError.__init__(error, "no")
+
+        line = encoded(error)
+
+        assert json.loads(line)[0] in RELEASED
+        assert (decoded(line).code, decoded(line).exit_code) == (kind.code, kind.exit_code)
+
+
+@pytest.mark.servers
+def test_an_old_job_is_told_to_keep_what_is_configured_for_any_cluster_of_the_prune(tmp_path: Path) -> None:
+    office = Office(tmp_path)
+    office.configured(f"{office.directory('shop')}{office.directory('wiki')}[jobs.backup]\n")
+    assert office("run", "backup").returncode == 0
+    kept = {"shop": Policy(last=50, daily=90), "wiki": Policy(yearly=5), "elsewhere": Policy(daily=999)}
+    jobs = tuple(
+        ConfiguredRetention(f"job {name}", policy, (ClusterRef("standalone", "office", name),))
+        for name, policy in kept.items()
+    )
+    by_hand = ByHand(("daily", "yearly"), jobs, Search(Access(tmp_path / "no kubeconfig"), "", {}), 60)
+    store = RepositoryRequest(str(tmp_path / "store"), PasswordText(PASSWORD))
+    run = Execution("prune", World(), Confirmation())
+
+    sent = with_one_policy(run, PruneRequest(store, Policy(last=2), by_hand=by_hand), by_hand)
+    run.release()
+
+    assert sent == PruneRequest(store, Policy(last=2, daily=90, yearly=5))
+    assert "job shop and job wiki" in str(run.recorder.warnings)
+
+
+def test_the_token_that_an_old_job_gives_to_every_prune_confirms_none() -> None:
+    near = RepositoryRequest("/on/a/claim", PasswordText("canary"), name="kubernetes:near", claim="near")
+    run = Execution("prune", World(), Confirmation(token="a71f44309669689d"))
+
+    with pytest.raises(DependencyError, match="would confirm any prune"):
+        run.perform(PruneRequest(near))
