@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
 from hasteward.cli.shared.around import AROUND_BACKUP
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, Setting, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
@@ -27,29 +27,26 @@ METHOD = Setting(
     default="dump",
     choices=("dump", "native"),
 )
-SCHEDULE = Setting(
+SCHEDULE = per_run(
     "schedule",
     Kind.TEXT,
     "When this backup is repeated, as five fields of cron. It is only recorded, so that `get status --fleet`"
     " can tell when one is late. Jobs and policies give their own.",
     metavar="CRON",
-    in_file=False,
 )
-SCHEDULE_NAME = Setting(
+SCHEDULE_NAME = per_run(
     "schedule_name",
     Kind.TEXT,
     "Name of that schedule, by default its text. If it goes on with another selection, the earlier selection"
     " is not expected any more.",
     metavar="NAME",
-    in_file=False,
 )
-USUAL_SIZE = Setting(
+USUAL_SIZE = per_run(
     "usual_size",
     Kind.INTEGER,
     "Size of the earlier backups. If the new one has at least half of it, the snapshots are not listed, and"
     " so there is no warning of known damage. The operator gives it to its Jobs.",
     metavar="BYTES",
-    in_file=False,
 )
 
 

@@ -6,27 +6,24 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, PART, REPOSITORY, SNAPSHOT, TABLE
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-FILE = Setting(
+FILE = per_run(
     "file",
     Kind.TEXT,
     "File to write, compressed if its name ends in .gz; `-` is standard output.",
     short="-o",
     metavar="FILE",
-    in_file=False,
     is_path=True,
 )
-RAW = Setting(
+RAW = per_run(
     "raw",
     Kind.BOOLEAN,
     "With -i: export the captured files of the member as a tar archive, without converting them to a dump.",
-    default=False,
-    in_file=False,
 )
 
 

@@ -12,7 +12,7 @@ from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 from hasteward.domain.units import size
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, find
 from hasteward.pipelines.elsewhere import require_one_database
@@ -24,7 +24,6 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.domain.snapshot import SnapshotEntry
     from hasteward.plugins import Engine
     from hasteward.ports.repository import Repository
 
@@ -97,13 +96,12 @@ class ExportRequest:
                     engine=engine,
                     options=self.options,
                 )
-        to_stdout = self.file == output_file.STDOUT
         return ExportData(
             cluster=ClusterData.of(self.cluster.cluster),
             snapshot=result.snapshot,
             path=result.path,
             file=self.file,
-            compressed=not to_stdout and output_file.compressed(self.file),
+            compressed=output_file.compressed(self.file),
             size=result.size,
             sections=result.sections,
             proven=result.proven,

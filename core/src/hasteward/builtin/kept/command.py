@@ -8,26 +8,21 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Argument, Command, Work
 from hasteward.cli.shared import ACCESS, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, VIA, YES
 from hasteward.cli.shared.cluster import STALL_TIMEOUT
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-_OLDER_THAN = Setting(
-    "older_than",
-    Kind.INTEGER,
-    "Only what has been kept for more days than this.",
-    metavar="DAYS",
-    in_file=False,
+_OLDER_THAN = per_run(
+    "older_than", Kind.INTEGER, "Only what has been kept for more days than this.", metavar="DAYS"
 )
-_MARK = Setting(
+_MARK = per_run(
     "mark",
     Kind.TEXT,
     "Say that this database, which a killed restore has left marked as incomplete, is whole. Only the mark is"
     " removed.",
     metavar="NAME",
-    in_file=False,
 )
 _CLUSTER = (ENGINE, NAME, NAMESPACE, VIA, *ACCESS, STALL_TIMEOUT)
 _CODES = {

@@ -7,33 +7,26 @@ from typing import TYPE_CHECKING
 from hasteward.builtin.triage.command import DEEP, depth_of
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, CONFIRM, REPOSITORY, YES
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
-NO_ESCROW = Setting(
-    "no_escrow",
-    Kind.BOOLEAN,
-    "Do not take a backup before the repair.",
-    env=("HASTEWARD_NO_ESCROW",),
-    default=False,
-    in_file=False,
+NO_ESCROW = per_run(
+    "no_escrow", Kind.BOOLEAN, "Do not take a backup before the repair.", env=("HASTEWARD_NO_ESCROW",)
 )
-DISCARD_BRANCH = Setting(
+DISCARD_BRANCH = per_run(
     "discard_branch",
     Kind.INTEGER,
     "Discard the data that only member N has, without saving it first.",
     metavar="N",
-    in_file=False,
 )
-PROMOTE = Setting(
+PROMOTE = per_run(
     "promote",
     Kind.INTEGER,
     "Make the data of member N that of the cluster, if the latest data is not on the primary.",
     metavar="N",
-    in_file=False,
 )
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from hasteward.builtin.backup.command import METHOD, require_dump
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, CONFIRM, DATABASE, INSTANCE, PART, REPOSITORY, SNAPSHOT, TABLE, YES
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -18,19 +18,17 @@ if TYPE_CHECKING:
 
 _FULL_ID = "[0-9a-f]{64}"
 
-FROM_CLUSTER = Setting(
+FROM_CLUSTER = per_run(
     "from_cluster",
     Kind.TEXT,
     "Restore a backup of this other cluster, given as [ENGINE/]NAMESPACE/CLUSTER.",
     metavar="CLUSTER",
-    in_file=False,
 )
-AS = Setting(
+AS = per_run(
     "as",
     Kind.TEXT,
     "Restore the database, or the table, under this new name. Nothing is replaced.",
     metavar="NAME",
-    in_file=False,
 )
 KEEP_OLD = Setting(
     "keep_old",
@@ -39,38 +37,33 @@ KEEP_OLD = Setting(
     default=True,
     negated=True,
 )
-AS_SUPERUSER = Setting(
+AS_SUPERUSER = per_run(
     "as_superuser",
     Kind.BOOLEAN,
     "Load the dump with superuser rights. Only safe if you trust everybody who could write to the source.",
-    default=False,
-    in_file=False,
 )
-PARALLEL = Setting(
+PARALLEL = lasting(
     "restore_sessions",
     Kind.INTEGER,
     "Sessions that load the backup of an SQL server side by side. By default, or with 0, as many as the"
     " server's cores, memory and free connections allow; half of that while it is in use.",
-    env=("HASTEWARD_RESTORE_SESSIONS",),
     metavar="N",
     spelled="--parallel",
 )
-OBJECT = Setting(
+OBJECT = per_run(
     "object",
     Kind.TEXT,
     "The DatabaseRestore that this run carries out, at most once. The operator sets it.",
     metavar="NAME/UID",
     form="[a-z0-9.-]+/[0-9a-f-]+",
-    in_file=False,
 )
-MANIFEST = Setting(
+MANIFEST = per_run(
     "manifest",
     Kind.TEXT,
     "The full id of the snapshot's manifest. If --snapshot is a full id too, no other snapshot is listed, and"
     " so there is no warning of known damage. The operator gives it to its Jobs.",
     metavar="ID",
     form=_FULL_ID,
-    in_file=False,
 )
 #: settings that a command to repeat this restore needs, in addition to those that lead to the cluster
 _REPEATED = (*REPOSITORY, INSTANCE, FROM_CLUSTER, TABLE, AS, KEEP_OLD, AS_SUPERUSER, PARALLEL)

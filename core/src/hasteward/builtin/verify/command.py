@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from hasteward.builtin.restore.command import AS_SUPERUSER, PARALLEL
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, lasting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
@@ -17,55 +17,40 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
 
-SCRATCH_NAMESPACE = Setting(
-    "scratch_namespace",
-    Kind.TEXT,
-    "Namespace for the pod of the scratch server.",
-    env=("HASTEWARD_SCRATCH_NAMESPACE",),
-    metavar="NAME",
+SCRATCH_NAMESPACE = lasting(
+    "scratch_namespace", Kind.TEXT, "Namespace for the pod of the scratch server.", metavar="NAME"
 )
-SCRATCH_IMAGE = Setting(
+SCRATCH_IMAGE = lasting(
     "scratch_image",
     Kind.TEXT,
     "Image of the scratch server; by default that of the cluster.",
-    env=("HASTEWARD_SCRATCH_IMAGE",),
     metavar="IMAGE",
 )
-SCRATCH_PULL_SECRET = Setting(
+SCRATCH_PULL_SECRET = lasting(
     "scratch_pull_secret",
     Kind.LIST,
     "Secret in the scratch namespace with which the image is pulled; may be repeated.",
-    env=("HASTEWARD_SCRATCH_PULL_SECRET",),
-    default=(),
     metavar="NAME",
 )
-SCRATCH_STORAGE_CLASS = Setting(
-    "scratch_storage_class",
-    Kind.TEXT,
-    "Storage class of the scratch server's volume.",
-    env=("HASTEWARD_SCRATCH_STORAGE_CLASS",),
-    metavar="NAME",
+SCRATCH_STORAGE_CLASS = lasting(
+    "scratch_storage_class", Kind.TEXT, "Storage class of the scratch server's volume.", metavar="NAME"
 )
-SCRATCH_USER = Setting(
+SCRATCH_USER = lasting(
     "scratch_user",
     Kind.INTEGER,
     "User that the pod of the scratch server runs as; by default that of the cluster's pods.",
-    env=("HASTEWARD_SCRATCH_USER",),
     metavar="UID",
 )
-SCRATCH_SETTING = Setting(
+SCRATCH_SETTING = lasting(
     "scratch_setting",
     Kind.LIST,
     "Setting of the scratch server, beside those that the backup recorded of its source; may be repeated.",
-    env=("HASTEWARD_SCRATCH_SETTING",),
-    default=(),
     metavar="NAME=VALUE",
 )
-PROGRAMS = Setting(
+PROGRAMS = lasting(
     "programs",
     Kind.TEXT,
     "Run the scratch server on this machine, with the programs of this directory. Its data is below TMPDIR.",
-    env=("HASTEWARD_PROGRAMS",),
     metavar="DIR",
     is_path=True,
 )
