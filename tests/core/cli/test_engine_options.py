@@ -177,6 +177,12 @@ def test_engines_can_have_different_options_of_the_same_name(cli: Any, one: Opti
     assert (one.given[0]["token"], two.given) == ("many", [{"token": 7}])
 
 
+def test_an_option_may_be_named_like_a_keyword_of_python(cli: Any) -> None:
+    engine = Optional("one", (OptionSpec("class", "Which."),))
+    cli.entries = [Entry("one", engine)]
+    assert (cli(*ONE, "--class", "fast").code, engine.given) == (0, [{"class": "fast"}])
+
+
 def test_an_option_of_another_engine_is_refused_by_name(cli: Any, one: Optional) -> None:
     cli.entries.append(Entry("two", Optional("two", ())))
     done = cli("triage", "-e", "two", "-n", "db", "-c", "box", "--db-type", "pg")
