@@ -18,7 +18,7 @@ def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> boo
         return False
     databases = check_source(source.manifest, RestoreOptions(databases=options.databases))
     if options.table:
-        table, _ = read_table(source, databases[0], options.table)
+        table = read_table(source, databases[0], options.table, whole=False).table
         for _, stored in source.read([f"database:{databases[0]}"]):
             for piece in table.script(stored, table.schema, table.name):
                 sink.write(piece)

@@ -23,3 +23,8 @@ CRON: Final = "pg_cron"
 #: Extensions that can be created only in the database of one name, and the second name that they allow for
 #: their own regression tests. With that name they can be created in a database that is not live yet.
 TEST_DATABASE: Final = {CRON: "contrib_regression"}
+
+
+def section_keys(database: str) -> list[str]:
+    """The sections that a restore reads of a database; only the dump of a standby has ``sequences``."""
+    return [f"{kind}:{database}" for kind in ("database", "sequences", "rights")]

@@ -10,7 +10,6 @@ from itertools import starmap
 from typing import Any, Final
 
 from hasteward import (
-    Algorithm,
     Captured,
     ClusterRef,
     DependencyError,
@@ -209,7 +208,7 @@ class PostgresScratch:
             if doubtful := [name for name in names if was.get(name) != now.get(name)]:
                 # the name that it had during the load is free again
                 loader.database(replace(item, name=item.new_name, live=None)).define(bytes(defined.script))
-                meant = self._dumped(self._target, item).things()
+                meant = self._dumped(item).things()
                 same.update(name for name in doubtful if meant.get(name) == now.get(name))
         return same
 
@@ -221,14 +220,14 @@ class PostgresScratch:
         )
         return was == now
 
-    def _dumped(self, target: Target, item: Item) -> DumpInventory:
+    def _dumped(self, item: Item) -> DumpInventory:
         """The database with the definitions of `item`, under the name of `item`."""
         login, found = self.server.login, self.inventory()
         found.begin("database", item.name)
         pg_dump = content_argv(item.new_name, item.entry["encoding"])
         argv = [*environment(self.context, login=login), *pg_dump, *login.options]
-        what, algorithm = f"the dump of the definitions of {item.name}", target.swap_context.algorithm
-        download(self.context, login.place, argv, found.write, what=what, algorithm=algorithm)
+        what = f"the dump of the definitions of {item.name}"
+        download(self.context, login.place, argv, found.write, what=what, algorithm=login.algorithm)
         return found
 
 
@@ -257,10 +256,8 @@ def start(
     missing or have another version, and RunFailed if the server does not start.
     """
     place, folder = quarters.place, quarters.folder
-    major, isolated = (
-        source_major(manifest),
-        " ".join(f"-c {name}={value}" for name, value in _ISOLATED.items()),
-    )
+    major = source_major(manifest)
+    isolated = " ".join(f"-c {name}={value}" for name, value in _ISOLATED.items())
     lines = _configuration(context, manifest, options, place)
     argv = ["env", "LC_ALL=C", "sh", "-c", _START, "sh", folder, _superuser(manifest), str(major), isolated]
     answer = capture(context, place, [*argv, *lines])
@@ -273,8 +270,9 @@ def start(
     if rejected:
         text = f"the scratch server does not accept these settings of the source: {rejected}"
         context.reporter.emit(Warned("scratch.setting", text))
-    server = connect(context, Login(place, _superuser(manifest), host=f"{folder}/run"))
-    _make_tablespaces(context, server, answer.algorithm, manifest, folder)
+    login = Login(place, _superuser(manifest), host=f"{folder}/run", algorithm=answer.algorithm)
+    server = connect(context, login)
+    _make_tablespaces(context, server, manifest, folder)
     # an isolated pod may run code of the dump as superuser; on this machine, --as-superuser must allow it
     needed = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
     changed = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED}
@@ -337,9 +335,7 @@ def _superuser(manifest: Manifest) -> str:
     return str(manifest.catalog.get("superuser") or "postgres")
 
 
-def _make_tablespaces(
-    context: EngineContext, server: Server, algorithm: Algorithm, manifest: Manifest, folder: str
-) -> None:
+def _make_tablespaces(context: EngineContext, server: Server, manifest: Manifest, folder: str) -> None:
     names = [str(row["name"]) for row in manifest.catalog.get("tablespaces", [])]
     if not names:
         return
@@ -348,7 +344,7 @@ def _make_tablespaces(
     script = "".join(
         f"CREATE TABLESPACE {identifier(name)} LOCATION {literal(where)};\n" for where, name in spaces.items()
     )
-    run_script(context, server.login, script, what="creating tablespaces", algorithm=algorithm)
+    run_script(context, server.login, script, what="creating tablespaces")
 
 
 POSTGRESQL: Final = ServerKind(

@@ -189,7 +189,7 @@ class Globals:
 def read_globals(context: EngineContext, login: Login) -> Globals:
     """The shared catalogs of one server, and the digest program that its container has."""
     answer = ask(context, login, GLOBALS_SQL if login.superuser else _WITHOUT_SUPERUSER, seconds=_SECONDS)
-    document = decode(answer, login)
+    document = decode(answer.stdout, login)
     return Globals(
         roles=tuple(document["roles"]),
         superuser=str(document["superuser"]),

@@ -84,7 +84,7 @@ class Login:
 
     Known once connected: `major`, the server's version; `programs`, their folder if they are not those on the
     PATH; whether the user is a `superuser`; and whether the connection is `pooled`. A pooler passes on no
-    settings when a client connects.
+    settings when a client connects. `algorithm` is the digest that `place` offers; set it before writing.
     """
 
     place: Place
@@ -98,6 +98,7 @@ class Login:
     programs: str = ""
     pooled: bool = False
     superuser: bool = True
+    algorithm: Algorithm = Algorithm.SHA256
 
     def __str__(self) -> str:
         return self.address.seen_from(self.place)
@@ -293,12 +294,8 @@ def _checked(login: Login, answer: Captured) -> Captured:
     return answer
 
 
-def decode(answer: Captured, login: Login) -> Any:
-    """The JSON document in an answer."""
-    return _decode(answer.stdout, login)
-
-
-def _decode(document: bytes, login: Login) -> Any:
+def decode(document: bytes, login: Login) -> Any:
+    """A JSON document that psql has printed."""
     try:
         return json.loads(decoded(document))
     except ValueError as error:
@@ -318,7 +315,7 @@ def json_query(
         return json_queries(context, login, [(database, [sql])], seconds=seconds).map(
             lambda found: found[0][0]
         )
-    return text_query(context, login, sql, seconds=seconds).map(lambda answer: decode(answer, login))
+    return text_query(context, login, sql, seconds=seconds).map(lambda answer: decode(answer.stdout, login))
 
 
 def query_all(
@@ -366,16 +363,16 @@ def _documents(login: Login, answer: Captured, count: int) -> list[Any]:
     documents = answer.stdout.rstrip(b"\0").split(b"\0")
     if len(documents) != count:
         raise Unproven(f"psql in {login} answered {len(documents)} of {count} queries")
-    return [_decode(document, login) for document in documents]
+    return [decode(document, login) for document in documents]
 
 
-def feed_script(
-    context: EngineContext, login: Login, argv: list[str], script: str, *, what: str, algorithm: Algorithm
-) -> str:
+def feed_script(context: EngineContext, login: Login, argv: list[str], script: str, *, what: str) -> str:
     """Run a program with a script on standard input, after the password. Returns the last that it printed."""
     given = login.with_password([encoded(script)])
     with _without_prompt():
-        return upload(context, login.place, argv, given, what=what, algorithm=algorithm, short=True).said
+        return upload(
+            context, login.place, argv, given, what=what, algorithm=login.algorithm, short=True
+        ).said
 
 
 def feed_section(
@@ -385,14 +382,13 @@ def feed_section(
     chunks: Iterable[bytes | memoryview],
     *,
     what: str,
-    algorithm: Algorithm,
     known: str = "",
     short: bool = False,
 ) -> str:
     """Run a program with `chunks` on standard input; the password is on a file descriptor of its own. `known`
     and `short` are as in `upload`.
     """
-    asked = (context, login.place, argv, chunks)
+    asked, algorithm = (context, login.place, argv, chunks), login.algorithm
     with _without_prompt():
         return upload(*asked, what=what, algorithm=algorithm, feed=login.feed, known=known, short=short).said
 
@@ -403,11 +399,10 @@ def run_script(
     script: str,
     *,
     what: str,
-    algorithm: Algorithm,
     database: str = "",
     options: tuple[str, ...] = (),
     settings: Sequence[str] = SETTINGS,
 ) -> str:
     """Run a script that changes something. Raises RunFailed with the server's message."""
     argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
-    return feed_script(context, login, argv, script, what=what, algorithm=algorithm)
+    return feed_script(context, login, argv, script, what=what)

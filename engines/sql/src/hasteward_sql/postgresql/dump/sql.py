@@ -107,9 +107,8 @@ def sequences_sql(positions: Sequence[tuple[str, str, int]]) -> bytes:
 
 def connect_sql(database: str) -> bytes:
     r"""``\connect`` to postgres or template1, which every server has."""
-    return _text(["--", f"-- {database} exists in every server; its content follows", "--", ""]) + _text(
-        [f"\\connect {database}", ""]
-    )
+    comment = f"-- {database} exists in every server; its content follows"
+    return _text(["--", comment, "--", "", f"\\connect {database}", ""])
 
 
 def _text(lines: Sequence[str]) -> bytes:

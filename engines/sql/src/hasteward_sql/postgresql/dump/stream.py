@@ -8,14 +8,13 @@ pass, so a failed attempt is short; and a migration that waits for pg_dump's loc
 
 from __future__ import annotations
 
-import json
 import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from hasteward import EngineContext, Question, Unproven
+from hasteward import EngineContext, Question
 from hasteward_sql.postgresql.collect.changes import changes_sql
-from hasteward_sql.postgresql.collect.client import Login, environment, read_only_session
+from hasteward_sql.postgresql.collect.client import Login, decode, environment, read_only_session
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, codec_of, decoded
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
 from hasteward_sql.postgresql.facts.without_rows import Name
@@ -96,8 +95,5 @@ def _session(login: Login, statements: Sequence[str], without_rows: Sequence[Nam
 
 def answers(login: Login, appendix: bytes) -> list[Any]:
     """The answers to the statements, from what follows the zero byte."""
-    try:
-        *documents, _unchanged = json.loads(f"[{decoded(appendix)}]")
-    except ValueError as error:
-        raise Unproven(f"psql in {login} answered with something that is not JSON: {error}") from error
+    *documents, _unchanged = decode(b"[%b]" % appendix, login)
     return list(documents)

@@ -156,8 +156,21 @@ def _if_exists(sql: str) -> str:
     return f"DO {literal(f'BEGIN {sql} EXCEPTION WHEN {_GONE} THEN NULL; END')};"
 
 
-def _grantee(grant: Row) -> str:
-    return "PUBLIC" if grant["grantee"] is None else identifier(grant["grantee"])
+def _grant(grant: Row, target: str, column: str = "") -> str:
+    grantee = "PUBLIC" if grant["grantee"] is None else identifier(grant["grantee"])
+    option = " WITH GRANT OPTION" if grant["grantable"] else ""
+    return f"GRANT {grant['privilege']}{column} ON {target} TO {grantee}{option};"
+
+
+def privileges_sql(grants: Sequence[Row], target: str, owner: str) -> Iterator[str]:
+    """The grants on a database or a parameter, each issued by its grantor."""
+    for grant in privileges_in_order(grants, owner):
+        if grant["grantor"] == owner:
+            yield _grant(grant, target)
+        else:
+            yield f"SET SESSION AUTHORIZATION {identifier(grant['grantor'])};"
+            yield _grant(grant, target)
+            yield "RESET SESSION AUTHORIZATION;"
 
 
 def privileges_in_order(grants: Sequence[Row], owner: str) -> list[Row]:
@@ -176,8 +189,7 @@ def _rights(row: Row) -> Iterator[str]:
         whom = ", ".join(["PUBLIC", *(identifier(n) for n in dict.fromkeys([owner, *row["before"]]))])
         yield f"REVOKE ALL{words} ON {target} FROM {whom};"
     for grant in privileges_in_order(row["grants"] or (), owner):
-        option = " WITH GRANT OPTION" if grant["grantable"] else ""
-        sql = f"GRANT {grant['privilege']}{words} ON {target} TO {_grantee(grant)}{option};"
+        sql = _grant(grant, target, words)
         if grant["grantor"] == owner:
             yield sql
         else:
@@ -194,5 +206,4 @@ def _default(row: Row) -> Iterator[str]:
     else:
         head += f" IN SCHEMA {identifier(row['schema'])}"
     for grant in row["grants"]:
-        option = " WITH GRANT OPTION" if grant["grantable"] else ""
-        yield f"{head} GRANT {grant['privilege']} ON {kind} TO {_grantee(grant)}{option};"
+        yield f"{head} {_grant(grant, kind)}"

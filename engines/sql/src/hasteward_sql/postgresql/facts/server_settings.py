@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from hasteward_sql.postgresql.facts.ownership import privileges_in_order
+from hasteward_sql.postgresql.facts.ownership import privileges_sql
 from hasteward_sql.postgresql.facts.quoting import identifier, set_clause
 
 Row = Mapping[str, Any]
@@ -23,13 +23,4 @@ def parameters_sql(grants: Iterable[Row], superuser: str) -> Iterator[str]:
     for row in grants:
         of_parameter.setdefault(str(row["name"]), []).append(row)
     for name, rows in of_parameter.items():
-        for row in privileges_in_order(rows, superuser):
-            whom = "PUBLIC" if row["grantee"] is None else identifier(row["grantee"])
-            option = " WITH GRANT OPTION" if row["grantable"] else ""
-            sql = f"GRANT {row['privilege']} ON PARAMETER {identifier(name)} TO {whom}{option};"
-            if row["grantor"] == superuser:
-                yield sql
-            else:
-                yield f"SET SESSION AUTHORIZATION {identifier(row['grantor'])};"
-                yield sql
-                yield "RESET SESSION AUTHORIZATION;"
+        yield from privileges_sql(rows, f"PARAMETER {identifier(name)}", superuser)

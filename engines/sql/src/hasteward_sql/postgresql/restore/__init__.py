@@ -49,7 +49,6 @@ from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
 from hasteward_sql.postgresql.restore.in_place import fill
 from hasteward_sql.postgresql.restore.load import Loader
 from hasteward_sql.postgresql.restore.owner import owned_only, within_rights
-from hasteward_sql.postgresql.restore.owner_load import OwnerLoader
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, fill_plan, restore_plan
 from hasteward_sql.postgresql.restore.selection import expected_counts, select_databases, select_roles
 from hasteward_sql.postgresql.restore.server_settings import server_settings
@@ -113,7 +112,7 @@ def restore(
             outcome = execute(held.context, target, source)
             if not target.keep_old:
                 outcome = replace(outcome, kept=drop_replaced(held, target.items))
-    caught_up = standbys_caught_up(context, swap_context)
+    caught_up = standbys_caught_up(context, destination.login)
     return replace(outcome, checks=(*outcome.checks, *filter(None, [caught_up])))
 
 
@@ -155,11 +154,8 @@ def prepare(
     new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
     check_commits(destination.texts, found)
     check_live(destination.texts, () if empty else items, found, found.roles | set(snapshot_roles))
-    notes = [
-        *notes,
-        *check_needs(destination, found, items, options),
-        *check_capacity(items, found.wal_growth),
-    ]
+    notes += check_needs(destination, found, items, options)
+    notes += check_capacity(items, found.wal_growth)
     grants, of_grants = _grants(manifest, found, new_roles)
     whole = not options.databases or set(manifest.catalog["databases"]) <= set(options.databases)
     whole &= not options.rename and not manifest.selected.databases
@@ -170,7 +166,7 @@ def prepare(
     keys = [f"{kind}:{name}" for kind in ("role", "role-settings") for name in new_roles]
     session = session_database(context, found, {*names, *left.names})
     target = Target(
-        swap_context=SwapContext(destination, found.algorithm, session, found.superuser, more),
+        swap_context=SwapContext(destination.surveyed(found), session, found.superuser, more),
         items=items,
         new_roles=new_roles,
         role_keys=tuple(key for key in keys if manifest.section(key) is not None),
@@ -209,7 +205,7 @@ def _plan(target: Target, source: RestoreSource, notes: Sequence[str]) -> Plan:
 def execute(context: EngineContext, target: Target, source: RestoreSource) -> RestoreOutcome:
     """Load, compare and swap, after the plan was approved."""
     superuser = target.swap_context.destination.login.superuser
-    loader = Loader(context, target) if superuser else OwnerLoader(context, target)
+    loader = Loader(context, target)
     context.reporter.emit(PhaseStarted("restore", "loading beside the live databases"))
     if target.as_superuser and superuser:
         text = "the dump is replayed as superuser: its functions can do anything"
@@ -252,8 +248,9 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
 
 def _resume_jobs(context: EngineContext, target: Target, items: Sequence[Item]) -> None:
     """A swap ends their scheduler, also if it fails."""
-    if not target.swap_context.destination.disposable:
-        timescale.resume(context, target.swap_context, [item.name for item in items if timescale.uses(item)])
+    destination = target.swap_context.destination
+    if not destination.disposable:
+        timescale.resume(context, destination.login, [item.name for item in items if timescale.uses(item)])
 
 
 def _explained(context: EngineContext, destination: Destination, error: HastewardError) -> HastewardError:
@@ -352,8 +349,7 @@ def _item(
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
     entry = manifest.catalog["databases"][name]
     settings = [
-        {**one, "config": [each for each in one["config"] if _is_known(each, found)]}
-        for one in entry["settings"]
+        {**one, "config": [each for each in one["config"] if found.knows(each)]} for one in entry["settings"]
     ]
     return Item(
         name=options.rename or name,
@@ -365,12 +361,6 @@ def _item(
         search_path=_search_path(entry, manifest.catalog.get("roles", [])),
         copy=options.is_copy,
     )
-
-
-def _is_known(setting: str, found: Survey) -> bool:
-    """Whether this version has the parameter; names with a dot are custom parameters."""
-    name = setting.partition("=")[0]
-    return "." in name or not found.parameters or name in found.parameters
 
 
 def _search_path(entry: Mapping[str, Any], roles: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
@@ -435,7 +425,7 @@ def _notes(
         for name in wanted
         for one in catalog["databases"][name]["settings"]
         for setting in one["config"]
-        if not _is_known(setting, found)
+        if not found.knows(setting)
     ]
     notes.append("roles that exist keep their passwords and attributes")
     return notes

@@ -74,7 +74,7 @@ def drop_leftovers(held: Exclusive, planned: Collection[str], *, phase: str = "r
 def drop_ours(held: Exclusive, name: str) -> None:
     """Drop a database with a name of ours, if the lock is still held."""
     held.context.check_lease()
-    drop_database(held.context, held.destination, held.found.algorithm, name)
+    drop_database(held.context, held.destination.login, name)
 
 
 def drop_loading_table(held: Exclusive, database: str, table: AddedTable) -> None:
@@ -118,12 +118,11 @@ def role_states(context: EngineContext, login: Login) -> dict[str, str]:
 
 def _free_name(context: EngineContext, target: Target, database: LiveDatabase) -> bool:
     """Set aside what a failed run has loaded under a user's name, unless somebody renamed or uses it."""
-    name, why = database.name, "somebody has renamed it"
+    login, name, why = target.swap_context.destination.login, database.name, "somebody has renamed it"
     for item in (item for item in target.items if item.name == name):
         script = set_aside(database, item.old_name, application_name(context))
-        asked = (context, target.swap_context.destination, target.swap_context.algorithm)
         try:
-            run_as_superuser(*asked, script, f"renaming {name}", settings=_LOCALLY)
+            run_as_superuser(context, login, script, f"renaming {name}", settings=_LOCALLY)
         except HastewardError as error:
             why = error.message
         else:
@@ -141,8 +140,7 @@ def drop_made(
     """Drop what this run has created and is still only its own, and report what stays. `states` are those
     of the new `roles` before the first database was loaded.
     """
-    destination, run, reporter = target.swap_context.destination, context.run.id, context.reporter
-    asked = (context, destination, target.swap_context.algorithm)
+    login, run, reporter = target.swap_context.destination.login, context.run.id, context.reporter
     stayed: list[str] = []
 
     @contextmanager
@@ -154,7 +152,7 @@ def drop_made(
 
     named = []
     with dropping("what was loaded"):
-        now = survey(context, destination.login)
+        now = survey(context, login)
         made = {item.new_name for item in target.items}
         made.update(name for name, database in now.databases.items() if database.loaded_by == run)
         made.update(name for name, comment in now.role_comments.items() if comment == load_mark(run))
@@ -163,19 +161,19 @@ def drop_made(
         left, remarked = leftovers(now)
         for name in (name for name in (*left.databases, *remarked) if name in made):
             with dropping(f"database {name}"):
-                drop_database(*asked, name, _LOCALLY)
+                drop_database(context, login, name, _LOCALLY)
         for name in left.among(made).roles:
             with dropping(f"role {name}"):
-                run_as_superuser(*asked, drop_role(name), f"dropping role {name}", settings=_LOCALLY)
+                run_as_superuser(context, login, drop_role(name), f"dropping role {name}", settings=_LOCALLY)
         if roles and all(freed):
             # all or none: the next restore grants no memberships among roles that exist
             with dropping(f"roles {', '.join(roles)}"):
                 context.check_lease()
-                current = role_states(context, destination.login) if states else {}
+                current = role_states(context, login) if states else {}
                 if used := [name for name in roles if current.get(name) != states.get(name)]:
                     raise RunFailed(f"somebody has changed or uses {', '.join(used)}")
                 script = f"DROP ROLE IF EXISTS {', '.join(map(identifier, reversed(roles)))};\n"
-                run_as_superuser(*asked, script, "dropping the new roles", settings=_LOCALLY)
+                run_as_superuser(context, login, script, "dropping the new roles", settings=_LOCALLY)
     if stayed:
         text = f"the live databases are unchanged, but these could not be dropped: {'; '.join(stayed)}"
         reporter.emit(Warned("restore.left", f"{text}; the next restore drops the databases"))

@@ -95,7 +95,6 @@ class DatabaseLoader:
         self._context = context
         self._target = target
         self._destination = target.swap_context.destination
-        self._algorithm = target.swap_context.algorithm
         self._shared = shared
         self._load_login = self._destination.login
         # the one in which the database lies needs no privilege
@@ -156,8 +155,8 @@ class DatabaseLoader:
     ) -> str:
         """Run a script as superuser."""
         script = f"{self.guard}\n{script}" if database else script
-        asked = (self._context, self._destination, self._algorithm, script, what)
-        return run_as_superuser(*asked, database=database, settings=settings)
+        login = self._destination.login
+        return run_as_superuser(self._context, login, script, what, database=database, settings=settings)
 
     def _load_script(self, script: str, what: str) -> None:
         """Run a script as the loading role, with the settings of the application."""
@@ -165,8 +164,9 @@ class DatabaseLoader:
         if self.role is None:
             self._script(script, what, database=database, settings=LOAD_SETTINGS)
             return
-        asked = (self._context, self._load_login, script)
-        run_script(*asked, what=what, algorithm=self._algorithm, database=database, settings=LOAD_SETTINGS)
+        run_script(
+            self._context, self._load_login, script, what=what, database=database, settings=LOAD_SETTINGS
+        )
 
     def _alone(self, *others: DatabaseLoader) -> contextlib.AbstractContextManager[object]:
         """Around what may change objects of the whole server. The script of an extension may do anything."""
@@ -190,7 +190,7 @@ class DatabaseLoader:
         if role is not None:
             with self._shared.lock if self._shared.host is None else contextlib.nullcontext():
                 if self._shared.host is None:
-                    self._shared.host = log_in(self._context, destination, self._algorithm, role).host
+                    self._shared.host = log_in(self._context, destination, role).host
             self._load_login = role.login(destination.login, self._shared.host)
 
     def replay(self, stream: Stream) -> None:
@@ -205,14 +205,14 @@ class DatabaseLoader:
         asked = (context, destination, self._load_login, item.loaded_as, options)
         argv = replay_command(*asked, skipped=stream.skipped, whole=whole, first=self.guard)
         reports = [self._report.encode()] if self._target.leave_out else []
+        algorithm = Algorithm(item.section.algorithm) if stream.known else self._load_login.algorithm
         try:
             output = feed_section(
                 patient(context, stream.work),
-                self._load_login,
+                replace(self._load_login, algorithm=algorithm),
                 argv,
                 chain(stream.chunks, reports),
                 what=f"the load of database {item.dumped_as}",
-                algorithm=Algorithm(item.section.algorithm) if stream.known else self._algorithm,
                 known=stream.known,
                 short=stream.short,
             )
@@ -232,12 +232,10 @@ class DatabaseLoader:
         """Create a database of a disposable server from a dump without data, with the rights of a load."""
         self.create(rows=False)
         context, login, what = self._context, self._load_login, f"defining {self.name}"
-        script, quiet = (
-            edited([unwrapped(definitions)], self.edit or bytes),
-            [] if self.role else [NO_TRIGGERS],
-        )
+        script = edited([unwrapped(definitions)], self.edit or bytes)
+        quiet = [] if self.role else [NO_TRIGGERS]
         argv = replay_command(context, self._destination, login, self.item.loaded_as, quiet)
-        feed_section(context, login, argv, script, what=what, algorithm=self._algorithm, short=True)
+        feed_section(context, login, argv, script, what=what, short=True)
 
     def finish(self, *others: DatabaseLoader) -> None:
         """Give this database and the `others` to their owners and count their objects, in one stream."""

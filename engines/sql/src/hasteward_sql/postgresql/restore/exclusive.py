@@ -40,9 +40,7 @@ class Exclusive:
     def script(self, script: str, what: str, *, database: str = "") -> None:
         """Run a script that changes something, if the lock is still held."""
         self.context.check_lease()
-        run_as_superuser(
-            self.context, self.destination, self.found.algorithm, script, what, database=database
-        )
+        run_as_superuser(self.context, self.destination.login, script, what, database=database)
 
     def commit(self, record: Record, script: str, what: str, *, database: str = "") -> None:
         """Run `script` in one transaction with storing `record`. It does not wait for long behind a lock,
@@ -78,7 +76,6 @@ class Exclusive:
         found = self.found
         return SwapContext(
             self.destination,
-            found.algorithm,
             session_database(self.context, found, renamed),
             found.superuser,
             more,
@@ -117,6 +114,7 @@ def exclusive(context: EngineContext, destination: Destination) -> Iterator[Excl
         found = survey(context, login)
         require_free(context, login, found.holders)
         check_commits(destination.texts, found)
+        destination = destination.surveyed(found)
         yield Exclusive(replace(context, check_lease=check), destination, found, found.record, take)
     finally:
         lock.release()

@@ -28,6 +28,7 @@ from hasteward_sql.postgresql.collect.lock import HOLDERS
 from hasteward_sql.postgresql.facts.encoding import encoded
 from hasteward_sql.postgresql.facts.grants import grant_sql
 from hasteward_sql.postgresql.facts.statements import Chunks, edited
+from hasteward_sql.postgresql.names import section_keys
 from hasteward_sql.postgresql.restore import counts
 from hasteward_sql.postgresql.restore.database import Shared, patient
 from hasteward_sql.postgresql.restore.empty import NO_OTHER_TABLES
@@ -65,11 +66,10 @@ def fill(held: Exclusive, target: Target, source: RestoreSource) -> RestoreOutco
     try:
         output = feed_section(
             patient(context, item_work(item)),
-            login,
+            replace(login, algorithm=Algorithm.SHA256),
             argv,
             _watched(held, _script(held, target, source, key), item.section.length),
             what=f"the load of database {item.dumped_as}",
-            algorithm=Algorithm.SHA256,
             known=digest.hexdigest(),
         )
     except BaseException as error:
@@ -130,10 +130,7 @@ def _script(held: Exclusive, target: Target, source: RestoreSource, key: str) ->
         f"{unchanged(item.name, item.live.oid)}\n{still_empty}\n"
     )
     restricted, edit = restricts(held.destination.client.number), database.edit or bytes
-    wanted = {
-        *target.role_keys,
-        *(f"{kind}:{item.dumped_as}" for kind in ("database", "sequences", "rights")),
-    }
+    wanted = {*target.role_keys, *section_keys(item.dumped_as)}
     wanted &= {section.key for section in source.manifest.sections}
     for section, stored in source.read(sorted(wanted)):
         wanted.remove(section.key)

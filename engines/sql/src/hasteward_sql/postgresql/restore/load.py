@@ -18,10 +18,12 @@ from hasteward_sql.postgresql.collect.client import SETTINGS, application_name, 
 from hasteward_sql.postgresql.facts.grants import grant_or_fallback, grants_in_order
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.spans import Span, recorded, work_of
+from hasteward_sql.postgresql.names import section_keys
 from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.cleanup import drop_made, role_states
 from hasteward_sql.postgresql.restore.content import StagedLoad, load_whole
 from hasteward_sql.postgresql.restore.database import DatabaseLoader, Shared
+from hasteward_sql.postgresql.restore.owner_load import OwnedDatabase, role_script
 from hasteward_sql.postgresql.restore.replay import replay_command
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role
 from hasteward_sql.postgresql.restore.swap import run_as_superuser
@@ -59,8 +61,6 @@ def _finish(workers: Workers, batch: dict[DatabaseLoader, Piece]) -> None:
 class Loader:
     """Loads one snapshot, and remembers what it created so that it can be removed again."""
 
-    database_loader = DatabaseLoader
-
     def __init__(self, context: EngineContext, target: Target) -> None:
         self._context = context
         self._target = target
@@ -74,20 +74,21 @@ class Loader:
 
     def script(self, script: str, what: str) -> None:
         """Run a script as superuser."""
-        run_as_superuser(self._context, self._destination, self._target.swap_context.algorithm, script, what)
+        run_as_superuser(self._context, self._destination.login, script, what)
 
     def database(self, item: Item) -> DatabaseLoader:
         """What loads one more database."""
         itself = self._target.as_superuser or not self._destination.login.superuser
         role = None if itself else LoadRole.of(self._context.run.job, len(self._databases) + 1)
-        self._databases.append(self.database_loader(self._context, self._target, item, role, self._shared))
+        loader = DatabaseLoader if self._destination.login.superuser else OwnedDatabase
+        self._databases.append(loader(self._context, self._target, item, role, self._shared))
         return self._databases[-1]
 
     def load(self, source: RestoreSource) -> None:
         """Read every selected section in stored order: roles come before the databases that need them."""
         target = self._target
         databases = {item.dumped_as: self.database(item) for item in target.items}
-        wanted = {f"{kind}:{name}" for name in databases for kind in ("database", "sequences", "rights")}
+        wanted = {key for name in databases for key in section_keys(name)}
         wanted.update(target.role_keys)
         sizes = {one.key: one.length for one in source.manifest.sections if one.key in wanted}
         work = sum(item_work(item) + _DATABASE_WORK for item in target.items)
@@ -144,21 +145,14 @@ class Loader:
         return self._destination.login.superuser and views == 0 and item_work(item) < _DATABASE_WORK
 
     def _one_role(self, section: Section, stored: SectionBytes) -> None:
-        script = self._role_script(b"".join(map(bytes, stored)))
-        context, login, what = (
-            self._context,
-            self._destination.login,
-            f"the load of {section.kind} {section.name}",
-        )
+        context, login, dumped = self._context, self._destination.login, b"".join(map(bytes, stored))
+        script = dumped if login.superuser else role_script(dumped)
         argv = replay_command(context, self._destination, login, "", (), settings=SETTINGS)
-        algorithm = self._target.swap_context.algorithm
-        feed_section(context, login, argv, [script], what=what, algorithm=algorithm, short=True)
+        what = f"the load of {section.kind} {section.name}"
+        feed_section(context, login, argv, [script], what=what, short=True)
         # only now: it fails if somebody else has created the role meanwhile
         if section.kind == "role":
             self._roles.append(section.name)
-
-    def _role_script(self, stored: bytes) -> bytes:
-        return stored
 
     def _complete_roles(self) -> None:
         """Grant the memberships of new roles, before the databases that need them."""
@@ -180,13 +174,8 @@ class Loader:
         roles = ", ".join(["NULL", *map(literal, self._load_roles())])
         ours = f"application_name = {literal(application_name(self._context))} OR usename IN ({roles})"
         others = f"FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND ({ours})"
-        login = self._destination.login
-        query(
-            short(self._context),
-            login,
-            f"SELECT count(pg_terminate_backend(pid)) {others}",
-            database=login.home,
-        )
+        login, end = self._destination.login, f"SELECT count(pg_terminate_backend(pid)) {others}"
+        query(short(self._context), login, end, database=login.home)
 
     def undo(self) -> None:
         """Drop what this run has created, and report what stays."""

@@ -352,19 +352,12 @@ def refresh(views: Iterable[str] = (), *, analyse: bool = False) -> str:
     """Statements for the loading role: refresh every recorded view in the order of the dump, continuing after
     errors; or only those named.
     """
-    lines = [WIDEN]
     if views := list(views):
-        return "\n".join([*lines, *(f"REFRESH MATERIALIZED VIEW {name};" for name in views), ""])
+        return "\n".join([WIDEN, *(f"REFRESH MATERIALIZED VIEW {name};" for name in views), ""])
     done = ["format('REFRESH MATERIALIZED VIEW %I.%I', space, name)"]
     done += ["format('ANALYZE %I.%I', space, name)"] if analyse else []
-    return "\n".join(
-        [
-            *lines,
-            "\\set ON_ERROR_STOP 0",
-            f"SELECT {', '.join(done)} FROM {SCHEMA}.views ORDER BY n \\gexec",
-            "",
-        ]
-    )
+    each = f"SELECT {', '.join(done)} FROM {SCHEMA}.views ORDER BY n \\gexec"
+    return f"{WIDEN}\n\\set ON_ERROR_STOP 0\n{each}\n"
 
 
 def remove(superuser: str, *, lent: bool = False, tables: bool = True) -> list[str]:

@@ -216,10 +216,8 @@ def _settable(may: _Abilities, entries: Sequence[str], of: str, lost: list[str])
 
 
 def _item(may: _Abilities, item: Item, new: Sequence[str], foreign: Collection[str], lost: list[str]) -> Item:
-    settings, roles = (
-        [],
-        {may.user, *may.alters, *new, *([] if item.live and not item.live.owned else [None])},
-    )
+    settings = []
+    roles = {may.user, *may.alters, *new, *([] if item.live and not item.live.owned else [None])}
     for one in item.entry["settings"]:
         of = f"role {one['role']} in {item.name}" if one["role"] else f"database {item.name}"
         allowed = may if one["role"] in roles else replace(may, sets=[])

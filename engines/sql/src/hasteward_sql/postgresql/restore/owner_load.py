@@ -17,7 +17,6 @@ from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.statements import NAME, Edit, Part, parts, unquoted
 from hasteward_sql.postgresql.restore.attempts import AttemptedContent, procedure
 from hasteward_sql.postgresql.restore.database import DatabaseLoader
-from hasteward_sql.postgresql.restore.load import Loader
 from hasteward_sql.postgresql.restore.sql import create_database, prepare_database, unconverted
 
 #: A superuser alone may name the first and the last two, even with NO.
@@ -141,12 +140,3 @@ class OwnedDatabase(DatabaseLoader):
         return (
             f"{script}{alter} CONNECTION LIMIT 0;\n{alter} OWNER TO {identifier(self.item.entry['owner'])};\n"
         )
-
-
-class OwnerLoader(Loader):
-    """Loads as a login that is no superuser."""
-
-    database_loader = OwnedDatabase
-
-    def _role_script(self, stored: bytes) -> bytes:
-        return role_script(stored)

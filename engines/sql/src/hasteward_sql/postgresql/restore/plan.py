@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from hasteward import Plan, Reversal, Step
 from hasteward_sql.formatting import counted, human
 
+AWAIT_REPLICAS = Step("wait until the replicas have replayed the change")
+
 
 @dataclass(frozen=True, slots=True)
 class Live:
@@ -62,7 +64,7 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
     replaced = [item for item in databases if item.live is not None]
     if replaced and not facts.keep_old:
         steps.append(Step("drop the replaced databases", Reversal.FORWARD_ONLY))
-    steps.append(Step("wait until the replicas have replayed the change"))
+    steps.append(AWAIT_REPLICAS)
     return Plan(
         title=restore_title(facts.place, facts.snapshot, facts.member, facts.finished),
         steps=tuple(steps),
@@ -82,11 +84,7 @@ def fill_plan(name: str, facts: RestoreFacts) -> Plan:
     )
     return Plan(
         title=restore_title(facts.place, facts.snapshot, facts.member, facts.finished),
-        steps=(
-            *leftover_steps(facts.leftovers),
-            Step(fill, Reversal.FORWARD_ONLY),
-            Step("wait until the replicas have replayed the change"),
-        ),
+        steps=(*leftover_steps(facts.leftovers), Step(fill, Reversal.FORWARD_ONLY), AWAIT_REPLICAS),
         gives_up=(f"the empty database {name} (undo cannot empty it again)",),
         notes=(
             f"this login cannot replace {name}, which keeps its owner and privileges",

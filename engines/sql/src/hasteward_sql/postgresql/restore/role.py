@@ -15,7 +15,7 @@ import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
-from hasteward import Algorithm, EngineContext, RunFailed
+from hasteward import EngineContext, RunFailed
 from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, run_script
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES
 from hasteward_sql.postgresql.facts.marks import load_mark
@@ -86,16 +86,13 @@ class LoadRole:
         return "\n".join([*lines, ""])
 
 
-def log_in(
-    context: EngineContext, destination: Destination, algorithm: Algorithm, role: LoadRole, database: str = ""
-) -> Login:
+def log_in(context: EngineContext, destination: Destination, role: LoadRole, database: str = "") -> Login:
     """The login of the loading role, through the first host that lets it in."""
     problem, texts = "", destination.texts
     for host in destination.login_hosts:
         login, what = role.login(destination.login, host), f"the log-in of {role.name}"
         try:
-            asked = (context, login, ANY_BYTES)
-            run_script(*asked, what=what, algorithm=algorithm, database=database, settings=LOAD_SETTINGS)
+            run_script(context, login, ANY_BYTES, what=what, database=database, settings=LOAD_SETTINGS)
         except RunFailed as error:
             problem = error.message
         else:

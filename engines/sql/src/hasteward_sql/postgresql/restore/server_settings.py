@@ -21,7 +21,7 @@ def server_settings(
     notes: list[str] = []
     for role, wanted in _settings(catalog, found.superuser) if whole else ():
         missing = _missing(wanted, found.settings.get(role or "", ()))
-        known = [entry for entry in missing if _name(entry) in found.parameters or "." in _name(entry)]
+        known = [entry for entry in missing if found.knows(entry)]
         lines += settings_sql(known, role)
         whom = f"role {role}" if role else "every role"
         notes += [f"{whom} gets the setting {entry}" for entry in known]

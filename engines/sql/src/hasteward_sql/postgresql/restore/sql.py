@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any
 
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.marks import (
@@ -17,7 +16,7 @@ from hasteward_sql.postgresql.facts.marks import (
     kept_mark,
     new_mark,
 )
-from hasteward_sql.postgresql.facts.ownership import privileges_in_order
+from hasteward_sql.postgresql.facts.ownership import privileges_sql
 from hasteward_sql.postgresql.facts.quoting import connect, identifier, literal, set_clause
 from hasteward_sql.postgresql.names import TEST_DATABASE
 from hasteward_sql.postgresql.restore import timescale
@@ -145,11 +144,9 @@ def properties(item: Item, login: Login) -> str:
     name = identifier(item.loaded_as)
     owner = item.entry["owner"]
     lines = ["BEGIN;"]
-    grants: Sequence[Mapping[str, Any]] | None = item.entry["grants"]
     if item.entry["acl"] is not None:
         lines.append(f"REVOKE ALL ON DATABASE {name} FROM PUBLIC, {identifier(owner)};")
-        for grant in privileges_in_order(grants or (), owner):
-            lines += _grant(name, owner, grant)
+        lines += privileges_sql(item.entry["grants"] or (), f"DATABASE {name}", owner)
     elif not login.superuser:
         lines.append(f"GRANT CONNECT, TEMPORARY ON DATABASE {name} TO PUBLIC;")
     else:
@@ -157,19 +154,6 @@ def properties(item: Item, login: Login) -> str:
         lines.append(f"UPDATE pg_database SET datacl = NULL WHERE datname = {literal(item.loaded_as)};")  # noqa: S608  quoted
     # repeated, because an extension script may have changed them
     return "\n".join([*lines, *_settings(item), "COMMIT;", ""])
-
-
-def _grant(name: str, owner: str, grant: Mapping[str, Any]) -> list[str]:
-    grantee = "PUBLIC" if grant["grantee"] is None else identifier(grant["grantee"])
-    option = " WITH GRANT OPTION" if grant["grantable"] else ""
-    lines = [f"GRANT {grant['privilege']} ON DATABASE {name} TO {grantee}{option};"]
-    if grant["grantor"] == owner:
-        return lines
-    return [
-        f"SET SESSION AUTHORIZATION {identifier(grant['grantor'])};",
-        *lines,
-        "RESET SESSION AUTHORIZATION;",
-    ]
 
 
 def _mark(login: Login, superuser: str, database: str, mark: str | None) -> str:

@@ -6,7 +6,6 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from hasteward import (
-    Algorithm,
     EngineContext,
     HastewardError,
     RunFailed,
@@ -18,6 +17,7 @@ from hasteward_sql.formatting import counted
 from hasteward_sql.postgresql.collect.client import (
     NO_TRIGGERS,
     SETTINGS,
+    Login,
     application_name,
     environment,
     feed_script,
@@ -31,7 +31,7 @@ from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX, TEST_DATABASE
 from hasteward_sql.postgresql.restore.copies import UNSUBSCRIBE
 from hasteward_sql.postgresql.restore.sql import session_ender, swap
-from hasteward_sql.postgresql.restore.target import Destination, Exchange, Survey, SwapContext
+from hasteward_sql.postgresql.restore.target import Exchange, Survey, SwapContext
 
 _TRIES = 5
 _CHECK_TRIES = 8
@@ -85,8 +85,7 @@ class SwapUnknown(RunFailed):
 
 def run_as_superuser(
     context: EngineContext,
-    destination: Destination,
-    algorithm: Algorithm,
+    login: Login,
     script: str,
     what: str,
     *,
@@ -95,36 +94,25 @@ def run_as_superuser(
 ) -> str:
     """Run a script as superuser, without event triggers; returns the end of its output."""
     return run_script(
-        context,
-        destination.login,
-        script,
-        what=what,
-        algorithm=algorithm,
-        database=database,
-        options=(NO_TRIGGERS,),
-        settings=settings,
+        context, login, script, what=what, database=database, options=(NO_TRIGGERS,), settings=settings
     )
 
 
 def drop_database(
-    context: EngineContext,
-    destination: Destination,
-    algorithm: Algorithm,
-    name: str,
-    settings: Sequence[str] = SETTINGS,
+    context: EngineContext, login: Login, name: str, settings: Sequence[str] = SETTINGS
 ) -> None:
     """Drop a database with a name of ours, ending its sessions. Its subscriptions go first."""
     if not name.startswith((NEW_PREFIX, OLD_PREFIX)) and name not in TEST_DATABASE.values():
         raise ValueError(f"{name} is a user's name")
-    asked, what = (context, destination, algorithm), f"dropping {name}"
+    what = f"dropping {name}"
     script = f"DROP DATABASE IF EXISTS {identifier(name)} WITH (FORCE);\n"
     try:
-        run_as_superuser(*asked, script, what, settings=settings)
+        run_as_superuser(context, login, script, what, settings=settings)
     except RunFailed as error:
         if sqlstate(error.message) != _IN_USE:
             raise
-        run_as_superuser(*asked, UNSUBSCRIBE, what, database=name, settings=settings)
-        run_as_superuser(*asked, script, what, settings=settings)
+        run_as_superuser(context, login, UNSUBSCRIBE, what, database=name, settings=settings)
+        run_as_superuser(context, login, script, what, settings=settings)
 
 
 def session_database(context: EngineContext, found: Survey, renamed: Collection[str]) -> str:
@@ -142,8 +130,7 @@ def swap_session(context: EngineContext, swap_context: SwapContext, names: Colle
     """Provide the database from which `names` are swapped. A session of ours in one of them would be ended,
     so the lock moves there too.
     """
-    database, home = swap_context.session_database, swap_context.destination.login.home
-    asked = (context, swap_context.destination, swap_context.algorithm)
+    database, login = swap_context.session_database, swap_context.destination.login
 
     def afterwards(act: Callable[[], None]) -> None:
         try:
@@ -153,12 +140,12 @@ def swap_session(context: EngineContext, swap_context: SwapContext, names: Colle
 
     with ExitStack() as stack:
         if database.startswith(NEW_PREFIX):
-            stack.callback(afterwards, lambda: drop_database(*asked, database))
+            stack.callback(afterwards, lambda: drop_database(context, login, database))
             script = f"CREATE DATABASE {identifier(database)} TEMPLATE template0;\n"
-            run_as_superuser(*asked, script, "creating a database for the swap")
-        if home in names:
+            run_as_superuser(context, login, script, "creating a database for the swap")
+        if login.home in names:
             swap_context.move_lock(database)
-            stack.callback(afterwards, lambda: swap_context.move_lock(home))
+            stack.callback(afterwards, lambda: swap_context.move_lock(login.home))
         yield
 
 
@@ -247,17 +234,17 @@ def _try(
         *login.options,
     ]
     sql = swap(exchanges, swap_context, record)
-    feed_script(context, login, argv, sql, what="the swap", algorithm=swap_context.algorithm)
+    feed_script(context, login, argv, sql, what="the swap")
 
 
-def standbys_caught_up(context: EngineContext, swap_context: SwapContext) -> str:
+def standbys_caught_up(context: EngineContext, login: Login) -> str:
     """Wait until every standby has replayed the swap. Returns the outcome; "" without standbys."""
     deadline = context.clock.monotonic() + _STANDBY_SECONDS
     position = "pg_current_wal_lsn()"
     while True:
         try:
             sql = _STANDBYS.format(position, _WAL_RECEIVERS)
-            found = query(short(context), swap_context.destination.login, sql)
+            found = query(short(context), login, sql)
         except HastewardError as error:
             text = f"could not read whether the replicas have replayed the restore ({error})"
             break

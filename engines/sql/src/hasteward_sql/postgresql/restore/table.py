@@ -28,7 +28,7 @@ from hasteward_sql.postgresql.facts.table_links import Link
 from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.facts.table_rights import Rights, read_rights
 from hasteward_sql.postgresql.facts.table_whole import WholeTable, whole_table
-from hasteward_sql.postgresql.names import NEW_PREFIX
+from hasteward_sql.postgresql.names import NEW_PREFIX, section_keys
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.database import patient
 from hasteward_sql.postgresql.restore.exclusive import exclusive
@@ -43,7 +43,7 @@ from hasteward_sql.postgresql.restore.gates import (
 )
 from hasteward_sql.postgresql.restore.history import restores_of
 from hasteward_sql.postgresql.restore.maintain import with_maintain
-from hasteward_sql.postgresql.restore.plan import leftover_steps, restore_title
+from hasteward_sql.postgresql.restore.plan import AWAIT_REPLICAS, leftover_steps, restore_title
 from hasteward_sql.postgresql.restore.role import LoadRole
 from hasteward_sql.postgresql.restore.survey import leftovers
 from hasteward_sql.postgresql.restore.swap import standbys_caught_up
@@ -55,7 +55,6 @@ from hasteward_sql.postgresql.restore.target import (
     Item,
     NotesFor,
     Survey,
-    SwapContext,
 )
 
 _PUBLISHED_SCHEMAS_FROM = 15
@@ -80,7 +79,7 @@ _OF_SCHEMA = "OR p.oid IN (SELECT pnpubid FROM pg_publication_namespace JOIN n O
 
 
 @dataclass(frozen=True, slots=True)
-class _Dumped:
+class DumpedTable:
     """What a backup has of a table. `sequences` is that section, which only the dump of a standby has."""
 
     table: Table
@@ -90,6 +89,7 @@ class _Dumped:
 
     @property
     def schemas(self) -> list[str]:
+        """Those that the live database must have."""
         return self.whole.schemas if self.whole else [self.table.schema]
 
 
@@ -131,7 +131,7 @@ def restore_table(
         Step(loaded, Reversal.REVERSIBLE),
         Step(f"name it {name} in database {database}, owned by {build.owner}", Reversal.REVERSIBLE),
         *(Step(f"add {link}", Reversal.REVERSIBLE) for link in links),
-        Step("wait until the replicas have replayed the change"),
+        AWAIT_REPLICAS,
     )
     title = restore_title(texts.place, source.snapshot_id, manifest.member, manifest.started)
     if not context.approve(Plan(title, steps, notes=tuple(notes), after=restores_of(found).last)):
@@ -147,21 +147,15 @@ def restore_table(
         held.begin()
         TableLoad(held, database, build, role).run(source)
         report_links(context, destination.login, database, links)
-    swap_context = SwapContext(destination, found.algorithm, database, found.superuser)
     verified = f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"
-    checks = (verified, *filter(None, [standbys_caught_up(context, swap_context)]))
+    checks = (verified, *filter(None, [standbys_caught_up(context, destination.login)]))
     return RestoreOutcome(restored=(f"{database}.{name}",), checks=checks)
 
 
-def read_table(source: RestoreSource, database: str, wanted: str) -> tuple[Table, str]:
-    """A table and its owner. Reads and checks the whole database, and keeps none of its rows."""
-    dumped = _read(source, database, wanted, whole=False)
-    return dumped.table, dumped.rights[dumped.table.qualified].owner
-
-
-def _read(source: RestoreSource, database: str, wanted: str, *, whole: bool) -> _Dumped:
-    manifest, keys = source.manifest, [f"{kind}:{database}" for kind in ("database", "sequences", "rights")]
-    sections = source.read(list(filter(manifest.section, keys)))
+def read_table(source: RestoreSource, database: str, wanted: str, *, whole: bool) -> DumpedTable:
+    """Reads and checks the whole database, and keeps none of its rows."""
+    manifest = source.manifest
+    sections = source.read(list(filter(manifest.section, section_keys(database))))
     encoding = manifest.catalog["databases"][database]["encoding"]
     table = find_table(next(sections)[1], wanted, database, encoding)
     belongings, rights, sequences = whole_table(table) if whole else None, {}, ""
@@ -170,7 +164,7 @@ def _read(source: RestoreSource, database: str, wanted: str, *, whole: bool) -> 
             rights = read_rights(stored, belongings.objects if belongings else [table.qualified])
         else:
             sequences = decoded(b"".join(map(bytes, stored)))
-    return _Dumped(table, belongings, rights, sequences)
+    return DumpedTable(table, belongings, rights, sequences)
 
 
 def _prepare(
@@ -178,17 +172,14 @@ def _prepare(
 ) -> tuple[Build, Sequence[Link], list[str]]:
     """How the table is loaded, what will link it to others, and notes for the plan."""
     database, login = options.databases[0], destination.login
-    dumped = _read(source, database, options.table, whole=not options.rename)
+    dumped = read_table(source, database, options.table, whole=not options.rename)
     table, live = dumped.table, _read_live(context, destination, dumped, options)
     notes, able = _check_live(destination, live, dumped, options), live["owners"]
     owners = {name: one.owner if one.owner in able else able[0] for name, one in dumped.rights.items()}
     if dumped.whole is None:
         notes.append("it gets the columns and rows, but no default, constraint, index, trigger or privilege")
-        return (
-            _copy(table, f"{NEW_PREFIX}{context.run.job}", options.rename, owners[table.qualified]),
-            (),
-            notes,
-        )
+        own = f"{NEW_PREFIX}{context.run.job}"
+        return _copy(table, own, options.rename, owners[table.qualified]), (), notes
     whole, existing = fit_into(context, login, database, dumped.whole)
     maintain = bool(with_maintain(source_major(source.manifest), destination.server.major))
     dropped = Dropped(whole, existing, dumped.rights, owners, live["roles"], dumped.sequences, maintain)
@@ -207,7 +198,7 @@ def _copy(table: Table, own: str, name: str, owner: str) -> Build:
 
 
 def _read_live(
-    context: EngineContext, destination: Destination, dumped: _Dumped, options: RestoreOptions
+    context: EngineContext, destination: Destination, dumped: DumpedTable, options: RestoreOptions
 ) -> Mapping[str, Any]:
     """The answer to `_LIVE`. The first of its owners stands in for one that is not among them."""
     name = Name(dumped.table.schema, options.rename or dumped.table.name)
@@ -224,7 +215,7 @@ def _read_live(
 
 
 def _check_live(
-    destination: Destination, live: Mapping[str, Any], dumped: _Dumped, options: RestoreOptions
+    destination: Destination, live: Mapping[str, Any], dumped: DumpedTable, options: RestoreOptions
 ) -> list[str]:
     """Notes for the plan. Raises if the table does not fit into the live database."""
     database, table = options.databases[0], dumped.table

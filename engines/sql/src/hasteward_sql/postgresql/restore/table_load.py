@@ -112,16 +112,16 @@ class TableLoad:
         self.held.commit(record, script, f"creating schema {build.schemas[0]}", database=self.database)
 
     def _fill(self, source: RestoreSource) -> None:
-        context, destination, algorithm = self.held.context, self.held.destination, self.held.found.algorithm
+        context, destination = self.held.context, self.held.destination
         login, quiet, what = destination.login, [NO_TRIGGERS], f"the load of {self.build.table}"
         if self.role:
-            login, quiet = log_in(context, destination, algorithm, self.role, self.database), []
+            login, quiet = log_in(context, destination, self.role, self.database), []
         argv = replay_command(context, destination, login, self.database, quiet)
         for _, stored in source.read([f"database:{self.database}"]):
             try:
                 # `stored` checks the section when it ends, and the upload what has arrived of it
                 script = self.build.script(stored)
-                output = feed_section(context, login, argv, script, what=what, algorithm=algorithm)
+                output = feed_section(context, login, argv, script, what=what)
             except RunFailed as error:
                 if error.hint or not (hint := self._remedy(error.message)):
                     raise

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section
@@ -68,6 +68,10 @@ class Destination:
     texts: Texts
     check_unchanged: UnchangedCheck
     disposable: bool = False
+
+    def surveyed(self, found: Survey) -> Destination:
+        """The same, with the digest that proves what is sent to it."""
+        return replace(self, login=replace(self.login, algorithm=found.algorithm))
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,6 +166,11 @@ class Survey:
         holder = self.databases.get(RECORD_IN)
         return Record.of(holder.kept if holder else None)
 
+    def knows(self, setting: str) -> bool:
+        """Whether this version has the parameter of ``name=value``; names with a dot are custom ones."""
+        name = setting.partition("=")[0]
+        return "." in name or name in self.parameters
+
 
 @dataclass(frozen=True, slots=True)
 class Item:
@@ -253,7 +262,6 @@ class SwapContext:
     """
 
     destination: Destination
-    algorithm: Algorithm
     session_database: str
     superuser: str
     more: tuple[str, ...] = ()

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from hasteward import EngineContext, HastewardError, Warned
-from hasteward_sql.postgresql.collect.client import run_script
+from hasteward_sql.postgresql.collect.client import Login, run_script
 from hasteward_sql.postgresql.facts.quoting import identifier
-from hasteward_sql.postgresql.restore.target import Item, SwapContext
+from hasteward_sql.postgresql.restore.target import Item
 
 NAME: Final = "timescaledb"
 #: also starts the scheduler of its jobs, which ends with the sessions of a database that is renamed
@@ -34,13 +34,12 @@ def pause(item: Item) -> str:
     return f"ALTER DATABASE {name} SET timescaledb.restoring = on;\n" if uses(item) else ""
 
 
-def resume(context: EngineContext, swap_context: SwapContext, databases: Iterable[str]) -> None:
+def resume(context: EngineContext, login: Login, databases: Iterable[str]) -> None:
     """Start the jobs of databases that have become live."""
-    login, algorithm = swap_context.destination.login, swap_context.algorithm
     for name in databases:
         try:
             what = f"starting the jobs of TimescaleDB in {name}"
-            run_script(context, login, _RESUME, what=what, algorithm=algorithm, database=name)
+            run_script(context, login, _RESUME, what=what, database=name)
         except HastewardError as error:
             text = f"{error.message}; run SELECT timescaledb_post_restore() there"
             context.reporter.emit(Warned("restore.timescaledb", text))

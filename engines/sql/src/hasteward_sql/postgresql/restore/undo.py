@@ -6,7 +6,7 @@ Everything it needs is stored in the server (see `facts.marks`).
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from hasteward import (
     EngineContext,
@@ -29,7 +29,7 @@ from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import check_bound, check_commits
 from hasteward_sql.postgresql.restore.history import restores_of, swaps_of, with_free_job
-from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps
+from hasteward_sql.postgresql.restore.plan import AWAIT_REPLICAS, activity_notes, leftover_steps
 from hasteward_sql.postgresql.restore.sql import swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.swap import standbys_caught_up, swap_all, swap_session
@@ -74,16 +74,16 @@ def undo_restore(
     if chosen_run not in swaps:
         return PutBack()
     swap, chosen = swaps[chosen_run]
-    moves = _moves(context, destination, found, swap, chosen)
-    notes = notes_for([move.exchange.name for move in moves])
-    for move in moves:
-        for database in (move.exchange.outgoing, move.back):
+    exchanges = _exchanges(context, destination, found, swap, chosen)
+    notes = notes_for([exchange.name for exchange in exchanges])
+    for exchange in exchanges:
+        back = found.databases[exchange.incoming.name] if exchange.incoming else None
+        for database in (exchange.outgoing, back):
             if database is not None:
                 check_bound(destination.texts, database, copy=True)
-    plan = _plan(destination, chosen_run, moves, [*notes, *found.replica_notes], loading)
+    plan = _plan(destination, chosen_run, exchanges, [*notes, *found.replica_notes], loading)
     if not context.approve(replace(plan, after=restores.last)):
         return PutBack(chosen_run, planned_only=True)
-    exchanges = [move.exchange for move in moves]
     renamed = [*(exchange.name for exchange in exchanges), *(kept.name for kept in chosen)]
     context.reporter.emit(PhaseStarted("undo", plan.title))
     with exclusive(context, destination) as held:
@@ -96,11 +96,12 @@ def undo_restore(
             destination.check_unchanged(context)
             swap_all(held.context, swap_context, exchanges, noted)
     if timescale.NAME in found.extensions:
-        timescale.resume(context, swap_context, [move.exchange.name for move in moves if move.back])
-    undone = tuple(_undone(move) for move in moves)
+        returned = [exchange.name for exchange in exchanges if exchange.incoming]
+        timescale.resume(context, held.destination.login, returned)
+    undone = tuple(_undone(exchange) for exchange in exchanges)
     context.reporter.emit(StepDone("undo", f"in one transaction: {'; '.join(undone)}"))
-    standbys_caught_up(context, swap_context)
-    stayed = tuple(move.exchange.old_name for move in moves if move.exchange.outgoing is not None)
+    standbys_caught_up(context, destination.login)
+    stayed = tuple(exchange.old_name for exchange in exchanges if exchange.outgoing is not None)
     return PutBack(chosen_run, undone, stayed)
 
 
@@ -128,24 +129,15 @@ def _remove(
     return PutBack(run or "(not known)", tuple(f"dropped {name}" for name in dropped))
 
 
-@dataclass(frozen=True, slots=True)
-class _Move:
-    """One name of the swap: the database that comes back, if there is one, and the one that leaves."""
-
-    exchange: Exchange
-    back: LiveDatabase | None
+def _undone(exchange: Exchange) -> str:
+    if exchange.incoming is None:
+        return f"database {exchange.name} is set aside: its name was free before the restore"
+    return f"database {exchange.name} is as before the restore"
 
 
-def _undone(move: _Move) -> str:
-    name = move.exchange.name
-    if move.back is None:
-        return f"database {name} is set aside: its name was free before the restore"
-    return f"database {name} is as before the restore"
-
-
-def _moves(
+def _exchanges(
     context: EngineContext, destination: Destination, found: Survey, swap: Swap, chosen: Sequence[Kept]
-) -> list[_Move]:
+) -> list[Exchange]:
     """Every name of the swap. Refused if one of its databases was dropped or replaced since."""
     gone = sorted(
         set(swap.kept) - {name for name, database in found.databases.items() if not database.invalid}
@@ -157,8 +149,8 @@ def _moves(
             code="undo.dropped",
         )
     job = context.run.job
-    moves = []
-    for number, kept in enumerate(sorted(chosen, key=lambda one: one.database), 1):
+    exchanges = []
+    for number, kept in enumerate(sorted(chosen, key=lambda kept: kept.database), 1):
         live, back = found.databases.get(kept.database), found.databases[kept.name]
         if live is not None and live.oid != kept.successor:
             raise _replaced(destination, kept)
@@ -166,12 +158,12 @@ def _moves(
             kept.name, back.oid, comment=back.comment, limit=None, template=kept.template, kept=True
         )
         old_name = kept_name(job, number, kept.database)
-        moves.append(_Move(Exchange(kept.database, incoming, live, old_name), back))
-    for number, (name, oid) in enumerate(sorted(swap.free.items()), len(moves) + 1):
+        exchanges.append(Exchange(kept.database, incoming, live, old_name))
+    for number, (name, oid) in enumerate(sorted(swap.free.items()), len(exchanges) + 1):
         live = found.databases.get(name)
         if live is not None and live.oid == oid:
-            moves.append(_Move(Exchange(name, None, live, kept_name(job, number, name)), None))
-    return moves
+            exchanges.append(Exchange(name, None, live, kept_name(job, number, name)))
+    return exchanges
 
 
 def _replaced(destination: Destination, kept: Kept) -> Refused:
@@ -184,35 +176,34 @@ def _replaced(destination: Destination, kept: Kept) -> Refused:
 
 
 def _plan(
-    destination: Destination, run: str, moves: Sequence[_Move], notes: Sequence[str], left: Leftovers
+    destination: Destination, run: str, exchanges: Sequence[Exchange], notes: Sequence[str], left: Leftovers
 ) -> Plan:
-    leaving = [(move.exchange, live) for move in moves if (live := move.exchange.outgoing) is not None]
+    leaving = [(exchange, live) for exchange in exchanges if (live := exchange.outgoing) is not None]
     return Plan(
         title=f"undo the restore of run {run} in {destination.texts.place.rstrip(',')}",
         steps=(
             *leftover_steps(left.names),
-            *(Step(_step(move), Reversal.REVERSIBLE) for move in moves),
-            Step("wait until the replicas have replayed the change"),
+            *(Step(_step(exchange), Reversal.REVERSIBLE) for exchange in exchanges),
+            AWAIT_REPLICAS,
         ),
-        gives_up=tuple(_gives_up(one, live) for one, live in leaving),
+        gives_up=tuple(_gives_up(exchange, live) for exchange, live in leaving),
         notes=(
-            *activity_notes((one.name, live.activity) for one, live in leaving),
+            *activity_notes((exchange.name, live.activity) for exchange, live in leaving),
             "roles that the restore created stay",
             *notes,
         ),
     )
 
 
-def _gives_up(one: Exchange, live: LiveDatabase) -> str:
+def _gives_up(exchange: Exchange, live: LiveDatabase) -> str:
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
-    return f"database {one.name} ({human(live.size)}{open_now}) as it is now; kept as {one.old_name}"
+    return f"database {live.name} ({human(live.size)}{open_now}) as it is now; kept as {exchange.old_name}"
 
 
-def _step(move: _Move) -> str:
-    one = move.exchange
-    parts = [f"in one transaction with the others: end the sessions of {one.name}"]
-    if one.outgoing is not None:
-        parts.append(f"rename it to {one.old_name}")
-    if one.incoming is not None:
-        parts.append(f"rename {one.incoming.name} back to {one.name}")
+def _step(exchange: Exchange) -> str:
+    parts = [f"in one transaction with the others: end the sessions of {exchange.name}"]
+    if exchange.outgoing is not None:
+        parts.append(f"rename it to {exchange.old_name}")
+    if exchange.incoming is not None:
+        parts.append(f"rename {exchange.incoming.name} back to {exchange.name}")
     return ", ".join(parts)
