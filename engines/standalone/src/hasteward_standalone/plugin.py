@@ -193,21 +193,21 @@ class StandaloneEngine(EngineSpec):
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
         """Swap back the data that a restore replaced and kept."""
-        from hasteward_standalone.restore.undo import undo_restore
+        from hasteward_standalone.restore.undo import keeper_of
 
-        return undo_restore(context, cluster, run)
+        return keeper_of(context, cluster).put_back(run)
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
         """What restores have left in the server or the directories."""
-        from hasteward_standalone.restore.kept import keeper_of
+        from hasteward_standalone.restore.undo import keeper_of
 
         return keeper_of(context, cluster).list_kept()
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Remove some of it."""
-        from hasteward_standalone.restore.kept import keeper_of
+        from hasteward_standalone.restore.undo import keeper_of
 
         keeper_of(context, cluster).discard(chosen)
 

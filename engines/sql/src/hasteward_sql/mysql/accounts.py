@@ -184,7 +184,7 @@ def compare(
     accounts were left by an interrupted run and are dropped first, so they count as missing. The user that
     runs the restore is not compared.
     """
-    pairs = [(user, host) for user, host in read_names(context, server)]
+    pairs = read_names(context, server)
     names = {account_name(*pair): pair for pair in pairs if account_name(*pair) not in stale}
     there = [pair for name, pair in names.items() if name in rights and pair[0] != server.user]
     have = {one.name: one.grants for one in read_accounts(context, server, there)} if there else {}

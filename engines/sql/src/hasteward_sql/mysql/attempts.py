@@ -21,6 +21,7 @@ from hasteward_sql.mysql.sections import Opening, Stream, write_opening
 from hasteward_sql.mysql.source import Source, read_source, why_separately
 from hasteward_sql.mysql.split import Dumped
 
+Flag = Callable[[Sequence[str]], None] | None
 _TOGETHER = 2
 #: After so many broken dumps of a schema, one is kept although objects were created or dropped; although
 #: tables were altered; and the schema is left out.
@@ -66,7 +67,7 @@ class Attempts:
     server: Server
     writer: SectionWriter
     source: Source
-    flag: Callable[[Sequence[str]], None] | None
+    flag: Flag
     opening: Opening = field(default_factory=Opening)
     saved: dict[str, Saved] = field(default_factory=dict)
     one_moment: bool = False

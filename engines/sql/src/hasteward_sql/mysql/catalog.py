@@ -255,28 +255,9 @@ def _schemas(rows: Iterable[Row], only: Collection[str]) -> dict[str, Schema]:
 
 
 def _schema(name: str, facts: Mapping[str, Any]) -> Schema:
-    return Schema(
-        name=name,
-        charset=facts["charset"],
-        collation=facts["collation"],
-        tables=facts["tables"],
-        views=tuple(facts.get("views", ())),
-        triggers=tuple(facts.get("triggers", ())),
-        routines=tuple(facts.get("routines", ())),
-        events=tuple(facts.get("events", ())),
-        sizes=facts.get("sizes", {}),
-        changed=facts.get("changed", ""),
-        versioned=tuple(facts.get("versioned", ())),
-        broken=tuple(facts.get("broken", ())),
-        comment=facts["comment"],
-        encrypted=facts["encrypted"],
-        read_only=facts["read_only"],
-        sequences=tuple(facts.get("sequences", ())),
-        standins=tuple(facts.get("standins", ())),
-        unread=facts.get("unread", {}),
-        placed=tuple(facts.get("placed", ())),
-        trigger_tables=facts.get("trigger_tables", {}),
-    )
+    """`facts` has the fields by name, with lists in the place of tuples."""
+    frozen = {key: tuple(value) for key, value in facts.items() if isinstance(value, list)}
+    return Schema(name, **{**facts, **frozen})
 
 
 def _add_table(facts: dict[str, Any], row: list[str | None]) -> None:

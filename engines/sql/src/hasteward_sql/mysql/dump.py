@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable
 from heapq import nlargest
 from operator import itemgetter
 
@@ -24,7 +24,7 @@ from hasteward import (
 from hasteward_sql import SIZED
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.mysql.accounts import untouched
-from hasteward_sql.mysql.attempts import Attempts, Saved
+from hasteward_sql.mysql.attempts import Attempts, Flag, Saved
 from hasteward_sql.mysql.binlog import NoPosition
 from hasteward_sql.mysql.catalog import MARK, Schema
 from hasteward_sql.mysql.client import Server
@@ -51,31 +51,24 @@ def dump(
     sink: DumpSink,
     selection: Selection | None = None,
     *,
-    flag_incomplete: Callable[[Sequence[str]], None] | None = None,
+    flag_incomplete: Flag = None,
 ) -> DumpProof:
     """Show the plan, then write every section to `sink`. `flag_incomplete` is as in `DumpOptions`."""
+    selection = selection or Selection()
     with naming_locks(context, server), locked(context, server, reading=True) as held:
-        proof = _dump(held, cluster, server, sink, selection or Selection(), flag=flag_incomplete)
-        if held is not context and not proof.planned_only:
+        check_rights(held, server, selection)
+        check_program(held, server)
+        source = read_source(held, server, selection)
+        warn_of_selection(held, server, source.available, selection)
+        if not held.approve(_plan(cluster, server, source)):
+            return DumpProof(server.where, server.version, (), planned_only=True)
+        proof = _write(held, server, sink, source, flag_incomplete)
+        if held is not context:
             held.check_lease()
         return proof
 
 
-def _dump(
-    context: EngineContext,
-    cluster: ClusterRef,
-    server: Server,
-    sink: DumpSink,
-    selection: Selection,
-    *,
-    flag: Callable[[Sequence[str]], None] | None,
-) -> DumpProof:
-    check_rights(context, server, selection)
-    check_program(context, server)
-    source = read_source(context, server, selection)
-    warn_of_selection(context, server, source.available, selection)
-    if not context.approve(_plan(cluster, server, source)):
-        return DumpProof(server.where, server.version, (), planned_only=True)
+def _write(context: EngineContext, server: Server, sink: DumpSink, source: Source, flag: Flag) -> DumpProof:
     context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(source.schemas), 'schema')}"))
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in source.schemas.values())))
     writer = SectionWriter(context, sink, server.algorithm)

@@ -90,15 +90,8 @@ def entries_of(manifest: Manifest, options: RestoreOptions) -> dict[str, SchemaE
     return {schema: narrowed}
 
 
-def check_server(
-    context: EngineContext,
-    server: Server,
-    manifest: Manifest,
-    options: RestoreOptions,
-    *,
-    grouped: bool = False,
-) -> None:
-    """Whether this server can take the snapshot. `grouped`: the caller watches the other Galera members."""
+def check_server(server: Server, manifest: Manifest, options: RestoreOptions) -> None:
+    """Whether this server can take the snapshot."""
     flavour = Flavour(catalog_of(manifest).get("flavour", Flavour.MYSQL))
     if flavour is not server.flavour:
         raise Refused(
@@ -113,7 +106,6 @@ def check_server(
             hint="restore into the same or a newer version; --force tries it anyway",
             code="restore.version",
         )
-    check_role(context, server, force=options.force, grouped=grouped)
 
 
 def local_names(server: Server, names: Iterable[str]) -> list[str]:

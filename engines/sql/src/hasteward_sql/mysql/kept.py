@@ -28,10 +28,8 @@ def list_kept(context: EngineContext, server: Server) -> tuple[KeptData, ...]:
 def _listed(survey: Survey) -> tuple[KeptData, ...]:
     listed = []
     for name, marks in survey.marks.items():
-        schema, kind = (
-            survey.schemas[name],
-            KeptKind.LEFTOVER if name.startswith(NEW_PREFIX) else KeptKind.REPLACED,
-        )
+        schema = survey.schemas[name]
+        kind = KeptKind.LEFTOVER if name.startswith(NEW_PREFIX) else KeptKind.REPLACED
         live, table = text_of(marks, "live"), text_of(marks, "table")
         if schema.loading:
             live, kind = name, KeptKind.INCOMPLETE

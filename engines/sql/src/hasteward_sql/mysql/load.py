@@ -82,7 +82,8 @@ class Loading:
     then left out. `switched_off` has a line for each event that may have been on.
     """
 
-    #: the remote servers to create
+    #: the accounts and the remote servers to create
+    accounts: Collection[str]
     servers: Collection[str]
     checks: list[str] = field(default_factory=list)
     made: dict[str, str] = field(default_factory=dict)
@@ -92,25 +93,18 @@ class Loading:
 
 
 def load(
-    context: EngineContext,
-    server: Server,
-    source: RestoreSource,
-    items: Sequence[Item],
-    *,
-    accounts: Collection[str],
-    servers: Collection[str],
-) -> Loading:
+    context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item], loading: Loading
+) -> None:
     """Load everything, then compare the tables with the manifest."""
-    loading = Loading(servers)
-    open_journal(context, server, accounts)
+    open_journal(context, server, loading.accounts)
     try:
-        _read(context, server, source, items, accounts=accounts, loading=loading)
+        _read(context, server, source, items, loading)
     except (RunFailed, SelectsSchemaError) as error:
         if not isinstance(error, SelectsSchemaError) and not rejects_sandbox(error):
             raise
         remove_loaded(context, server, items)
         loading.plain = True
-        _read(context, server, source, items, accounts=accounts, loading=loading)
+        _read(context, server, source, items, loading)
     for item in items:
         if leaving := _leaving(source, item):
             names = item.names
@@ -126,7 +120,6 @@ def load(
         advance(context, server, found[item.names.new], item.names.live, recorded)
     zone = str(catalog.get("time_zone") or "")
     recompute(context, server, [item.names.new for item in items], zone)
-    return loading
 
 
 def remove_loaded(context: EngineContext, server: Server, items: Sequence[Item]) -> None:
@@ -140,19 +133,13 @@ def remove_loaded(context: EngineContext, server: Server, items: Sequence[Item])
 
 
 def _read(
-    context: EngineContext,
-    server: Server,
-    source: RestoreSource,
-    items: Sequence[Item],
-    *,
-    accounts: Collection[str],
-    loading: Loading,
+    context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item], loading: Loading
 ) -> None:
     by_name = {item.name: item for item in items}
     whole = [item.name for item in items if not item.table]
     keys = [f"tables:{name}" for name in by_name]
     keys += [f"{kind}:{name}" for name in whole for kind in ("programs", "views")]
-    keys += [f"account:{name}" for name in accounts if name not in loading.made]
+    keys += [f"account:{name}" for name in loading.accounts if name not in loading.made]
     keys += [f"server:{name}" for name in missing_servers(context, server, loading.servers)]
     creates: dict[str, str] = {}
     with _loader(context, server, source, items, plain=loading.plain) as loader:

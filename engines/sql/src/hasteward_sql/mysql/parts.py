@@ -21,7 +21,7 @@ from hasteward_sql.mysql.scanner import (
     with_clauses,
 )
 
-_OF_TABLE = ("Table structure for table", "Sequence structure for", "Dumping data for table")
+OF_TABLE = ("Table structure for table", "Sequence structure for", "Dumping data for table")
 #: the first of the settings at the end
 _FOOT = re.compile(rb"/\*!\d+ SET (?:TIME_ZONE=@OLD_TIME_ZONE|SQL_MODE=@OLD_SQL_MODE) \*/;\n")
 _OF_OTHERS = re.compile(r"(?:Temporary|Final) \w+ structure for view|Dumping (?:events|routines) for")
@@ -46,8 +46,8 @@ def _picked(chunks: Chunks, wants: Callable[[str], bool]) -> Iterator[bytes]:
     def pick(unit: Unit) -> bytes:
         nonlocal wanted
         words, name = heading(unit) or ("", "")
-        if words in _OF_TABLE or _OF_OTHERS.match(words):
-            wanted = words in _OF_TABLE and wants(name)
+        if words in OF_TABLE or _OF_OTHERS.match(words):
+            wanted = words in OF_TABLE and wants(name)
         elif unit.kind is Kind.STATEMENT and _FOOT.match(unit.data):
             wanted = True
         return unit.data if wanted else b""

@@ -7,7 +7,6 @@ of the restore then go by what it holds.
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -22,15 +21,16 @@ from hasteward_sql.mysql.manifest import CrossingEntry, SchemaEntry, catalog_of
 from hasteward_sql.mysql.parts import FOREIGN_KEY, without_views
 from hasteward_sql.mysql.rewrite import statements
 from hasteward_sql.mysql.scanner import Chunks, clauses, created, scan, tokens, unquoted
+from hasteward_sql.mysql.split import Dumped
 from hasteward_sql.mysql.views import StrayViews, invalid_in, names_in
-
-_ENGINE = re.compile(rb" ENGINE=(\w+)")
 
 
 def reconciled(source: RestoreSource, databases: Collection[str]) -> tuple[RestoreSource, list[str]]:
     """The snapshot with a catalog that is true of these schemas, and notes that name the differences."""
     manifest, catalog = source.manifest, catalog_of(source.manifest)
-    dumped = {name: _Dumped(name) for name in check_source(manifest, databases) if _in_doubt(manifest, name)}
+    dumped = {
+        name: _Dumped(name=name) for name in check_source(manifest, databases) if _in_doubt(manifest, name)
+    }
     if not dumped:
         return source, []
     keys = [f"{kind}:{name}" for name in dumped for kind in ("tables", "programs", "views")]
@@ -64,14 +64,11 @@ def _in_doubt(manifest: Manifest, schema: str) -> bool:
     return seen != entry["tables"].keys() or not keyed <= seen
 
 
-@dataclass(slots=True)
-class _Dumped:
+@dataclass(slots=True, kw_only=True)
+class _Dumped(Dumped):
     """What the sections of one schema hold. `keys` are all foreign keys, each with its parent."""
 
     name: str
-    tables: dict[str, str] = field(default_factory=dict)
-    sequences: list[str] = field(default_factory=list)
-    versioned: list[str] = field(default_factory=list)
     movable: bool = True
     keys: list[tuple[CrossingEntry, str]] = field(default_factory=list)
     among_tables: StrayViews = field(default_factory=StrayViews)
@@ -81,15 +78,12 @@ class _Dumped:
         for unit in scan(chunks):
             self.among_tables.take(unit)
             if (made := created(unit)) and made[1] != MARK:
-                self._add(*made, unit.data)
+                self.take(unit)
+                self._add(made[1], unit.data)
 
-    def _add(self, kind: str, table: str, create: bytes) -> None:
+    def _add(self, table: str, create: bytes) -> None:
         _, own, options = clauses(create)
-        engine, words = _ENGINE.search(options or create), tokens(options)
-        self.tables[table] = engine[1].decode() if engine else ""
-        self.sequences += [table] * (kind == "SEQUENCE")
-        self.versioned += [table] * (b"VERSIONING" in words)
-        self.movable &= b"DIRECTORY" not in words
+        self.movable &= b"DIRECTORY" not in tokens(options)
         for key in filter(None, map(FOREIGN_KEY.match, own)):
             name, target = unquoted(tokens(key[0])[2]), unquoted(key[1]) if key[1] else self.name
             entry = CrossingEntry(schema=self.name, table=table, key=name, target=target)

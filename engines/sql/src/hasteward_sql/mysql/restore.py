@@ -162,10 +162,9 @@ class _Restore:
         if any(names.in_place for names in self._fresh):
             self._announce()
         make_tablespaces(context, server, target.tablespaces)
+        loading = Loading(target.accounts, target.servers)
         try:
-            loading = load(
-                context, server, self.source, target.items, accounts=target.accounts, servers=target.servers
-            )
+            load(context, server, self.source, target.items, loading)
         except RunFailed as error:
             raise with_oom_kill(error) from error.__cause__
         if group is not None:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Final
 
 from hasteward import (
@@ -103,17 +103,15 @@ def _release(manifest: Manifest) -> str:
     return ".".join(manifest.server_version.split(".")[:2])
 
 
+@dataclass(slots=True)
 class MysqlScratch:
     """Implements `hasteward.ScratchServer`. `zone_known` is as in `DumpInventory`."""
 
-    def __init__(
-        self, context: EngineContext, cluster: ClusterRef, server: Server, *, zone_known: bool = True
-    ) -> None:
-        self.context = context
-        self.cluster = cluster
-        self.server = server
-        self._zone_known = zone_known
-        self._digests: Digests = by_text
+    context: EngineContext
+    cluster: ClusterRef
+    server: Server
+    zone_known: bool
+    _digests: Digests = by_text
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every schema and account."""
@@ -145,7 +143,7 @@ class MysqlScratch:
     def inventory(self) -> Inventory:
         """Reads dumps of the cluster and of the scratch server."""
         now = self.context.clock.now()
-        return DumpInventory(_USER, self._digests_now, zone_known=self._zone_known, now=now)
+        return DumpInventory(_USER, self._digests_now, zone_known=self.zone_known, now=now)
 
     def _digests_now(self, definitions: Mapping[str, Definition]) -> Mapping[str, int]:
         return self._digests(definitions)

@@ -7,7 +7,6 @@ side then looks whether the other holds one.
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -57,8 +56,15 @@ def locked(context: EngineContext, server: Server, *, reading: bool = False) -> 
                     code="lock.lost",
                 ) from error
 
-        with _kept_alive(session):
+        def ping() -> None:
+            with contextlib.suppress(RunFailed):  # the next check reports it
+                session.ask("SELECT 1;")
+
+        stop_pinging = context.clock.every(_PING_SECONDS, ping)
+        try:
             yield replace(context, check_lease=check)
+        finally:
+            stop_pinging()
 
 
 def _lockable(context: EngineContext, server: Server) -> bool:
@@ -103,21 +109,3 @@ def _held(server: Server, who: str, session: str) -> Refused:
         hint="run the same command again when it has ended",
         code="lock.held",
     )
-
-
-@contextlib.contextmanager
-def _kept_alive(session: Coprocess) -> Iterator[None]:
-    done = threading.Event()
-
-    def ping() -> None:
-        with contextlib.suppress(RunFailed):  # the next check reports it
-            while not done.wait(_PING_SECONDS):
-                session.ask("SELECT 1;")
-
-    thread = threading.Thread(target=ping, name="server-lock", daemon=True)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()

@@ -12,7 +12,7 @@ from typing import Final
 
 from hasteward import EngineContext, InvalidInput
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.manifest import Catalog, Setup
+from hasteward_sql.mysql.manifest import Catalog, Setup, may_have_events
 
 #: these are fixed when the data directory is created
 FIXED: Final = ("lower_case_table_names", "innodb_page_size", "aria_block_size")
@@ -120,7 +120,5 @@ def server_options(catalog: Catalog, settings: Iterable[tuple[str, str]]) -> lis
 
 def needs_time_zones(catalog: Catalog) -> bool:
     """Whether a time zone may be given by name, which a server knows only from tables in ``mysql``."""
-    events = any(
-        (entry.get("counts") or {}).get("events", 1) for entry in catalog.get("schemas", {}).values()
-    )
+    events = any(map(may_have_events, catalog.get("schemas", {}).values()))
     return events or str(catalog.get("time_zone") or "")[:1].isalpha()

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from hasteward import Unproven
 from hasteward_sql.mysql.catalog import Schema
+from hasteward_sql.mysql.parts import OF_TABLE
 from hasteward_sql.mysql.scanner import (
     Kind,
     Unit,
@@ -31,7 +32,6 @@ _SAVED = re.compile(rb"(/\*M?!\d+) SET @OLD_(\w+)=@@")
 #: readers find the end of the last table by these
 _FIRST_IN_FOOT = (b"TIME_ZONE", b"SQL_MODE")
 _FOOT = re.compile(rb"/\*!\d+ SET (?:%b)=@OLD_" % b"|".join(_FIRST_IN_FOOT))
-_OF_TABLE = ("Table structure for table", "Sequence structure for", "Dumping data for table")
 _ENGINE = re.compile(rb" ENGINE=(\w+)")
 #: columns of a system-versioned table that its definition need not show
 _IMPLICIT = ("row_start", "row_end")
@@ -55,7 +55,7 @@ class Splitter:
             if words == "Current Database:" or (unit.kind is Kind.STATEMENT and _FOOT.match(unit.data)):
                 yield from self._enter(name)
             elif words:
-                self._in_table = words in _OF_TABLE
+                self._in_table = words in OF_TABLE
             self._ended = unit.kind is Kind.COMMENT and END_MARKER in unit.data
             if not self._seen and (unit.kind is not Kind.COMMENT or b"\n-- Server version" in unit.data):
                 self._head.append(unit._replace(data=_FIRST_SCHEMA.sub(b"", unit.data)))

@@ -41,6 +41,7 @@ from hasteward_sql.mysql.fresh import self_contained, stands_alone
 from hasteward_sql.mysql.gates import (
     check_functions,
     check_movable,
+    check_role,
     check_server,
     check_space,
     check_writable,
@@ -96,8 +97,8 @@ def prepare(
     """Run all checks and build the plan. Changes nothing."""
     manifest = source.manifest
     entries = entries_of(manifest, options)
-    wanted = list(entries)
-    check_server(context, server, manifest, options, grouped=grouped)
+    check_server(server, manifest, options)
+    check_role(context, server, force=options.force, grouped=grouped)
     require_idle(context, server)
     notes = check_space(context, server, entries, options)
     notes += check_replicated(entries, options) if grouped else []
@@ -138,7 +139,7 @@ def prepare(
         notes.append(
             "of the other cluster's accounts, only definers and those with rights on these schemas come"
         )
-    notes += [] if options.only_adds else _notes(manifest, found, wanted, swaps=len(replaced))
+    notes += [] if options.only_adds else _notes(manifest, found, list(entries), swaps=len(replaced))
     notes += copy_notes(manifest, items, options, twins)
     clearable = [item.names for item in items if _can_clear(server, item.names, followers)]
     if clearable:

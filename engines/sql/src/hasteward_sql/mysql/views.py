@@ -10,14 +10,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.order import needed_first
-from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal
+from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal, use
 from hasteward_sql.mysql.scanner import NAME_STR, Kind, Unit, scan, unquoted
 
 _DEFINER = re.compile(f" DEFINER=({NAME_STR}@{NAME_STR})")
@@ -109,7 +109,7 @@ def read_views(context: EngineContext, server: Server, schema: Schema) -> list[V
 def _shown(context: EngineContext, server: Server, schema: Schema, names: Mapping[str, str]) -> list[View]:
     """The views for these questions. A server can store a view in words that it does not understand."""
     try:
-        rows = server.table(context, f"USE {identifier(schema.name)}; {'; '.join(names)}")
+        rows = server.table(context, f"{use(schema.name)}; {'; '.join(names)}")
     except RunFailed as error:
         if _SYNTAX not in error.message:
             raise
@@ -135,11 +135,11 @@ def _checked(context: EngineContext, server: Server, schema: Schema, view: View)
     query = re.sub(r" WITH (CASCADED|LOCAL) CHECK OPTION$", "", query)
     try:
         asked = f"SET @query = {text_literal(query)}; PREPARE tried FROM @query"
-        server.plain(context, f"USE {identifier(schema.name)}; {asked}")
+        server.plain(context, f"{use(schema.name)}; {asked}")
     except RunFailed as error:
         if not any(each in error.message for each in _MISSING_DEFINER):
             reason = error.message[error.message.find("ERROR ") :].partition(": ")[2]
-            return View(view.name, view.create, view.charset, view.collation, reason)
+            return replace(view, invalid=reason)
     return view
 
 

@@ -76,6 +76,14 @@ def ask(context: EngineContext, where: Place, script: str, folder: str, *words: 
     return answer.stdout.decode("utf-8", "surrogateescape")
 
 
+def change(context: EngineContext, where: Place, argv: Sequence[str], failure: str, hint: str = "") -> bytes:
+    """The output of a command of a restore. Raises RunFailed with `failure` and the command's own words."""
+    answer = capture(context, where, argv)
+    if answer.exit_status != 0:
+        raise RunFailed(f"{failure}: {answer.stderr.strip()}", hint=hint, code="restore.files")
+    return answer.stdout
+
+
 def require_readable(context: EngineContext, where: Place, folders: Sequence[str]) -> None:
     """Raise RunFailed for a directory that is missing or closed: it would seem to have nothing kept."""
     for folder in folders:

@@ -77,14 +77,13 @@ def find_parts(context: EngineContext, where: Place, folder: str, staying: Seque
     volumes = {one for one in volumes if not any(_inside(one, other) for other in fixed)}
     above = {str(parent) for one in {*volumes, *fixed} for parent in PurePosixPath(one).parents} - {"."}
     above = {one for one in above if not any(_inside(one, other) or one == other for other in fixed)}
-    stays = volumes | above | fixed
+    stays = [path.rpartition("/") for path in sorted(volumes | above | fixed)]
     parts = tuple(
         Part(
             path=str(PurePosixPath(folder, below)) if below else folder,
             below=below,
             volume=below in volumes,
-            stay="/"
-            + "".join(f"{PurePosixPath(one).name}/" for one in sorted(stays) if _parent(one) == below),
+            stay="/" + "".join(f"{name}/" for parent, _, name in stays if parent == below),
         )
         for below in ["", *sorted(volumes | above)]
     )
@@ -104,8 +103,3 @@ def _below(real: str, lines: list[str]) -> list[str]:
 
 def _inside(path: str, other: str) -> bool:
     return path.startswith(f"{other}/")
-
-
-def _parent(path: str) -> str:
-    parent = str(PurePosixPath(path).parent)
-    return "" if parent == "." else parent

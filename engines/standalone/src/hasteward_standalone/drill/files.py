@@ -48,14 +48,7 @@ class FilesScratch:
         """Restore every directory."""
         place, options = self.quarters.place, RestoreOptions(keep_old=False)
         return restoring.restore(
-            self.context,
-            self.cluster,
-            place,
-            source,
-            options,
-            folders=list(self.into),
-            into=self.into,
-            exclude=None,
+            self.context, self.cluster, place, source, options, into=self.into, exclude=None
         )
 
     def dump(self, sink: DumpSink) -> DumpProof:
@@ -74,11 +67,10 @@ def start(
     context: EngineContext,
     cluster: ClusterRef,
     manifest: Manifest,
-    options: DrillOptions,
+    _options: DrillOptions,
     quarters: ScratchLocation,
 ) -> FilesScratch:
     """Find out what the folder allows."""
-    del options
     quiet = replace(context, approve=lambda _: True)
     into = {name: quarters.folder + name for name in saved_folders(manifest)}
     tested = capture(quiet, quarters.place, ["sh", "-c", _CAN_CHOWN, "sh", quarters.folder])

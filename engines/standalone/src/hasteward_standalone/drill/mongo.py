@@ -19,6 +19,7 @@ from hasteward import (
     RestoreSource,
     RunFailed,
     ScratchLocation,
+    Selection,
     ServerKind,
     Unproven,
     capture,
@@ -68,7 +69,7 @@ class MongoScratch:
 
     def dump(self, sink: DumpSink) -> DumpProof:
         """Dump everything that was restored."""
-        return write(self.context, self.client, sink, self.client.listing(self.context))
+        return write(self.context, self.client, sink, self.client.listing(self.context), Selection())
 
     def inventory(self) -> ArchiveInventory:
         """Reads archives of the source and of the scratch server."""

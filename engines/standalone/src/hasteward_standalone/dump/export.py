@@ -33,11 +33,8 @@ def _pieces(saved: Saved, folders: Sequence[str]) -> Iterator[bytes | memoryview
     for name, chunks in saved.read([*folders, *databases]):
         if name in waiting:
             entry, prefix = waiting[name]
-            entry.header.type, entry.header.size, entry.header.linkname = (
-                tarfile.REGTYPE,
-                saved.copies[name],
-                "",
-            )
+            entry.header.type, entry.header.linkname = tarfile.REGTYPE, ""
+            entry.header.size = saved.copies[name]
             yield from replace(entry, content=chunks).packed(prefix)
         elif name in folders:
             prefix = "." if len(folders) == 1 else name.lstrip("/")

@@ -49,15 +49,10 @@ from hasteward_standalone.collect.mongo.selection import Selector, matches
 _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
 _NO_RIGHT = re.compile(r"oplog.*not authorized")
 _NO_MOMENT = "writes during the dump are in it only in part"
-_DEFAULTS = DumpOptions()
 
 
 def dump(
-    context: EngineContext,
-    cluster: ClusterRef,
-    client: Client,
-    sink: DumpSink,
-    options: DumpOptions = _DEFAULTS,
+    context: EngineContext, cluster: ClusterRef, client: Client, sink: DumpSink, options: DumpOptions
 ) -> DumpProof:
     """Save the server or a selection; a replica set as it is at the end of the dump."""
     listing, note = _listing(context, client)
@@ -135,8 +130,7 @@ def _only(listing: Prelude, selection: Selection) -> list[str]:
 
 def _traces(state: State) -> tuple[int, set[Name]]:
     """What every restore and undo changes. A user who cannot read the journal still sees the names."""
-    names = (collection.name for collection in state.listing.collections)
-    return len(state.journal), set(filter(is_ours, names))
+    return len(state.journal), set(filter(is_ours, state.listing.names))
 
 
 def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
@@ -155,16 +149,12 @@ def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
 
 
 def write(
-    context: EngineContext,
-    client: Client,
-    sink: DumpSink,
-    listing: Prelude,
-    selection: Selection = _DEFAULTS.selection,
+    context: EngineContext, client: Client, sink: DumpSink, listing: Prelude, selection: Selection
 ) -> DumpProof:
     """Write the archive as the only section."""
     writer, digest, contents = Writer(), hashlib.sha256(), _Contents()
     selector = Selector(lambda name: selection.holds(name.database), selection.exclude_table_data)
-    filtered = selection or any(is_ours(one.name) for one in listing.collections)
+    filtered = selection or any(map(is_ours, listing.names))
 
     def take(found: Piece) -> None:
         if isinstance(found, Documents) and found.name == OPLOG:

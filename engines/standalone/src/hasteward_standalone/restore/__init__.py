@@ -34,7 +34,6 @@ def restore(
                 where,
                 source,
                 options,
-                folders=wanted.path,
                 into=wanted.targets,
                 include=wanted.include_path,
                 exclude=wanted.exclude_path,

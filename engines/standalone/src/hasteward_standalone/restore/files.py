@@ -33,7 +33,7 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql.formatting import human
-from hasteward_standalone.collect.files import RECORD, ask, measure, shown, wiping
+from hasteward_standalone.collect.files import RECORD, ask, change, measure, shown, wiping
 from hasteward_standalone.collect.listing import Finder, is_here
 from hasteward_standalone.collect.saved import EMPTY, Saved
 from hasteward_standalone.collect.search import repository_above
@@ -64,25 +64,22 @@ def restore(
     source: RestoreSource,
     options: RestoreOptions,
     *,
-    folders: Sequence[str],
-    into: Mapping[str, str] | None = None,
+    into: Mapping[str, str],
     include: Sequence[str] = (),
     exclude: Sequence[str] | None = (),
 ) -> RestoreOutcome:
     """Check, show the plan, extract beside the live files, compare the digest, move.
 
-    `into` has another place for each directory, which is created if it is missing. What matches `exclude`,
-    or was excluded from the backup, stays as it is; None restores every file.
+    `into` has the place for each saved directory, which is created if it is missing. What matches
+    `exclude`, or was excluded from the backup, stays as it is; None restores every file.
     """
     saved, tar = Saved(source), find_tar(context, where)
-    folders = [name_of(folder) for folder in folders]
-    _check_names(saved, options, folders)
+    _check_names(saved, options, list(into))
     exclude = [] if exclude is None else sorted({*exclude, *source.manifest.excluded})
-    places = {folder: (into or {}).get(folder, folder) for folder in folders}
-    site = Site.read(context, where, list(places.values()))
+    site = Site.read(context, where, list(into.values()))
     site.overlap.require_free()
     targets = []
-    for folder, path in places.items():
+    for folder, path in into.items():
         wanted = Wanted(Patterns.of(include, folder), Patterns.of(exclude, folder), saved.databases(folder))
         if wanted.include or not include:
             targets.append(Target(folder, site.folders[path], wanted, site.staying[path]))
@@ -220,10 +217,9 @@ def _changes(files: Arranged) -> Iterator[str]:
 @contextlib.contextmanager
 def _creating(context: EngineContext, where: Place, paths: Sequence[str]) -> Iterator[None]:
     """After a failure, those that are still empty are removed again."""
-    if paths and (answer := capture(context, where, ["mkdir", "-p", "--", *paths])).exit_status != 0:
-        raise RunFailed(
-            f"{', '.join(paths)} cannot be created in {where}: {answer.stderr.strip()}", code="restore.files"
-        )
+    if paths:
+        failure = f"{', '.join(paths)} cannot be created in {where}"
+        change(context, where, ["mkdir", "-p", "--", *paths], failure)
     try:
         yield
     except BaseException:

@@ -6,8 +6,8 @@ import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from hasteward import EngineContext, KeptData, KeptKind, Place, Refused, RunFailed, capture, require_listed
-from hasteward_standalone.collect.files import PREFIX, WIPE, ask, require_readable, shown
+from hasteward import EngineContext, KeptData, KeptKind, Place, Refused, RunFailed, require_listed
+from hasteward_standalone.collect.files import PREFIX, WIPE, ask, change, require_readable, shown
 from hasteward_standalone.collect.search import search
 from hasteward_standalone.restore.files_site import Site, store
 
@@ -83,10 +83,6 @@ def require_unneeded(context: EngineContext, where: Place, folder: str) -> None:
 def delete(context: EngineContext, where: Place, folder: str) -> None:
     """Delete a folder of ours. It follows no link, and fails if something is mounted in it."""
     context.check_lease()
-    answer = capture(context, where, ["sh", "-c", _DELETE, "sh", folder])
-    if answer.exit_status != 0:
-        raise RunFailed(
-            f"{folder} in {where} could not be deleted completely: {answer.stderr.strip()}",
-            hint="remove the cause, then run hasteward discard",
-            code="restore.files",
-        )
+    argv = ["sh", "-c", _DELETE, "sh", folder]
+    failure = f"{folder} in {where} could not be deleted completely"
+    change(context, where, argv, failure, "remove the cause, then run hasteward discard")

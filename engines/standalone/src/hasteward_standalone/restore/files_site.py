@@ -20,11 +20,10 @@ from hasteward import (
     Refused,
     Restores,
     RunFailed,
-    capture,
     coprocess,
     outdated,
 )
-from hasteward_standalone.collect.files import LOCK, OLD, RECORD, RECORD_FILE, shown
+from hasteward_standalone.collect.files import LOCK, OLD, RECORD, RECORD_FILE, change, shown
 from hasteward_standalone.collect.mounts import Part, Parts, find_parts
 from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.traces import HELD, Overlap, lock_held, read_traces
@@ -183,13 +182,9 @@ def store(context: EngineContext, where: Place, records: Mapping[str, Restores])
     """Write the record of each directory that can be written."""
     context.check_lease()
     words = [word for path, record in records.items() for word in (path, record_line(context, record))]
-    answer = capture(context, where, ["sh", "-c", _STORE_ALL, "sh", *words])
-    if answer.exit_status != 0:
-        raise RunFailed(
-            f"the record of restores cannot be written in {where}: {answer.stderr.strip()}",
-            hint="check the free space of the volume",
-            code="restore.files",
-        )
+    argv = ["sh", "-c", _STORE_ALL, "sh", *words]
+    failure = f"the record of restores cannot be written in {where}"
+    change(context, where, argv, failure, "check the free space of the volume")
 
 
 @contextlib.contextmanager

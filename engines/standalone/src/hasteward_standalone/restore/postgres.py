@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from hasteward import (
     ClusterRef,
@@ -19,7 +20,7 @@ from hasteward_sql.postgresql.collect.capacity import volumes
 from hasteward_sql.postgresql.collect.server import Server, state_of
 from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.gates import space_needed
-from hasteward_sql.postgresql.restore.target import Destination, Item, Texts, UnchangedCheck
+from hasteward_sql.postgresql.restore.target import Destination, Item, Texts
 
 #: the local socket, and the host for which most servers allow passwords
 _LOGIN_HOSTS = ("", "127.0.0.1")
@@ -34,10 +35,7 @@ def restore(
 ) -> RestoreOutcome:
     """Check, show the plan, load, compare and swap."""
     destination = destination_of(cluster, server)
-
-    def check_capacity(items: Sequence[Item], wal_growth: int) -> list[str]:
-        return _check_space(context, server, items, wal_growth, force=options.force)
-
+    check_capacity = partial(_check_space, context, server, force=options.force)
     return restore_into(
         context, destination, source, options, notes_for=lambda _: [], check_capacity=check_capacity
     )
@@ -66,7 +64,7 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
         client=server.client,
         login_hosts=_LOGIN_HOSTS if login.address.socket or not login.address.host else ("",),
         texts=_texts(cluster, server),
-        check_unchanged=_unchanged_check(server),
+        check_unchanged=partial(_check_unchanged, server),
     )
 
 
@@ -88,24 +86,20 @@ def _texts(cluster: ClusterRef, server: Server) -> Texts:
     )
 
 
-def _unchanged_check(before: Server) -> UnchangedCheck:
+def _check_unchanged(before: Server, context: EngineContext) -> None:
     """Repeats the checks right before the swap. Raises RunFailed if the server has changed."""
-
-    def check(context: EngineContext) -> None:
-        in_recovery, system_id = state_of(context, before.login)
-        if in_recovery:
-            what = "it is now a standby"
-        elif system_id != before.system_id:
-            what = "it now has another system identifier"
-        else:
-            return
-        raise RunFailed(
-            f"the server in {before.login} changed during the restore: {what}; nothing was swapped",
-            hint="run the same command again once the right server answers",
-            code="restore.changed",
-        )
-
-    return check
+    in_recovery, system_id = state_of(context, before.login)
+    if in_recovery:
+        what = "it is now a standby"
+    elif system_id != before.system_id:
+        what = "it now has another system identifier"
+    else:
+        return
+    raise RunFailed(
+        f"the server in {before.login} changed during the restore: {what}; nothing was swapped",
+        hint="run the same command again once the right server answers",
+        code="restore.changed",
+    )
 
 
 def _check_space(

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import EngineContext, Place, RunFailed, capture
-from hasteward_standalone.collect.files import WIPE, wiping
+from hasteward import EngineContext, Place
+from hasteward_standalone.collect.files import WIPE, change, wiping
 from hasteward_standalone.collect.mounts import Parts
 from hasteward_standalone.collect.tar import SHELL
 
@@ -53,11 +53,6 @@ def spread(context: EngineContext, where: Place, parts: Parts, new: str) -> Part
 
 
 def _run(context: EngineContext, where: Place, argv: list[str], path: str) -> str:
-    answer = capture(context, where, argv)
-    if answer.exit_status != 0:
-        raise RunFailed(
-            f"the files for {path} in {where} could not be written beside it: {answer.stderr.strip()}",
-            hint="no live file was changed; check the free space of that volume",
-            code="restore.files",
-        )
-    return answer.stdout.decode().strip()
+    failure = f"the files for {path} in {where} could not be written beside it"
+    hint = "no live file was changed; check the free space of that volume"
+    return change(context, where, argv, failure, hint).decode().strip()

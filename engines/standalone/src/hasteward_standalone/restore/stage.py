@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from hasteward import EngineContext, InvalidInput, Place, RunFailed, capture, upload
-from hasteward_standalone.collect.files import NEW, NEXT_PATH, PREFIX, WIPE, path_lines, wiping
+from hasteward import EngineContext, InvalidInput, Place, capture, upload
+from hasteward_standalone.collect.files import NEW, NEXT_PATH, PREFIX, WIPE, change, path_lines, wiping
 from hasteward_standalone.collect.listing import Finder, is_here
 from hasteward_standalone.collect.mounts import Parts
 from hasteward_standalone.collect.saved import Chunks, Saved
@@ -222,13 +222,8 @@ class Stage:
         ).length
 
     def _run(self, argv: Sequence[str]) -> None:
-        answer = capture(self.context, self.where, argv)
-        if answer.exit_status != 0:
-            raise RunFailed(
-                f"the files could not be prepared in {self.where}: {answer.stderr.strip()}",
-                hint="no live file was changed",
-                code="restore.files",
-            )
+        failure = f"the files could not be prepared in {self.where}"
+        change(self.context, self.where, argv, failure, "no live file was changed")
 
 
 def _nothing(what: str) -> InvalidInput:

@@ -1,36 +1,66 @@
-"""Undoes a restore, depending on ``--db-type``."""
+"""Undoes, lists and discards what restores have left, by ``--db-type``. Only that kind is imported."""
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, EngineContext, PutBack
-from hasteward_sql import mysql
-from hasteward_sql.postgresql.restore import undo as postgresql
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from hasteward import ClusterRef, EngineContext, KeptData, PutBack
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
-from hasteward_standalone.restore import files_undo
-from hasteward_standalone.restore.postgres import destination_of
 
 
-def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
-    """Find the container, log in, and swap back the data that the restore of `run` replaced."""
+class Keeper(NamedTuple):
+    """The three hooks, for one server or its directories."""
+
+    list_kept: Callable[[], tuple[KeptData, ...]]
+    discard: Callable[[tuple[KeptData, ...]], None]
+    put_back: Callable[[str], PutBack]
+
+
+def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
+    """Find the container, and log in."""
     wanted = choice(context.options)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
-            return files_undo.undo_restore(
-                context, cluster, where, run, folders=tuple(wanted.targets.values())
+            from hasteward_standalone.restore import files_kept, files_undo
+
+            folders = tuple(wanted.targets.values())
+            return Keeper(
+                partial(files_kept.list_kept, context, where, folders),
+                partial(files_kept.discard, context, where, folders),
+                partial(files_undo.undo_restore, context, cluster, where, folders=folders),
             )
         case DbType.MONGO:
-            from hasteward_standalone.restore.mongo import undo
+            from hasteward_standalone.restore.mongo import kept, undo
 
-            return undo.undo_restore(context, cluster, mongo_client(context, cluster, wanted, where), run)
+            client = mongo_client(context, cluster, wanted, where)
+            return Keeper(
+                partial(kept.list_kept, context, client),
+                partial(kept.discard, context, client),
+                partial(undo.undo_restore, context, cluster, client),
+            )
         case DbType.POSTGRES:
-            found = postgresql_server(context, cluster, wanted, where)
-            return postgresql.undo_restore(
-                context, destination_of(cluster, found), run, notes_for=lambda _names: []
+            from hasteward_sql.postgresql.restore.kept import discard, list_kept
+            from hasteward_sql.postgresql.restore.undo import undo_restore
+            from hasteward_standalone.restore.postgres import destination_of
+
+            target = destination_of(cluster, postgresql_server(context, cluster, wanted, where))
+            return Keeper(
+                partial(list_kept, context, target),
+                partial(discard, context, target),
+                partial(undo_restore, context, target, notes_for=lambda _names: []),
             )
         case DbType.MYSQL | DbType.MARIADB:
+            from hasteward_sql import mysql
+
             server = mysql_server(context, cluster, wanted, where)
-            return mysql.undo_restore(context, cluster, server, run)
+            return Keeper(
+                partial(mysql.list_kept, context, server),
+                partial(mysql.discard, context, server),
+                partial(mysql.undo_restore, context, cluster, server),
+            )

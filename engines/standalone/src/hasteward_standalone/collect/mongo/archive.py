@@ -113,9 +113,19 @@ class Prelude:
         return str(self.header["server_version"])
 
     @property
+    def names(self) -> list[Name]:
+        """Those of the collections."""
+        return [collection.name for collection in self.collections]
+
+    @property
+    def uuids(self) -> set[str]:
+        """Those of the collections."""
+        return {collection.uuid for collection in self.collections}
+
+    @property
     def has_oplog(self) -> bool:
         """Whether the writes during the dump follow the collections."""
-        return any(one.name == OPLOG for one in self.collections)
+        return OPLOG in self.names
 
     def without_validation(self, names: Sequence[Name]) -> Prelude:
         """These collections keep their validators, switched off."""

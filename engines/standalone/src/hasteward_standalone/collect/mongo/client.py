@@ -184,13 +184,6 @@ class Client:
         with self.explained():
             upload(context, self.place, argv, chunks, what=what, algorithm=self.algorithm, feed=feed)
 
-    def apply(
-        self, context: EngineContext, server: Prelude, entries: Sequence[Mapping[str, Any]], *, what: str
-    ) -> None:
-        """Apply oplog entries one by one. To rename or drop what does not exist is no error."""
-        context.check_lease()
-        self.load(context, oplog_archive(server, entries), "--oplogReplay", BYPASS, what=what)
-
     def _script(self, script: str) -> list[str]:
         """The tools turn the path of a socket into lower case, so they start in its folder."""
         folder = posixpath.dirname(self.address.host) if self.address.socket else ""
@@ -272,9 +265,11 @@ def find_tools(context: EngineContext, place: Place) -> Algorithm:
     """The digest that streams from `place` use. Raises DependencyError if it has no mongodump."""
     answer = capture(context, place, ["sh", "-c", "command -v mongodump"])
     if answer.exit_status != 0:
-        raise DependencyError(
-            f"there is no mongodump in {place}",
-            hint="install the MongoDB Database Tools there",
-            code="mongo.no_client",
-        )
+        raise no_tool("mongodump", place)
     return answer.algorithm
+
+
+def no_tool(program: str, place: Place) -> DependencyError:
+    """The error for one of the tools that is missing."""
+    hint = "install the MongoDB Database Tools there"
+    return DependencyError(f"there is no {program} in {place}", hint=hint, code="mongo.no_client")

@@ -136,8 +136,7 @@ class State:
         return [name for name in self.foreign if job_of(name) in jobs]
 
     def _named(self, prefix: str) -> list[Name]:
-        names = (collection.name for collection in self.listing.collections)
-        return [name for name in names if job_of(name) and name.collection.startswith(prefix)]
+        return [name for name in self.listing.names if job_of(name) and name.collection.startswith(prefix)]
 
     @property
     def time_series(self) -> set[Name]:

@@ -72,7 +72,7 @@ def _held(claim: _Claim, client: Client) -> Refused:
 
 def require_free(context: EngineContext, client: Client, listing: Prelude, *, but: str = "") -> None:
     """Raises Refused if a lock is held, other than that in the database `but`."""
-    for name in (collection.name for collection in listing.collections):
+    for name in listing.names:
         if name == lock_in(name.database) and name.database != but:
             _last_holder(context, client, name)
 
@@ -117,7 +117,7 @@ def locked(context: EngineContext, client: Client, *, oplog: bool) -> Iterator[E
         yield context
         return
     listing, lock = client.listing(context), lock_in(client.home)
-    exists = any(collection.name == lock for collection in listing.collections)
+    exists = lock in listing.names
     ours = _Claim(_last_holder(context, client, lock) + 1 if exists else 1, context.run.id, _TICK)
     if context.via is None:
         yield context

@@ -19,7 +19,7 @@ from hasteward import (
     Verdict,
 )
 from hasteward_standalone.collect.mongo.archive import Prelude
-from hasteward_standalone.collect.mongo.client import BYPASS, Client, oplog_archive
+from hasteward_standalone.collect.mongo.client import BYPASS, Client, no_tool, oplog_archive
 from hasteward_standalone.collect.mongo.journal import JOURNAL, databases_of, journal_in
 
 _WHOLE = Selection()
@@ -95,11 +95,7 @@ class Rights:
             write()
         except RunFailed as error:
             if missing := re.search(r"(\w+) is not installed", error.message):
-                raise DependencyError(
-                    f"there is no {missing[1]} in {self._client.place}",
-                    hint="install the MongoDB Database Tools there",
-                    code="mongo.no_client",
-                ) from error
+                raise no_tool(missing[1], self._client.place) from error
             return error.message
         return ""
 

@@ -11,7 +11,7 @@ from typing import Any
 from hasteward import EngineContext, HastewardError, Warned, capture_each, end_orphans, outdated
 from hasteward_sql.parallel import MIB, machine_question, read_machine
 from hasteward_standalone.collect.mongo.archive import BUCKETS, Collection, End, Name, Piece, Prelude
-from hasteward_standalone.collect.mongo.client import Client, command, drop, insert
+from hasteward_standalone.collect.mongo.client import BYPASS, Client, command, drop, insert, oplog_archive
 from hasteward_standalone.collect.mongo.journal import (
     Phase,
     Record,
@@ -59,9 +59,11 @@ class Session:
         return self.state
 
     def apply(self, entries: Sequence[Mapping[str, Any]], *, what: str) -> None:
-        """Apply oplog entries, if the lock is still ours."""
+        """Apply oplog entries one by one, under our lock. To rename or drop what is missing is no error."""
         if entries:
-            self.client.apply(self.context, self.state.listing, entries, what=what)
+            self.context.check_lease()
+            archive = oplog_archive(self.state.listing, entries)
+            self.client.load(self.context, archive, "--oplogReplay", BYPASS, what=what)
 
     def write(self, record: Record) -> None:
         """Append to the journal."""

@@ -89,7 +89,7 @@ def _rename(name: Name, to: Name) -> Entry:
 def _entries(state: State, record: Record) -> Iterator[Entry]:
     """What is left to do. Views cannot be renamed, but hold no data."""
     views, incoming = views_of(state.live(record.databases)), _misnamed(state, record)
-    taken = {one.name for one in state.listing.collections}
+    taken = set(state.listing.names)
     # as text, because the order of keys matters in a pipeline
     same = {name for name in views if json.dumps(views[name]) == json.dumps(record.views.get(name))}
     yield from (drop(Name.of(name)) for name in views if name not in same)
@@ -170,17 +170,16 @@ def _swap_by_copies(session: Session, record: Record) -> Record:
 def _copy_aside(session: Session, record: Record) -> dict[str, str]:
     """Copy what `record` replaces. Returns the live names, by the UUIDs of the copies."""
     outgoing = _outgoing(session.state, record)
-    taken = {collection.name for collection in session.state.listing.collections}
+    taken = set(session.state.listing.names)
     names = {}
     for collection in outgoing:
         copy(session, collection, aside := free_name(OLD + record.job, collection.name, taken))
         names[aside] = collection.name
     state = session.look()
-    there = {collection.uuid for collection in state.listing.collections}
     new = {(one.name, one.uuid) for one in _outgoing(state, record)} - {
         (one.name, one.uuid) for one in outgoing
     }
-    if new or record.incoming.keys() - there:
+    if new or record.incoming.keys() - state.listing.uuids:
         raise _changed()
     return _uuids(state, names)
 
@@ -232,12 +231,10 @@ def _swap_by_renames(session: Session, record: Record) -> Record:
 def _reach(session: Session, goal: Record) -> None:
     session.apply(list(_entries(session.state, goal)), what="the swap")
     state = session.look()
-    if _misnamed(state, goal) or goal.incoming.keys() - {
-        collection.uuid for collection in state.listing.collections
-    }:
+    if _misnamed(state, goal) or goal.incoming.keys() - state.listing.uuids:
         raise _changed()
     # an application that wrote while a name was free has created a collection of that name
-    taken = {collection.name for collection in state.listing.collections}
+    taken = set(state.listing.names)
     others = (collection.name for collection in _outgoing(state, goal))
     displaced = (name for name in others if _DISPLACED.fullmatch(name.collection))
     session.apply(

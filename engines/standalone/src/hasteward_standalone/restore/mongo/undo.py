@@ -42,7 +42,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     if not rights.renames:
         require_none(state.foreign, record.databases)
     # an undo that has changed nothing yet is given up if it can no longer be whole
-    there = {collection.uuid for collection in state.listing.collections}
+    there = state.listing.uuids
     if record.phase is Phase.LOADING and (not record.undoes or record.incoming.keys() - there):
         return _remove(context, cluster, client, state, record, rights=rights)
     record = replace(record, copies=not rights.renames)
@@ -87,7 +87,7 @@ def _goal(context: EngineContext, state: State, record: Record) -> tuple[Record,
             copies=record.copies,
             home=record.home,
         )
-    there = {collection.uuid for collection in state.listing.collections}
+    there = state.listing.uuids
     lost = sorted(name for uuid, name in goal.incoming.items() if uuid not in there)
     incoming = {uuid: name for uuid, name in goal.incoming.items() if uuid in there}
     # what a person has loaded in the place of a lost collection stays
