@@ -124,6 +124,7 @@ MOVED = {
     "builtin.serve.*": "builtin.hosts.serve.*",
     "builtin.status.broken": "builtin.operator.policies.broken",
     "builtin.timer.*": "builtin.hosts.timer.*",
+    "cli.broken": "cli.main",
     "cli.containers": "builtin.hosts.containers.labelled",
     "cli.render.human": "cli.human",
     "kit.undo": "domain.restores",

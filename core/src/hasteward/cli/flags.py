@@ -11,8 +11,7 @@ from hasteward.domain.option import Kind
 
 def flags(one: Resolved) -> list[str]:
     """The words that set this value on a command line."""
-    several = isinstance(one.value, tuple) and one.setting.kind is Kind.LIST
-    values = one.value if several and isinstance(one.value, tuple) else (one.value,)
+    values = one.value if one.setting.kind is Kind.LIST and isinstance(one.value, tuple) else (one.value,)
     return [word for value in values for word in _words(one.setting, value)]
 
 

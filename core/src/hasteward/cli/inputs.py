@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from hasteward.app.execution import Execution
 from hasteward.app.own_paths import named_in
@@ -19,14 +19,15 @@ from hasteward.cli.shared import secret_variables
 from hasteward.config import password, variables
 from hasteward.config.resolve import Origin, Settings, without_flags
 from hasteward.config.setting import engine_settings
-from hasteward.domain.capability import Capability, Supported
+from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.option import Value
 from hasteward.domain.prefix import host_name, place_name
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import others_may_read
 from hasteward.domain.selection import Selection
-from hasteward.plugins import INSTALL_AN_ENGINE
+from hasteward.plugins import INSTALL_AN_ENGINE, Lookup
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 from hasteward.ports.request import (
@@ -40,23 +41,10 @@ from hasteward.ports.request import (
     RepositoryRequest,
 )
 
-if TYPE_CHECKING:
-    from hasteward.domain.capability import EngineInfo
-    from hasteward.domain.option import Value
-    from hasteward.plugins import Lookup
-
 #: settings that lead to a cluster, in addition to the engine's own options
 _PLACE = ("via", "kubeconfig", "context")
 #: settings that lead to a repository, in addition to its location, except secrets
-_OPENING = (
-    password.FILE,
-    password.COMMAND,
-    password.SECRET,
-    *password.CREDENTIALS,
-    "restic_option",
-    "kubeconfig",
-    "context",
-)
+_OPENING = {*password.SOURCES, "restic_option", "kubeconfig", "context"}
 _TUNING = (
     ("stall_seconds", "stall_timeout"),
     ("heal_seconds", "heal_timeout"),

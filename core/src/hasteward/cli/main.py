@@ -64,9 +64,7 @@ def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
         with written(sys.stdout):
             asked = parser.parse(arguments, plugins)
     except parser.UsageProblem as error:
-        from hasteward.cli.broken import with_broken_engines
-
-        raise with_broken_engines(_bad_usage(error, plugins), error, plugins) from error
+        raise _bad_usage(error, plugins) from error
     if isinstance(asked, int):
         return asked
     gc.freeze()  # the modules stay, so no collection needs to look at them
@@ -105,7 +103,12 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     message = str(getattr(error, "format_message", error.__str__)())
     if option := getattr(error, "option_name", ""):
         message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message
-    return BadUsage(message.rstrip("."), hint=f"{path} --help")
+    # an unknown option may belong to an engine that could not be loaded
+    causes = "".join(
+        f"; {broken.name} could not be loaded, so its options are not known: {broken.reason}"
+        for broken in (plugins().broken if option else ())
+    )
+    return BadUsage(message.rstrip(".") + causes, hint="hasteward engines" if causes else f"{path} --help")
 
 
 def _require_linux() -> None:

@@ -10,7 +10,7 @@ import inspect
 import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import typer
 from typer.core import TyperCommand, TyperGroup
@@ -21,10 +21,8 @@ from hasteward.cli.command import Argument, Command
 from hasteward.cli.corrections import corrected, respelled, unexpected_words
 from hasteward.cli.shared import COMMON, SHARED
 from hasteward.config.setting import Kind, KnownSettings, Setting, engine_settings
-
-if TYPE_CHECKING:
-    from hasteward.hookspecs import CommandSpec
-    from hasteward.plugins import Plugins
+from hasteward.hookspecs import CommandSpec
+from hasteward.plugins import Plugins
 
 #: what `parse` raises for a wrong command line
 UsageProblem = typer.TyperException
@@ -139,12 +137,8 @@ def _offer(words: Callable[[], Sequence[str]]) -> Callable[[str], list[str]]:
 
 def _completer(setting: Setting) -> Callable[[str], list[str]] | None:
     if setting.name == "engine":
-        return _offer(_installed_engines)
+        return _offer(lambda: sorted(installed().plugins().engines))
     return _offer(lambda: setting.choices) if setting.choices else None
-
-
-def _installed_engines() -> list[str]:
-    return sorted(installed().plugins().engines)
 
 
 class VerbCommand(TyperCommand):

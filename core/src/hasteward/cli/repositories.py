@@ -5,17 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import ACCESS, REPOSITORY
+from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.tables import tables
 from hasteward.config.values import expand_home
-
-if TYPE_CHECKING:
-    from hasteward.config.file import ConfigFile
-    from hasteward.ports.request import RepositoryRequest
+from hasteward.ports.request import RepositoryRequest
 
 #: the settings that such a table can have
 REPOSITORY_SETTINGS = {one.name: one for one in REPOSITORY if not one.secret}

@@ -12,18 +12,12 @@ from hasteward.cli.catalog import installed
 from hasteward.cli.flags import flags
 from hasteward.cli.render.hints import hint_lines, is_command, verb_of
 from hasteward.cli.shared import BASIC
+from hasteward.config import password
 from hasteward.config.resolve import Origin, Settings
 
-_OF_REPOSITORY = {
-    "restic_password_file",
-    "restic_password_command",
-    "restic_password_secret",
-    "credentials_file",
-    "credentials_command",
-}
 #: settings that lead to a cluster or repository, in addition to the engine's own options
 _PLACE = {"engine", "cluster", "namespace", "backups_path", "kubeconfig", "context", "via", "config"}
-_PLACE |= _OF_REPOSITORY
+_PLACE |= password.SOURCES
 #: a kubectl command, up to where its own arguments end
 _KUBECTL = re.compile(r"""\bkubectl(?: +(?!-- |[|&<>#])(?:[^\s'"]|'[^']*'|"[^"]*")+)+""")
 
@@ -51,7 +45,7 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
     if "namespace" not in place:
         place.discard("cluster")  # there it only stands for a repository, which is named already
     if _names_another_repository(settings, words):
-        place -= _OF_REPOSITORY
+        place -= password.SOURCES
     more: list[str] = []
     for one in settings.all():
         setting = one.setting

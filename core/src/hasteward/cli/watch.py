@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from hasteward.app.document import dumps
 from hasteward.cli.command import Answer, Work
+from hasteward.cli.paint import Paint
+from hasteward.cli.render.envelope import print_envelope
 from hasteward.domain.errors import HastewardError
 
 if TYPE_CHECKING:
@@ -49,10 +52,6 @@ class _Printed:
 
     def update(self, data: Any) -> None:
         """Print what is new."""
-        from hasteward.app.document import dumps
-        from hasteward.cli.paint import Paint
-        from hasteward.cli.render.envelope import print_envelope
-
         console, still = self._session.console, self._timeless(data)
         if console.mode.has_envelope:
             document = frozenset({dumps(still)})

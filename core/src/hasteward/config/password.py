@@ -14,6 +14,8 @@ SECRET = "restic_password_secret"  # noqa: S105 (the name of a setting)
 #: all settings for the password; those that say where it is come before the password itself
 WAYS = (FILE, COMMAND, SECRET, TEXT)
 CREDENTIALS_FILE, CREDENTIALS_COMMAND = CREDENTIALS = ("credentials_file", "credentials_command")
+#: the settings that say where the secrets of a repository are, and are none themselves
+SOURCES = frozenset({FILE, COMMAND, SECRET, *CREDENTIALS})
 
 _STRENGTH = {Origin.FLAG: 4, Origin.TABLE: 3, Origin.ENVIRONMENT: 2, Origin.FILE: 1, Origin.DEFAULT: 0}
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.human import dry_run, facts, flags
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
 from hasteward.domain.units import counted, size
 
@@ -41,7 +41,7 @@ def backup(data: BackupData, paint: Paint) -> Iterable[str]:
     yield f"Get it back: hasteward {verb} {flags(data.cluster)} --snapshot {data.snapshot[:8]}{instance}"
     for error in map(data.incomplete_error, data.incomplete):
         yield f"{paint.bad('error')}: {error.message}"
-        yield from (f"  {mark}: {words}" for mark, words in hint_lines(error.hint))
+        yield from indented_hint(error.hint)
 
 
 def _native(data: BackupData, made: NativeData, paint: Paint) -> Iterable[str]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.builtin.check.damage import DamagedPart
 from hasteward.builtin.check.rotation import Share
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import counted
@@ -75,7 +75,7 @@ def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
     yield from (f"found: {text}" for text in data.findings[:_SHOWN])
     yield from _more(len(data.findings))
     for text in data.next:
-        yield from (f"  {mark}: {words}" for mark, words in hint_lines(text))
+        yield from indented_hint(text)
 
 
 def _read(data: RepositoryCheckData) -> str:

@@ -32,7 +32,7 @@ WITHIN = Setting(
 
 def _text(data: CopyData, paint: Paint) -> Iterable[str]:
     from hasteward.cli.human import dry_run
-    from hasteward.cli.render.hints import hint_lines
+    from hasteward.cli.render.hints import indented_hint
     from hasteward.domain.units import size
 
     if data.dry_run and data.plan:
@@ -40,7 +40,7 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
     for one in data.targets:
         if one.error:
             yield f"{paint.bad(one.location)}: {one.error.message}"
-            yield from (f"  {mark}: {text}" for mark, text in hint_lines(one.error.hint) if text)
+            yield from indented_hint(one.error.hint)
         elif not data.dry_run or not one.copied:
             new = f"{len(one.copied)} copied ({size(one.size)})" if one.copied else "nothing new"
             yield f"{paint.good(one.location)}: {new}" + (f", {one.there} already there" if one.there else "")

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment, table
 from hasteward.domain.units import counted
 
@@ -39,13 +39,12 @@ def prune(data: PruneData, paint: Paint, *, command: str = "") -> Iterable[str]:
             yield f"  next: {command} --confirm {data.token}"
     else:
         yield f"{paint.good('Pruned')}: {len(data.removed)} removed, {stay}"
-    yield from (f"  {mark}: {words}" for choice in data.choices for mark, words in hint_lines(choice))
+    yield from (line for choice in data.choices for line in indented_hint(choice))
     if data.locked:
         yield f"Object locks were extended for {counted(data.locked, 'file')}"
     if data.lock_error:
         yield f"{paint.bad('error')}: {data.lock_error.message}"
-        if data.lock_error.hint:
-            yield from (f"  {mark}: {words}" for mark, words in hint_lines(data.lock_error.hint))
+        yield from indented_hint(data.lock_error.hint)
 
 
 def _policy(one: RetentionInEffectData) -> str:

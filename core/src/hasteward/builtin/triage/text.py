@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.human import dry_run
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import table
 from hasteward.domain.report import Authority, Health, Severity
 
@@ -81,4 +81,4 @@ def _diagnosis(found: DiagnosisData, paint: Paint, shown: Collection[str]) -> It
     yield f"{marks[Severity(found.severity)](found.severity)}{about} {found.summary} [{found.id}]"
     yield from (f"  - {text}" for text in found.evidence if text not in shown)
     for command in found.remedy.splitlines():
-        yield from (f"  {mark}: {text}" for mark, text in hint_lines(command) if text)
+        yield from indented_hint(command)

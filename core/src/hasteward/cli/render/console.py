@@ -59,10 +59,6 @@ class Log:
     now: Callable[[], datetime]
 
 
-def _unchanged(command: str) -> str:
-    return command
-
-
 class Console:
     """Standard output and standard error of a run. Safe to use from several threads."""
 
@@ -75,7 +71,7 @@ class Console:
         self._lock = threading.RLock()
         self.secrets = Secrets()
         #: adds the flags of this run to a suggested command
-        self.complete: Callable[[str], str] = _unchanged
+        self.complete: Callable[[str], str] = lambda command: command
         #: the time to print before each message; None to print none
         self.clock: Callable[[], datetime] | None = None
         self._out, self._err = sys.stdout, sys.stderr
@@ -166,7 +162,7 @@ class Console:
 
     def _write(self, entry: str) -> None:
         with self._lock, contextlib.suppress(OSError):
-            self._err.write(self._clean(entry, Paint()) + "\n")
+            self._err.write(self.clean(entry) + "\n")
             self._err.flush()
 
     def warning(self, text: str) -> None:
@@ -201,4 +197,4 @@ def pasted(line: str, complete: Callable[[str], str]) -> str:
 
 def one_line(text: str) -> str:
     """The text with line breaks replaced by spaces."""
-    return " ".join(text.split("\n")) if "\n" in text else text
+    return text.replace("\n", " ")

@@ -83,6 +83,11 @@ def hint_lines(text: str) -> list[tuple[str, str]]:
     return [line for part in text.split("\n") for line in _lines(part)]
 
 
+def indented_hint(hint: str) -> list[str]:
+    """The same as text, to stand below a finding."""
+    return [f"  {mark}: {text}" for mark, text in hint_lines(hint) if text]
+
+
 def _lines(text: str) -> list[tuple[str, str]]:
     remark = _REMARK.search(text)
     text = _REMARK.sub("", text)

@@ -19,10 +19,8 @@ def with_schema(catalog: Catalog) -> list[str]:
 
 def events_schema() -> dict[str, Any]:
     """The schema of a line of ``--output jsonl``. The last line is the result."""
-    from pydantic import TypeAdapter
-
-    document: dict[str, Any] = TypeAdapter(Line).json_schema(mode="serialization")
-    envelope: dict[str, Any] = TypeAdapter(Envelope).json_schema(mode="serialization")
+    document = _schema_of(Line)
+    envelope = _schema_of(Envelope)
     document["$defs"] |= envelope.pop("$defs", {})
     envelope["properties"] = {"type": {"const": "result", "type": "string"}, **envelope["properties"]}
     envelope["required"] = ["type", *envelope["required"]]
@@ -33,10 +31,8 @@ def events_schema() -> dict[str, Any]:
 
 def report_schema() -> dict[str, Any]:
     """The schema of a run report. The schema of each command describes its `data`."""
-    from pydantic import TypeAdapter
-
-    document: dict[str, Any] = TypeAdapter(Report).json_schema(mode="serialization")
-    line: dict[str, Any] = TypeAdapter(Line).json_schema(mode="serialization")
+    document = _schema_of(Report)
+    line = _schema_of(Line)
     document["$defs"] |= line.pop("$defs")
     document["$defs"]["Line"] = line
     document["properties"]["events"]["items"] = {"$ref": "#/$defs/Line"}
@@ -45,12 +41,8 @@ def report_schema() -> dict[str, Any]:
 
 def schema(command: str, catalog: Catalog | None = None) -> dict[str, Any]:
     """The schema of the envelope of `command`, including its `data`."""
-    from pydantic import TypeAdapter
-
-    envelope: dict[str, Any] = TypeAdapter(Envelope).json_schema(mode="serialization")
-    data: dict[str, Any] = TypeAdapter(imported((catalog or installed())[command].data or Any)).json_schema(
-        mode="serialization"
-    )
+    envelope = _schema_of(Envelope)
+    data = _schema_of(imported((catalog or installed())[command].data or Any))
     definitions = {**envelope.pop("$defs", {}), **data.pop("$defs", {})}
     definitions["Data"] = data
     envelope["properties"]["data"] = {"anyOf": [{"$ref": "#/$defs/Data"}, {"type": "null"}]}
@@ -58,3 +50,9 @@ def schema(command: str, catalog: Catalog | None = None) -> dict[str, Any]:
     envelope["$schema"] = _DIALECT
     envelope["title"] = f"hasteward {command}"
     return envelope
+
+
+def _schema_of(kind: Any) -> dict[str, Any]:
+    from pydantic import TypeAdapter
+
+    return TypeAdapter(kind).json_schema(mode="serialization")

@@ -2,33 +2,30 @@
 
 from __future__ import annotations
 
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, Setting, lasting, per_run
 
 #: for every command
 BASIC = (
-    Setting(
+    lasting(
         "output",
         Kind.CHOICE,
         "Format of the answer on standard output.",
-        env=("HASTEWARD_OUTPUT",),
         default="human",
         choices=("human", "wide", "json", "yaml", "jsonl", "prometheus"),
     ),
-    Setting(
+    lasting(
         "log_format",
         Kind.CHOICE,
         "Format of the messages on standard error.",
-        env=("HASTEWARD_LOG_FORMAT",),
         default="text",
         choices=("text", "json"),
     ),
-    Setting(
+    per_run(
         "report",
         Kind.TEXT,
         "File to write the run report to: the JSON answer and every event, also when the run fails.",
         env=("HASTEWARD_REPORT",),
         metavar="FILE",
-        in_file=False,
         is_path=True,
     ),
     Setting(
@@ -38,28 +35,18 @@ BASIC = (
         env=("NO_COLOR",),
         default=False,
     ),
-    Setting(
+    lasting(
         "verbose",
         Kind.BOOLEAN,
         "Print more on standard error, and the traceback of an internal error.",
         short="-v",
-        env=("HASTEWARD_VERBOSE",),
-        default=False,
     ),
-    Setting(
+    per_run(
         "config",
         Kind.TEXT,
         "Configuration file (TOML). Default: hasteward/config.toml below XDG_CONFIG_HOME, else below /etc.",
         env=("HASTEWARD_CONFIG",),
         metavar="FILE",
-        in_file=False,
     ),
 )
-METRICS_PORT = Setting(
-    "metrics_port",
-    Kind.INTEGER,
-    "Port of /metrics.",
-    env=("HASTEWARD_METRICS_PORT",),
-    default=8080,
-    metavar="PORT",
-)
+METRICS_PORT = lasting("metrics_port", Kind.INTEGER, "Port of /metrics.", default=8080, metavar="PORT")

@@ -6,42 +6,27 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward.config.setting import Kind, Setting
+from hasteward.config.setting import Kind, per_run
 
-DATABASE = Setting(
-    "database",
-    Kind.LIST,
-    "Only this database; may be given several times.",
-    metavar="NAME",
-    default=(),
-    in_file=False,
-)
+DATABASE = per_run("database", Kind.LIST, "Only this database; may be given several times.", metavar="NAME")
 _EXCLUSIONS = (
-    Setting(
-        "exclude_database",
-        Kind.LIST,
-        "Leave out this database; may be given several times.",
-        metavar="NAME",
-        default=(),
-        in_file=False,
+    per_run(
+        "exclude_database", Kind.LIST, "Leave out this database; may be given several times.", metavar="NAME"
     ),
-    Setting(
+    per_run(
         "exclude_table_data",
         Kind.LIST,
         "Leave out the rows of the tables that match, such as 'audit_*'; may be given several times.",
         metavar="PATTERN",
-        default=(),
-        in_file=False,
     ),
 )
 SELECTION = (DATABASE, *_EXCLUSIONS)
 #: for commands that take data out of a backup. They cannot leave anything out, but the table of a cluster
 #: tells them which of its backups are meant
 PART = (DATABASE, *(replace(one, has_flag=False) for one in _EXCLUSIONS))
-TABLE = Setting(
+TABLE = per_run(
     "table",
     Kind.TEXT,
     "Only this table of the database; SCHEMA.TABLE if the database has schemas.",
     metavar="NAME",
-    in_file=False,
 )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.human import dry_run, facts
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import indented_hint
 
 if TYPE_CHECKING:
     from hasteward.builtin.hosts.first_config.request import FirstConfigData
@@ -29,7 +29,7 @@ def first_config(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     for one in data.clusters:
         if one.problem:
             yield f"{paint.bad(f'{one.name} cannot be backed up yet')}: {one.problem}"
-            yield from (f"  {mark}: {text}" for mark, text in hint_lines(one.hint) if text)
+            yield from indented_hint(one.hint)
             yield f"  hint: options go into [clusters.{one.name}], such as secret_file for --secret-file"
     if data.unlabelled:
         yield f"{paint.warn('Not backed up')}, in containers without a label: {', '.join(data.unlabelled)}"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Text
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.console import one_line, pasted
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import seconds, table
 from hasteward.domain.errors import ExitCode
@@ -82,7 +82,7 @@ def _told(
 def _errors(answer: Envelope, paint: Paint) -> Iterator[str]:
     for error in answer.errors:
         yield f"{paint.bad('error:')} {one_line(error.message)}"
-        yield from (f"  {mark}: {text}" for mark, text in hint_lines(error.hint) if text)
+        yield from indented_hint(error.hint)
 
 
 def _ending(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
