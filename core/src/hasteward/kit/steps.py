@@ -24,13 +24,18 @@ _PAUSE_SECONDS = 1.0
 
 
 class StepHandler(Protocol):
-    """Executes and undoes one kind of act. `record` holds the target and the preconditions."""
+    """Executes and undoes one kind of act. `record` holds the target and the preconditions.
+
+    A subclass inherits a `prepare` and an `undo` that do nothing.
+    """
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Check the preconditions and return what undo will need; changes nothing.
 
         Raises Refused or RunFailed if the cluster is not as the plan assumes.
         """
+        del context, act, record
+        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
         """Execute the act; idempotent.
@@ -45,6 +50,7 @@ class StepHandler(Protocol):
         Never called for a forward-only act. It MUST NOT stop a member that serves, and raises Held instead of
         lifting a fence that protects data which is not captured.
         """
+        del context, act, record, memo
 
 
 #: The handler for each `Act.kind`.

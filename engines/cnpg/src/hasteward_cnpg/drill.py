@@ -7,7 +7,6 @@ from dataclasses import replace
 from posixpath import basename, normpath
 
 from hasteward import (
-    PODS,
     ClusterRef,
     DrillOptions,
     EngineContext,
@@ -22,8 +21,8 @@ from hasteward import (
     on_this_machine,
 )
 from hasteward_cnpg.collect import cluster_body
-from hasteward_cnpg.facts.objects import extensions_of, helper_facts, name_of
-from hasteward_cnpg.resources import instance_selector
+from hasteward_cnpg.collect.clusters import member_pods
+from hasteward_cnpg.facts.objects import extensions_of, helper_facts
 from hasteward_sql.postgresql.scratch import POSTGRESQL
 
 
@@ -33,10 +32,10 @@ def drill(
     """Start the server on this machine with ``--programs``, otherwise in a pod."""
     if options.programs:
         return on_this_machine(POSTGRESQL, context, cluster, manifest, options)
-    pods = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
+    pods = member_pods(context, cluster)
     body = _cluster(context, cluster, options)
     try:
-        facts = helper_facts(body, None, {name_of(pod): pod for pod in pods})
+        facts = helper_facts(body, None, pods)
     except ValueError as error:
         raise Refused(
             f"no scratch server can run: {error}", hint="--scratch-image IMAGE", code="scratch.no_image"
@@ -53,7 +52,7 @@ def drill(
         tolerations=facts.tolerations,
         provisions=facts.provisions,
     )
-    return in_a_pod(POSTGRESQL, context, cluster, manifest, options, helper=helper, pods=pods)
+    return in_a_pod(POSTGRESQL, context, cluster, manifest, options, helper=helper, pods=list(pods.values()))
 
 
 def extension_paths(body: Json, provisions: Provisions) -> list[tuple[str, str]]:

@@ -407,6 +407,11 @@ class MemberEvidence:
         return self.claim.value.job if isinstance(self.claim, Known) else None
 
     @property
+    def alive(self) -> bool:
+        """Whether the server's container is known to run."""
+        return isinstance(self.pod, Known) and self.pod.value.alive
+
+    @property
     def damaged(self) -> bool:
         """Whether it has files that a server could not open."""
         return isinstance(self.files, Known) and isinstance(self.recovered, Absent)

@@ -204,14 +204,14 @@ class GaleraEngine(EngineSpec):
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
         """The schemas that restores and undos have left."""
-        from hasteward_galera.restore.kept import list_kept
+        from hasteward_galera.restore.undo import list_kept
 
         return list_kept(context, cluster)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Drop them on all members."""
-        from hasteward_galera.restore.kept import discard
+        from hasteward_galera.restore.undo import discard
 
         discard(context, cluster, chosen)
 

@@ -185,7 +185,7 @@ def _dead_peers(cluster: ClusterRef, analysis: Analysis) -> list[Diagnosis]:
     return [
         Diagnosis(
             "vault-dead-peer",
-            Severity.WARNING if analysis.leader else Severity.INFO,
+            Severity.WARNING,
             f"{'voter' if match.peer.voter else 'peer'} {match.peer.id} is in the Raft configuration, but"
             " has no pod",
             (f"the Raft configuration names {match.peer.id} at {match.peer.address}",),

@@ -122,18 +122,10 @@ class Raft:
     key_term: Reading[int]
     token: Reading[Lifetime] = NO_LIFETIME
 
-    @property
-    def voters(self) -> tuple[Peer, ...]:
-        """The peers that vote."""
-        return tuple(peer for peer in self.peers if peer.voter)
-
     def watch(self, peer: str) -> Watched | None:
         """The autopilot state of a peer."""
-        match self.watched:
-            case Known(rows):
-                return next((row for row in rows if row.id == peer), None)
-            case _:
-                return None
+        rows = self.watched.value if isinstance(self.watched, Known) else ()
+        return next((row for row in rows if row.id == peer), None)
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,7 +107,7 @@ def remediation(
     if health is Health.LAGGING:
         return Remedy(Remediation.WAIT, "it streams and is replaying WAL")
     found = _NOTHING
-    if not _streams(member, primary):
+    if not streams(member, primary):
         found = _needed(member, health, standing, cluster, primary, patience=patience)
     if held := _left_to_a_person(member, found, cluster, primary):
         return Remedy(Remediation.NONE, held)
@@ -138,7 +138,7 @@ def _no_repair(
     return Remedy(Remediation.WAIT, back) if back else _NOTHING
 
 
-def _streams(member: MemberEvidence, primary: ServerFacts | None) -> bool:
+def streams(member: MemberEvidence, primary: ServerFacts | None) -> bool:
     """Whether it streams; then it is left alone, whatever else is unknown."""
     if not isinstance(member.server, Known) or primary is None or not member.server.value.in_recovery:
         return False

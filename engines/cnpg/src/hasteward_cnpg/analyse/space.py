@@ -19,8 +19,8 @@ from hasteward_cnpg.analyse.remedy import full_volume
 from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble, failed
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
 from hasteward_cnpg.facts.capacity import MIB, human
+from hasteward_cnpg.facts.files import segment_number
 from hasteward_cnpg.facts.names import slot_name
-from hasteward_cnpg.facts.wal import segment_number
 from hasteward_cnpg.resources import SLOT_PREFIX
 
 #: what must be free afterwards: the instance manager starts no server without space for one segment

@@ -43,7 +43,7 @@ from hasteward import (
     capture,
     end_orphans,
 )
-from hasteward_cnpg.collect.files import Place, read_files
+from hasteward_cnpg.collect.files import DIRECTORY, Place, read_files
 from hasteward_cnpg.evidence import UNREADABLE, FileFacts
 from hasteward_cnpg.facts.capture import NOTE, State, parse_state
 from hasteward_cnpg.facts.names import ordinal_of
@@ -53,10 +53,9 @@ from hasteward_sql.postgresql.collect.client import one_line
 
 #: a tar ends with blocks of zeroes
 END_MARKER = bytes(tarfile.BLOCKSIZE)
-_DIRECTORY = "d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}\n"
 #: the state of the files, which changes if a server uses them; $1 data directory
 STATE = (
-    _DIRECTORY
+    DIRECTORY
     + r"""
 [ -f "$d/PG_VERSION" ] || { echo "there is no PG_VERSION in $d" >&2; exit 1; }
 s=gone
@@ -80,7 +79,7 @@ echo "@@end"
 )
 #: $1 data directory; follows symbolic links, so WAL and tablespaces on other volumes are included
 TAR = (
-    _DIRECTORY
+    DIRECTORY
     + r"""
 s=; if tar --sort=name --version >/dev/null 2>&1; then s=--sort=name; fi
 exec tar -c -h $s -f - -C "$d" .
@@ -155,9 +154,8 @@ def _state(context: EngineContext, place: Place, member: str) -> State:
 def _catalog(context: EngineContext, member: str, place: Place, state: State) -> dict[str, Any]:
     control, end, doubt = None, None, ""
     found = read_files(context, place)
-    if isinstance(
-        found, Unread
-    ):  # tried twice: without these facts an incomplete recovery would go unnoticed
+    # tried twice: without these facts an incomplete recovery would go unnoticed
+    if isinstance(found, Unread):
         found = read_files(context, place)
     match found:
         case Known(FileFacts() as facts):

@@ -11,8 +11,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from hasteward import (
-    PERSISTENT_VOLUME_CLAIMS,
-    PODS,
     Captures,
     ClusterRef,
     EngineContext,
@@ -26,16 +24,15 @@ from hasteward import (
 )
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import cluster_body
+from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.files import Place
 from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.names import claim_of_tablespace
-from hasteward_cnpg.facts.objects import helper_facts, mapping, name_of, parse_pod, parse_volumes
+from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_pod, parse_volumes
 from hasteward_cnpg.resources import (
     DATA_DIRECTORY,
     TABLESPACE_MOUNT,
-    instance_selector,
     pod_of,
-    volume_selector,
 )
 
 #: a capture may take hours; an abandoned helper ends as soon as nothing reads from it
@@ -46,10 +43,7 @@ _IDLE_SECONDS = 120
 def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captures, instance: int) -> None:
     """Save the files of the member with this number. Raises InvalidInput if it has no volume."""
     member = f"{cluster.name}-{instance}"
-    labels = volume_selector(cluster.name)
-    volumes = parse_volumes(
-        context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace, labels=labels)
-    )
+    volumes = parse_volumes(data_claims(context, cluster))
     if member not in volumes.claims:
         raise InvalidInput(
             f"{cluster.namespace}/{cluster.name} has no volume of a member {member}",
@@ -69,8 +63,7 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
 @contextlib.contextmanager
 def _place(context: EngineContext, cluster: ClusterRef, member: str) -> Iterator[Place]:
     body = cluster_body(context, cluster)
-    listed = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
-    pods = {name_of(pod): pod for pod in listed}
+    pods = member_pods(context, cluster)
     if member in pods and parse_pod(pods[member]).container is ContainerState.RUNNING:
         yield Place(pod_of(cluster, member), "")
         return

@@ -8,7 +8,6 @@ from datetime import datetime
 from typing import Any
 
 from hasteward import (
-    PERSISTENT_VOLUME_CLAIMS,
     PODS,
     Absent,
     ApiNotFound,
@@ -26,6 +25,7 @@ from hasteward import (
 from hasteward_cnpg.analyse.authority import leader_of, reference_of
 from hasteward_cnpg.analyse.grace import advanced, in_transition
 from hasteward_cnpg.collect.capacity import with_fixed_volumes
+from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.deep import compare_with, deepen, file_reader
 from hasteward_cnpg.collect.files import Place, read_files
 from hasteward_cnpg.collect.logs import log_lines
@@ -49,7 +49,7 @@ from hasteward_cnpg.facts.objects import (
     seeding_job,
     unplaced_job,
 )
-from hasteward_cnpg.resources import CLUSTERS, all_pods_selector, instance_selector, pod_of, volume_selector
+from hasteward_cnpg.resources import CLUSTERS, all_pods_selector, pod_of
 from hasteward_sql.postgresql.collect.client import run_each
 
 #: pauses before another look at a member in transition; a standby retries its primary every five seconds
@@ -115,8 +115,8 @@ def _settled(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
 def _read(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
     """The primary is queried last, so that a standby's position is only ahead of it if that is true."""
     body, facts = _cluster(context, cluster)
-    pods = attempt("the list of pods", lambda: _pods(context, cluster))
-    volumes = attempt("the list of volume claims", lambda: _volumes(context, cluster))
+    pods = attempt("the list of pods", lambda: member_pods(context, cluster))
+    volumes = attempt("the list of volume claims", lambda: parse_volumes(data_claims(context, cluster)))
     named = facts.value.instance_names if isinstance(facts, Known) else ()
     found = dict.fromkeys(named)
     if isinstance(pods, Known):
@@ -243,19 +243,6 @@ def _existing(context: EngineContext, cluster: ClusterRef) -> str:
     if names:
         return f"clusters in {cluster.namespace}: {', '.join(sorted(names))}"
     return "kubectl get clusters.postgresql.cnpg.io --all-namespaces"
-
-
-def _pods(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
-    listed = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
-    return {name_of(body): body for body in listed}
-
-
-def _volumes(context: EngineContext, cluster: ClusterRef) -> Volumes:
-    return parse_volumes(
-        context.kubernetes.list(
-            PERSISTENT_VOLUME_CLAIMS, cluster.namespace, labels=volume_selector(cluster.name)
-        )
-    )
 
 
 def _inventory(pods: Known[Any] | Unread, volumes: Known[Any] | Unread) -> Reading[int]:

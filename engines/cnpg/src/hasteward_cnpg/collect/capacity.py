@@ -1,4 +1,4 @@
-"""Free memory and disk space of a member's container."""
+"""Free disk space of a member's container."""
 
 from __future__ import annotations
 
@@ -7,34 +7,20 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from hasteward import (
-    PERSISTENT_VOLUME_CLAIMS,
     ClusterRef,
     EngineContext,
     HastewardError,
     PodRef,
     Question,
-    Reading,
     capture_each,
 )
+from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.evidence import Evidence, MemberEvidence
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.capacity import nearly_full, parse_volume_facts
 from hasteward_cnpg.facts.names import claim_of
 from hasteward_cnpg.facts.objects import mapping, name_of
-from hasteward_cnpg.resources import DATA_DIRECTORY, STORAGE_CLASSES, TABLESPACE_MOUNT, volume_selector
-from hasteward_sql.postgresql.collect import capacity
-from hasteward_sql.postgresql.facts.capacity import Volume
-
-
-def free_memory(context: EngineContext, pod: PodRef) -> Reading[int]:
-    """Bytes that the container may still use before it is killed."""
-    return capacity.free_memory(context, pod, pod.name)
-
-
-def volumes(context: EngineContext, pod: PodRef) -> tuple[Volume, Volume]:
-    """The file systems of the data directory and of the WAL (often the same)."""
-    return capacity.volumes(context, pod, DATA_DIRECTORY)
-
+from hasteward_cnpg.resources import DATA_DIRECTORY, STORAGE_CLASSES, TABLESPACE_MOUNT
 
 #: $1 data directory if PGDATA is not set, $2 the mount point of tablespaces. Writes nothing; file systems
 #: that do not count inodes report none.
@@ -73,13 +59,6 @@ def _ask(context: EngineContext, pods: Sequence[PodRef]) -> dict[str, tuple[Volu
     return found
 
 
-def volumes_each(
-    context: EngineContext, pods: Sequence[PodRef]
-) -> list[tuple[Volume, Volume] | HastewardError | ValueError]:
-    """`volumes` for several members, with an error in place of each failed answer."""
-    return capacity.volumes_each(context, pods, DATA_DIRECTORY)
-
-
 def with_fixed_volumes(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
     """Add which volumes cannot be enlarged, if a member is short of space."""
     if not any(
@@ -103,9 +82,7 @@ def fixed_claims(context: EngineContext, cluster: ClusterRef) -> set[str]:
     by_class: dict[str, set[str]] = {}
     fixed: set[str] = set()
     with contextlib.suppress(HastewardError):
-        for claim in api.list(
-            PERSISTENT_VOLUME_CLAIMS, cluster.namespace, labels=volume_selector(cluster.name)
-        ):
+        for claim in data_claims(context, cluster):
             if name := mapping(claim.get("spec")).get("storageClassName"):
                 by_class.setdefault(name, set()).add(name_of(claim))
         for name, claims in by_class.items():

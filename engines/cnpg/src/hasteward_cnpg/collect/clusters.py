@@ -1,11 +1,21 @@
-"""Discovers clusters: every Cluster object is one."""
+"""Discovers clusters: every Cluster object is one. Lists the pods and claims of their members."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import EngineContext, FoundCluster, Json, Reading, list_clusters
-from hasteward_cnpg.resources import CLUSTERS, HIBERNATION
+from hasteward import (
+    PERSISTENT_VOLUME_CLAIMS,
+    PODS,
+    ClusterRef,
+    EngineContext,
+    FoundCluster,
+    Json,
+    Reading,
+    list_clusters,
+)
+from hasteward_cnpg.facts.objects import name_of
+from hasteward_cnpg.resources import CLUSTERS, HIBERNATION, instance_selector, volume_selector
 
 
 def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
@@ -16,3 +26,15 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
 def _found(body: Json) -> FoundCluster:
     hibernation = (body["metadata"].get("annotations") or {}).get(HIBERNATION, "")
     return replace(FoundCluster.of("cnpg", CLUSTERS, body), paused=str(hibernation).lower() == "on")
+
+
+def member_pods(context: EngineContext, cluster: ClusterRef) -> dict[str, Json]:
+    """The members' pods by name."""
+    listed = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
+    return {name_of(pod): pod for pod in listed}
+
+
+def data_claims(context: EngineContext, cluster: ClusterRef) -> list[Json]:
+    """The claims of the members' data volumes."""
+    labels = volume_selector(cluster.name)
+    return context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace, labels=labels)

@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from hasteward import (
-    PERSISTENT_VOLUME_CLAIMS,
     PODS,
     Absent,
     ApiNotFound,
@@ -28,6 +27,7 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse.authority import leader_of, needs_comparison, reference_of
 from hasteward_cnpg.collect.capacity import capacity_of_each
+from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.collect.connections import read_connections
 from hasteward_cnpg.collect.files import Place, read_checksum, read_files, read_tally
 from hasteward_cnpg.collect.logs import log_lines
@@ -38,7 +38,6 @@ from hasteward_cnpg.evidence import (
     UNREADABLE,
     ClaimState,
     Comparison,
-    ContainerState,
     Evidence,
     FileFacts,
     MemberEvidence,
@@ -51,7 +50,7 @@ from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.lineage import Relation
 from hasteward_cnpg.facts.logs import failed_write, last_error, login_troubles, troubles
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
-from hasteward_cnpg.resources import CONTAINER, DATA_DIRECTORY, pod_of, volume_selector
+from hasteward_cnpg.resources import CONTAINER, DATA_DIRECTORY, pod_of
 
 _TRIES = 3
 _DEFAULT_SEGMENT = 16 * 1024 * 1024
@@ -93,7 +92,7 @@ class Reader:
 
     def _read(self, member: MemberEvidence) -> Reading[FileFacts]:
         deep = self.context.depth >= Depth.DEEP
-        if _has_container(member):
+        if member.has_container:
             place = Place(pod_of(self.cluster, member.name), "")
             found = read_files(self.context, place)
             if isinstance(found, Known):
@@ -200,10 +199,7 @@ class Reader:
         """
 
         def read() -> tuple[str | None, bool]:
-            labels = volume_selector(self.cluster.name)
-            found = parse_volumes(
-                self.context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, self.cluster.namespace, labels=labels)
-            )
+            found = parse_volumes(data_claims(self.context, self.cluster))
             return found.identities.get(name), name in found.seeding
 
         return attempt(f"the volume claim of {name}", read)
@@ -221,13 +217,9 @@ class Reader:
         return {"storage": data} if data == log else {"storage": data, "walStorage": log}
 
 
-def _has_container(member: MemberEvidence) -> bool:
-    return isinstance(member.pod, Known) and member.pod.value.container is ContainerState.RUNNING
-
-
 def deepen(reader: Reader, evidence: Evidence) -> Evidence:
     """Add free space, files, logs and WAL comparisons where they can change the answer."""
-    running = [pod_of(reader.cluster, member.name) for member in evidence.members if _has_container(member)]
+    running = [pod_of(reader.cluster, member.name) for member in evidence.members if member.has_container]
     reader.volumes = capacity_of_each(reader.context, running)
     members = tuple(_with_free_space(reader, _with_files(reader, member)) for member in evidence.members)
     evidence = _reread_writers(reader, replace(evidence, members=members))

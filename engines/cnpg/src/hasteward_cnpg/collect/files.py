@@ -39,11 +39,11 @@ from hasteward_cnpg.facts.lineage import Stretch, past
 from hasteward_sql.postgresql.collect.client import one_line
 
 #: the member's own container has PGDATA; a helper pod gets the directory as $1
-_DIRECTORY = "d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}\n"
+DIRECTORY = "d=${1:-${PGDATA:-/var/lib/postgresql/data/pgdata}}\n"
 #: $1 data directory; prints whether it has data, which processes use it, and its control data. A control file
 #: that is missing counts as broken, except in an unfinished clone or after pg_upgrade, which have none.
 LOOK = (
-    _DIRECTORY
+    DIRECTORY
     + r"""
 if [ -f "$d/global/pg_control" ]; then p=there
 elif [ -f "$d/global/pg_filenode.map" ] && [ ! -e "$d/backup_label" ] && [ ! -e "$d/global/pg_control.old" ]
@@ -86,7 +86,7 @@ echo "@@end"
 #: fails if the file is preallocated and still empty. Where one file has to stand in for another, it gets a
 #: directory of links in memory; the volume is never written to.
 _SEGMENTS = (
-    _DIRECTORY
+    DIRECTORY
     + r"""
 w=$d/pg_wal
 stand_in() {
@@ -143,7 +143,7 @@ done; printf '%s\n%s\n' "$n" "$l"; }
 )
 #: $1 data directory, $2 offset, $3 count, then the WAL segments that may contain it, the most likely first
 BYTES = (
-    _DIRECTORY
+    DIRECTORY
     + r"""
 o=$2 n=$3; shift 3
 for f do

@@ -9,7 +9,6 @@ from typing import Any
 
 from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
-    PODS,
     ApiForbidden,
     ClusterRef,
     EngineContext,
@@ -21,9 +20,9 @@ from hasteward import (
     attempt,
     short,
 )
-from hasteward_cnpg.collect.capacity import volumes
-from hasteward_cnpg.evidence import ContainerState, Evidence
-from hasteward_cnpg.facts.objects import HelperFacts, helper_facts, mapping, name_of, parse_pod
+from hasteward_cnpg.collect.clusters import data_claims, member_pods
+from hasteward_cnpg.evidence import Evidence, MemberEvidence
+from hasteward_cnpg.facts.objects import HelperFacts, helper_facts, name_of, parse_pod, uid_of
 from hasteward_cnpg.facts.repair_inputs import (
     FreeSpace,
     MemberInputs,
@@ -31,31 +30,24 @@ from hasteward_cnpg.facts.repair_inputs import (
     operator_version,
     parse_repair_inputs,
 )
-from hasteward_cnpg.resources import CLUSTERS, instance_selector, pod_of, volume_selector
+from hasteward_cnpg.resources import CLUSTERS, DATA_DIRECTORY, pod_of
+from hasteward_sql.postgresql.collect.capacity import volumes
 
 
 def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> RepairInputs:
     """Cluster, pods, claims and free space as they are now. Raises the Api* errors: there is no plan without
     them.
     """
-    api = context.kubernetes
-    body = api.get(CLUSTERS, cluster.namespace, cluster.name)
-    pods = {
-        name_of(pod): pod for pod in api.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
-    }
-    claims = {
-        name_of(claim): claim
-        for claim in api.list(
-            PERSISTENT_VOLUME_CLAIMS, cluster.namespace, labels=volume_selector(cluster.name)
-        )
-    }
+    body = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
+    pods = member_pods(context, cluster)
+    claims = {name_of(claim): claim for claim in data_claims(context, cluster)}
     members = {
         member.name: MemberInputs(
-            pod=_uid(pods.get(member.name)),
-            claim=_uid(claims.get(member.name)),
+            pod=uid_of(pods.get(member.name)),
+            claim=uid_of(claims.get(member.name)),
             active=_active(pods.get(member.name)),
             helper=_helper(body, pods.get(member.name), pods),
-            free_space=_free_space(context, cluster, evidence, member.name),
+            free_space=_free_space(context, cluster, member),
         )
         for member in evidence.members
     }
@@ -74,10 +66,6 @@ def check_may_claim(context: EngineContext, cluster: ClusterRef) -> None:
             )
 
 
-def _uid(body: Json | None) -> str:
-    return str(mapping(mapping(body).get("metadata")).get("uid") or "")
-
-
 def _active(body: Json | None) -> bool:
     if body is None:
         return False
@@ -92,17 +80,13 @@ def _helper(cluster: Mapping[str, Any], pod: Json | None, pods: Mapping[str, Jso
         return None
 
 
-def _free_space(
-    context: EngineContext, cluster: ClusterRef, evidence: Evidence, name: str
-) -> Reading[FreeSpace]:
+def _free_space(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> Reading[FreeSpace]:
     """From the running container, else from when the files were read."""
-    member = evidence.member(name)
-    if member is None:
-        return Unread(f"there is no member {name}")
-    if isinstance(member.pod, Known) and member.pod.value.container is ContainerState.RUNNING:
+    name = member.name
+    if member.has_container:
 
         def look() -> FreeSpace:
-            data, wal = volumes(short(context), pod_of(cluster, name))
+            data, wal = volumes(short(context), pod_of(cluster, name), DATA_DIRECTORY)
             return FreeSpace(data.free, wal.free)
 
         return attempt(f"df in {name}", look)

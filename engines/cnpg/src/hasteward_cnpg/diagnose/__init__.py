@@ -21,7 +21,7 @@ from hasteward import (
     Unread,
 )
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
-from hasteward_cnpg.analyse.authority import accepting_writes
+from hasteward_cnpg.analyse.authority import accepting_writes, cluster_of
 from hasteward_cnpg.analyse.grace import source_disconnected
 from hasteward_cnpg.analyse.members import readable_when_stopped
 from hasteward_cnpg.analyse.operator import fences_in_the_way, rewound_at_start
@@ -126,7 +126,7 @@ def _of_member(
 ) -> Iterator[Diagnosis]:
     """The findings about one member; for a recovering one, only that it recovers."""
     assessed = analysis.assessment(member.name)
-    facts = evidence.cluster.value if isinstance(evidence.cluster, Known) else None
+    facts = cluster_of(evidence)
     recovering = analysis.recovering.get(member.name, "")
     if assessed is None or (facts is not None and facts.hibernated and assessed.health is Health.DOWN):
         return

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity, Unread
 from hasteward_cnpg.analyse import Analysis
+from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import disk_full, more_space
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Trouble
@@ -21,7 +22,7 @@ _RECENT_SECONDS = 300.0
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
     """What prevents clients from working, the primary's problems first."""
-    facts = evidence.cluster.value if isinstance(evidence.cluster, Known) else None
+    facts = cluster_of(evidence)
     named = facts.current_primary if facts is not None else ""
     for member in sorted(evidence.members, key=lambda one: one.name != named):
         yield from disk_full(cluster, evidence, analysis, member)

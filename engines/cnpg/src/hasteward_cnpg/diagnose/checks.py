@@ -6,6 +6,7 @@ from collections.abc import Collection
 
 from hasteward import Check, ClusterRef, Known, Reading, Verdict, why_not
 from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.space import cannot_grow
@@ -48,7 +49,7 @@ def capacity(
     }
     if short:
         name = min(short, key=lambda one: short[one])
-        facts = evidence.cluster.value if isinstance(evidence.cluster, Known) else None
+        facts = cluster_of(evidence)
         return Check(
             "capacity",
             f"{name} has {human(short[name])} free, but a restore of everything needs {human(need)} beside"

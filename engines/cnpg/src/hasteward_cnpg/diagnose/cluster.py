@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity
 from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
+from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.analyse.operator import operator_inactive
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClaimState, ClusterFacts, Evidence, MemberEvidence, failed
@@ -15,7 +16,7 @@ from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_POD
 
 def findings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> Iterator[Diagnosis]:
     """The findings, those about the latest data first; `diagnose` sorts them by severity."""
-    facts = evidence.cluster.value if isinstance(evidence.cluster, Known) else None
+    facts = cluster_of(evidence)
     yield from _authority(cluster, evidence, analysis)
     yield from _two_primaries(cluster, analysis)
     if facts is not None:

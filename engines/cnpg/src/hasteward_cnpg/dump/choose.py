@@ -20,10 +20,10 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import Analysis, Uncertainty
 from hasteward_cnpg.analyse.members import server_of
-from hasteward_cnpg.collect.capacity import free_memory
 from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import LEAST_MEMORY, human, producer_limit
 from hasteward_cnpg.resources import pod_of
+from hasteward_sql.postgresql.collect.capacity import free_memory
 
 _DESIGNATED = "the designated primary of a replica cluster"
 
@@ -139,7 +139,7 @@ def _asked_for(context: EngineContext, cluster: ClusterRef, evidence: Evidence, 
 
 
 def _memory(context: EngineContext, cluster: ClusterRef, member: str) -> Reading[int]:
-    return free_memory(short(context), pod_of(cluster, member))
+    return free_memory(short(context), pod_of(cluster, member), member)
 
 
 def _choice(member: str, why: str, free: Reading[int], server: ServerFacts) -> Choice:

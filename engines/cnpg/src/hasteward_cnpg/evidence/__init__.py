@@ -394,6 +394,11 @@ class MemberEvidence:
         return next((found for found in self.comparisons if found.to == other), None)
 
     @property
+    def has_container(self) -> bool:
+        """Whether its container is known to run, with or without a server."""
+        return isinstance(self.pod, Known) and self.pod.value.container is ContainerState.RUNNING
+
+    @property
     def system_id(self) -> str:
         """Its system identifier, "" if unknown."""
         if isinstance(self.server, Known):

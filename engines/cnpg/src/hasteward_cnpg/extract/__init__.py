@@ -36,6 +36,7 @@ from hasteward import (
     upload,
 )
 from hasteward_cnpg.collect import cluster_body
+from hasteward_cnpg.collect.clusters import member_pods
 from hasteward_cnpg.facts.objects import HelperFacts, helper_facts, mapping, name_of
 from hasteward_cnpg.facts.scratch import (
     DATA,
@@ -51,7 +52,7 @@ from hasteward_cnpg.facts.scratch import (
     settings,
     space_for,
 )
-from hasteward_cnpg.resources import CAPTURE_FILE, LABEL_SCRATCH, OURS, SUPERUSER, instance_selector
+from hasteward_cnpg.resources import CAPTURE_FILE, LABEL_SCRATCH, OURS, SUPERUSER
 from hasteward_sql.postgresql.collect.catalog import Globals, read_globals
 from hasteward_sql.postgresql.collect.client import Login, one_line, query
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
@@ -152,9 +153,9 @@ def _raw(source: RestoreSource) -> str:
 def _helper_facts(context: EngineContext, cluster: ClusterRef, found: Captured) -> HelperFacts:
     """The user and image for the pod: the captured member's own image, if known."""
     body = cluster_body(context, cluster)
-    listed = context.kubernetes.list(PODS, cluster.namespace, labels=instance_selector(cluster.name))
+    pods = member_pods(context, cluster)
     try:
-        facts = helper_facts(body, None, {name_of(pod): pod for pod in listed})
+        facts = helper_facts(body, None, pods)
     except ValueError as error:
         raise Refused(
             f"no scratch server can run: {error}",

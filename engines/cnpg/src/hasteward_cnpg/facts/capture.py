@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hasteward import Algorithm
+from hasteward_cnpg.facts.shell import parse_sections
 
 #: the first file in the tar of a capture
 NOTE: Final = "hasteward-capture.json"
@@ -33,13 +34,7 @@ class State:
 
 def parse_state(text: str, algorithm: Algorithm) -> State:
     """Parse the sections of the script. Raises ValueError if one is missing or empty."""
-    sections: dict[str, list[str]] = {}
-    current: list[str] = []
-    for line in text.splitlines():
-        if line.startswith("@@"):
-            current = sections.setdefault(line[2:].strip(), [])
-        else:
-            current.append(line.strip())
+    sections = parse_sections(text)
     if "end" not in sections:
         raise ValueError("the output about the data directory is incomplete")
 

@@ -10,6 +10,7 @@ from enum import StrEnum
 from hasteward_cnpg.evidence import UNREADABLE, ControlFacts, Fork, Lsn, Position, Tally
 from hasteward_cnpg.facts.capacity import parse_df
 from hasteward_cnpg.facts.lineage import parse_history, past
+from hasteward_cnpg.facts.shell import parse_sections
 
 _SEGMENT = re.compile(r"([0-9A-F]{8})[0-9A-F]{16}")
 _HISTORY = re.compile(r"([0-9A-F]{8})\.history")
@@ -90,14 +91,8 @@ class Look:
 
 
 def parse_look(text: str) -> Look:
-    """Parse the sections of the first script; lines that start with ``@@`` are their names."""
-    sections: dict[str, list[str]] = {}
-    current: list[str] = []
-    for line in text.splitlines():
-        if line.startswith("@@"):
-            current = sections.setdefault(line[2:].strip(), [])
-        else:
-            current.append(line)
+    """Parse the sections of the first script."""
+    sections = parse_sections(text, strip=False)
     if "end" not in sections:
         raise ValueError("the output about the data directory is incomplete")
     histories = {
@@ -134,7 +129,7 @@ def control_of(look: Look) -> ControlFacts:
 
     Raises NoPosition if neither is.
     """
-    if not look.header and not look.broken:
+    if not look.broken:
         return parse_control(look.control)
     words = look.header.split()
     if len(words) != 2 or not all(word.isdigit() and int(word) for word in words):  # noqa: PLR2004  explained by its context
@@ -246,10 +241,14 @@ def record_end(at: Lsn, length: int, segment_bytes: int) -> Lsn:
     return Lsn(-(-(position + left) // 8) * 8)
 
 
+def segment_number(name: str, segment_bytes: int) -> int:
+    """The number of a WAL segment, which does not depend on its timeline."""
+    return int(name[8:16], 16) * (0x100000000 // segment_bytes) + int(name[16:24], 16)
+
+
 def segment_start(name: str, segment_bytes: int) -> Lsn:
     """The position at which a WAL segment starts."""
-    per_id = 0x100000000 // segment_bytes
-    return Lsn((int(name[8:16], 16) * per_id + int(name[16:24], 16)) * segment_bytes)
+    return Lsn(segment_number(name, segment_bytes) * segment_bytes)
 
 
 def segment_name(timeline: int, at: Lsn, segment_bytes: int) -> str:

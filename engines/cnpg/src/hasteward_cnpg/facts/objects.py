@@ -191,6 +191,11 @@ def name_of(body: Mapping[str, Any]) -> str:
     return str(mapping(body.get("metadata")).get("name") or "")
 
 
+def uid_of(body: Mapping[str, Any] | None) -> str:
+    """``metadata.uid``; "" without an object."""
+    return str(mapping(mapping(body).get("metadata")).get("uid") or "")
+
+
 @dataclass(frozen=True, slots=True)
 class Volumes:
     """The claims of data volumes by member, and those that were detached from the cluster on purpose.

@@ -169,3 +169,15 @@ END_MANAGER: Final = r"""read -r n </proc/1/comm && [ "$n" = manager ] && kill 1
 def script(text: str, *arguments: str) -> list[str]:
     """The command that runs a script with a fixed locale."""
     return ["env", "LC_ALL=C", "TZ=UTC", "sh", "-c", text, "sh", *arguments]
+
+
+def parse_sections(text: str, *, strip: bool = True) -> dict[str, list[str]]:
+    """The lines of a script's output by section; lines that start with ``@@`` are their names."""
+    sections: dict[str, list[str]] = {}
+    current: list[str] = []
+    for line in text.splitlines():
+        if line.startswith("@@"):
+            current = sections.setdefault(line[2:].strip(), [])
+        else:
+            current.append(line.strip() if strip else line)
+    return sections

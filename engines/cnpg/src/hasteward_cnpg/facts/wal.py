@@ -6,6 +6,7 @@ import re
 
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
+from hasteward_cnpg.facts.shell import parse_sections
 
 _SEGMENT = re.compile(r"[0-9A-F]{24}")
 _READY = ".ready"
@@ -16,13 +17,7 @@ _SLOT_VERSIONS = frozenset({2, 3, 4, 5})
 
 def parse_wal(text: str) -> WalFacts:
     """Parse the sections. Raises ValueError if one is missing, or if a slot has an unknown format."""
-    sections: dict[str, list[str]] = {}
-    current: list[str] = []
-    for line in text.splitlines():
-        if line.startswith("@@"):
-            current = sections.setdefault(line[2:].strip(), [])
-        else:
-            current.append(line.strip())
+    sections = parse_sections(text)
     if missing := {"segments", "status", "slots", "special", "keep", "end"} - sections.keys():
         raise ValueError(f"the output about the WAL lacks {', '.join(sorted(missing))}")
     ready = {name.removesuffix(_READY) for name in sections["status"] if name.endswith(_READY)}
@@ -42,8 +37,3 @@ def _slot(line: str) -> WalSlot:
     if len(numbers) != 6 or numbers[0] != _SLOT_MAGIC or numbers[2] not in _SLOT_VERSIONS:  # noqa: PLR2004  as above
         raise ValueError(f"the state of replication slot {words[0] if words else '?'} has an unknown format")
     return WalSlot(words[0], logical=numbers[4] != 0, restart=Lsn(numbers[5]) if numbers[5] else None)
-
-
-def segment_number(name: str, segment_bytes: int) -> int:
-    """The number of a WAL segment, which does not depend on its timeline."""
-    return int(name[8:16], 16) * (0x100000000 // segment_bytes) + int(name[16:24], 16)

@@ -63,5 +63,5 @@ def _steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]
         Kind.CLONE: Rechecked(Clone(volumes), volumes),
         Kind.ADOPT: Rechecked(Adopt(volumes), volumes),
         Kind.REJOIN: Rejoin(client),
-        Kind.DISCARD: Discard(volumes),
+        Kind.DISCARD: Discard(client),
     }

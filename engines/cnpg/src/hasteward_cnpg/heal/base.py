@@ -1,17 +1,28 @@
-"""The defaults of a step handler."""
+"""The base of the steps, and what they look up in the journal."""
 
 from __future__ import annotations
 
-from hasteward import Act, EngineContext, Memo, Record
+import json
+from dataclasses import dataclass
+
+from hasteward import Act, ClusterRef, Entry, PodRef, Record, StepHandler
+from hasteward_cnpg.heal.client import ClusterClient
 
 
-class Step:
+@dataclass(frozen=True, slots=True)
+class Step(StepHandler):
     """A step that needs no preparation and has no undo, unless it says otherwise."""
 
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
+    client: ClusterClient
 
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing to undo."""
+
+def entry_of(record: Record, kind: str) -> Entry:
+    """The first step of this kind."""
+    return next(entry for entry in record.entries if entry.act.kind == kind)
+
+
+def helper_of(cluster: ClusterRef, act: Act) -> PodRef:
+    """The helper pod that the act starts."""
+    body = json.loads(act.args["manifest"])
+    container = str(body["spec"]["containers"][0]["name"])
+    return PodRef(cluster.namespace, str(body["metadata"]["name"]), container)

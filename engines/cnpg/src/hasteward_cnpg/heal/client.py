@@ -7,7 +7,6 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from hasteward import (
-    PERSISTENT_VOLUME_CLAIMS,
     PODS,
     ApiNotFound,
     ClusterRef,
@@ -22,9 +21,10 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.collect import read_cluster
+from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.server import read_server
-from hasteward_cnpg.evidence import ClusterFacts, ServerFacts
-from hasteward_cnpg.facts.objects import mapping, name_of, parse_pod
+from hasteward_cnpg.evidence import ClusterFacts, ContainerState, ServerFacts
+from hasteward_cnpg.facts.objects import mapping, name_of, parse_pod, uid_of
 from hasteward_cnpg.facts.server import not_following
 from hasteward_cnpg.resources import (
     CA_MOUNT,
@@ -33,9 +33,7 @@ from hasteward_cnpg.resources import (
     PORT,
     REPLICATION_MOUNT,
     REPLICATION_USER,
-    instance_selector,
     pod_of,
-    volume_selector,
 )
 
 #: polling interval
@@ -117,15 +115,17 @@ class ClusterClient:
 
     def uid(self, context: EngineContext, name: str) -> str:
         """The pod's UID; "" if it does not exist."""
-        return str(mapping(mapping(self.pod(context, name)).get("metadata")).get("uid") or "")
+        return uid_of(self.pod(context, name))
+
+    def has_container(self, context: EngineContext, name: str) -> bool:
+        """Whether the member's container runs, with or without a server."""
+        body = self.pod(context, name)
+        return body is not None and parse_pod(body).container is ContainerState.RUNNING
 
     def claim(self, context: EngineContext, name: str) -> str:
         """The UID of the claim for a member's data; "" if it does not exist."""
-        claims = context.kubernetes.list(
-            PERSISTENT_VOLUME_CLAIMS, self.cluster.namespace, labels=volume_selector(self.cluster.name)
-        )
-        found = [mapping(body.get("metadata")).get("uid") for body in claims if name_of(body) == name]
-        return str(found[0] or "") if found else ""
+        claims = data_claims(context, self.cluster)
+        return next((uid_of(body) for body in claims if name_of(body) == name), "")
 
     def delete(self, context: EngineContext, name: str, *, grace: int | None = None) -> None:
         """Delete a pod, if it exists. `grace` in seconds; None for the pod's own grace period."""
@@ -209,7 +209,7 @@ class ClusterClient:
         """Whether it streams, after giving a running standby the time to reconnect."""
         deadline = context.clock.monotonic() + _RECONNECT_SECONDS
         while not self.streams(context, member):
-            if context.clock.monotonic() > deadline or not self._is_standby(context, member):
+            if context.clock.monotonic() > deadline or not self.in_recovery(context, member):
                 return False
             context.clock.sleep(POLL_SECONDS)
         return True
@@ -225,20 +225,15 @@ class ClusterClient:
 
     def in_service(self, context: EngineContext, member: str) -> bool:
         """Whether it is not fenced, and its server answers."""
-        if read_cluster(context, self.cluster).is_fenced(member):
-            return False
-        try:
-            read_server(short(context), pod_of(self.cluster, member))
-        except (HastewardError, ValueError):
-            return False
-        return True
+        fenced = read_cluster(context, self.cluster).is_fenced(member)
+        return not fenced and self.in_recovery(context, member) is not None
 
-    def _is_standby(self, context: EngineContext, member: str) -> bool:
-        """Whether its server runs as a standby."""
+    def in_recovery(self, context: EngineContext, member: str) -> bool | None:
+        """Whether its server runs as a standby; None if it does not answer."""
         try:
             return read_server(short(context), pod_of(self.cluster, member)).in_recovery
         except (HastewardError, ValueError):
-            return False
+            return None
 
     def check_operator(self, context: EngineContext) -> None:
         """Refuse if the operator is unreachable: a deleted pod would not be recreated.
@@ -275,10 +270,7 @@ class ClusterClient:
     def blocked(self, context: EngineContext, member: str) -> bool:
         """Whether the operator waits for another member before it creates this one's pod."""
         try:
-            pods = context.kubernetes.list(
-                PODS, self.cluster.namespace, labels=instance_selector(self.cluster.name)
-            )
+            pods = member_pods(context, self.cluster)
         except HastewardError:
             return False
-        names = [name_of(body) for body in pods]
-        return member not in names and not all(parse_pod(body).serving for body in pods)
+        return member not in pods and not all(parse_pod(body).serving for body in pods.values())

@@ -15,7 +15,6 @@ from hasteward import (
     Captures,
     ClusterRef,
     EngineContext,
-    Entry,
     HastewardError,
     Memo,
     PodRef,
@@ -37,6 +36,7 @@ from hasteward_cnpg.collect.files import Place, read_checksum
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell
+from hasteward_cnpg.heal.base import Step, entry_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient, Donor
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.resources import pod_of
@@ -70,9 +70,7 @@ class VolumeMaintenance:
 
     def helper(self, record: Record) -> PodRef:
         """The helper pod in the journal."""
-        body = json.loads(entry_of(record, Kind.HELPER).act.args["manifest"])
-        container = str(body["spec"]["containers"][0]["name"])
-        return PodRef(self.client.cluster.namespace, str(body["metadata"]["name"]), container)
+        return helper_of(self.client.cluster, entry_of(record, Kind.HELPER).act)
 
     def source(self, context: EngineContext, pod: PodRef, record: Record) -> tuple[str, Algorithm]:
         """The connection string of the primary, verified in the helper pod by system and timeline."""
@@ -95,11 +93,6 @@ class VolumeMaintenance:
                 f" it has system identifier {' on timeline '.join(found[:2])}",
             )
         return conninfo, answer.algorithm
-
-
-def entry_of(record: Record, kind: Kind) -> Entry:
-    """The first step of this kind."""
-    return next(entry for entry in record.entries if entry.act.kind == kind)
 
 
 def arguments(act: Act, *more: str) -> tuple[str, ...]:
@@ -155,8 +148,8 @@ def run_script(context: EngineContext, pod: PodRef, argv: list[str], *, what: st
 
 
 @dataclass(frozen=True, slots=True)
-class _VolumeStep:
-    """Base of the steps on volumes."""
+class _VolumeStep(StepHandler):
+    """Base of the steps on volumes. Only a clone can be undone."""
 
     volumes: VolumeMaintenance
 
@@ -165,9 +158,6 @@ class _VolumeStep:
         del act
         self.volumes.client.planned_donor(context, record)
         return {}
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only a clone can be undone."""
 
 
 class Verify(_VolumeStep):
@@ -225,15 +215,18 @@ class Capture(_VolumeStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
         del memo
-        pod = self.volumes.isolate(context, record)
         save_pgdata(
             context,
             self.volumes.client.cluster,
             self.captures,
             member=act.member,
             ordinal=record.target.ordinal,
-            place=Place(pod, act.args["data"]),
+            place=self.place(context, act, record),
         )
+
+    def place(self, context: EngineContext, act: Act, record: Record) -> Place:
+        """Where the files are read, while nothing else uses them."""
+        return Place(self.volumes.isolate(context, record), act.args["data"])
 
 
 def retry_command(cluster: ClusterRef, record: Record) -> str:
@@ -374,26 +367,20 @@ class Adopt(_VolumeStep):
         run_script(context, pod, argv, what="swapping the data directories")
 
 
-class Discard(_VolumeStep):
+class Discard(Step):
     """Deletes the replaced data, in the member's own container."""
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
         """Only once the member streams, and only on the volume that has the replaced data."""
         del memo
-        client = self.volumes.client
-        if client.claim(context, act.member) != record.preconditions["claim"]:
+        if self.client.claim(context, act.member) != record.preconditions["claim"]:
             return None
         why = self._not_streaming(context, act, record)
         if why:
             old = f"{act.args['data']}.hasteward-old-{act.args['run']}"
             return f"it does not stream, so its old data is kept in {old}: {why}"
         context.check_lease()
-        pod = pod_of(client.cluster, act.member)
+        pod = pod_of(self.client.cluster, act.member)
         run_script(context, pod, shell.script(shell.DISCARD, *arguments(act)), what="deleting the old data")
         return None
 
@@ -402,7 +389,7 @@ class Discard(_VolumeStep):
         put_off = entry_of(record, Kind.REJOIN).state is ActState.POSTPONED
         deadline = context.clock.monotonic() + (0 if put_off else PATIENCE_SECONDS)
         while True:
-            why = self.volumes.client.not_streaming(context, act.member)
+            why = self.client.not_streaming(context, act.member)
             if not why or context.clock.monotonic() > deadline:
                 return why
             context.clock.sleep(POLL_SECONDS)

@@ -9,8 +9,8 @@ from hasteward_cnpg.analyse.rewinds import endangered
 from hasteward_cnpg.collect import collect, read_cluster
 from hasteward_cnpg.evidence import Evidence
 from hasteward_cnpg.facts.objects import mapping
+from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import ClusterClient
-from hasteward_cnpg.heal.data import entry_of
 from hasteward_cnpg.heal.stopped import stays_fenced
 from hasteward_cnpg.heal.switches import fenced_by, update_annotation
 from hasteward_cnpg.plan.acts import Kind

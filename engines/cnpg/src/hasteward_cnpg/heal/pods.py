@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
-from dataclasses import dataclass
 
 from hasteward import (
     PODS,
@@ -22,19 +22,16 @@ from hasteward_cnpg.analyse import Standing, analyse
 from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect import collect, read_cluster
 from hasteward_cnpg.facts.objects import mapping, parse_pod
-from hasteward_cnpg.heal.base import Step
-from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS, ClusterClient
+from hasteward_cnpg.heal.base import Step, helper_of
+from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS
 from hasteward_cnpg.resources import UNRECOVERABLE
 
 #: seconds between messages while waiting
 _REPORT_SECONDS = 15.0
 
 
-@dataclass(frozen=True, slots=True)
 class Restart(Step):
     """Deletes a pod; the operator recreates it on the same volumes, which also ends a back-off."""
-
-    client: ClusterClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Refused if the member streams again."""
@@ -58,11 +55,8 @@ class Restart(Step):
         self.client.delete(context, act.member)
 
 
-@dataclass(frozen=True, slots=True)
 class MarkUnrecoverable(Step):
     """Asks the operator to delete a member without data and to clone it again."""
-
-    client: ClusterClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """The member is read again: the operator deletes it without a check."""
@@ -91,17 +85,12 @@ class MarkUnrecoverable(Step):
         self.client.check_not_primary(context, act.member)
         change = {"resourceVersion": metadata["resourceVersion"], "annotations": {UNRECOVERABLE: "true"}}
         context.check_lease()
-        try:
+        with contextlib.suppress(ApiNotFound):
             context.kubernetes.patch(PODS, self.client.cluster.namespace, act.member, {"metadata": change})
-        except ApiNotFound:
-            return
 
 
-@dataclass(frozen=True, slots=True)
 class HelperPod(Step):
     """A helper pod with exclusive use of the member's volumes."""
-
-    client: ClusterClient
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Creates the pod if it does not exist. Refused if another pod uses the volumes."""
@@ -127,15 +116,11 @@ class HelperPod(Step):
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Deletes the pod and waits until it is gone: the member's own pod needs the volumes."""
         del record, memo
-        body = json.loads(act.args["manifest"])
-        end_helper(context, self.client.cluster.namespace, str(body["metadata"]["name"]))
+        end_helper(context, self.client.cluster.namespace, helper_of(self.client.cluster, act).name)
 
 
-@dataclass(frozen=True, slots=True)
 class Rejoin(Step):
     """Waits until a member streams."""
-
-    client: ClusterClient
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
         """Returns why the wait was postponed, or None. If it times out, triage reports the state at the end.

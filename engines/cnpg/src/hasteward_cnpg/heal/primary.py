@@ -17,9 +17,6 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.collect import read_cluster
-from hasteward_cnpg.collect.server import read_server
-from hasteward_cnpg.evidence import ContainerState
-from hasteward_cnpg.facts.objects import parse_pod
 from hasteward_cnpg.facts.shell import END_MANAGER, SERVES, script
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
 from hasteward_cnpg.resources import (
@@ -59,10 +56,7 @@ class PrimaryClient(ClusterClient):
 
     def accepts_writes(self, context: EngineContext) -> bool:
         """Whether its server answers, as a primary."""
-        try:
-            return not read_server(short(context), pod_of(self.cluster, self.member)).in_recovery
-        except (HastewardError, ValueError):
-            return False
+        return self.in_recovery(context, self.member) is False
 
     def runs_again(self, context: EngineContext) -> bool:
         """Whether somebody has lifted our fence and its server answers. Then its WAL is in place, and it is
@@ -104,17 +98,13 @@ class PrimaryClient(ClusterClient):
 
         An instance manager whose fence is removed while the volume is full neither ends nor tries again.
         """
-        body = self.pod(context, self.member)
-        if body is None or parse_pod(body).container is not ContainerState.RUNNING:
-            return
-        if self._is_stopped(context):
+        if self.has_container(context, self.member) and self._is_stopped(context):
             context.check_lease()
             with contextlib.suppress(HastewardError):  # the exec may end with its container
                 capture(short(context), pod_of(self.cluster, self.member), script(END_MANAGER))
 
     def _is_stopped(self, context: EngineContext) -> bool:
-        body = self.pod(context, self.member)
-        if body is None or parse_pod(body).container is not ContainerState.RUNNING:
+        if not self.has_container(context, self.member):
             return True
         own = pod_of(self.cluster, self.member)
         try:

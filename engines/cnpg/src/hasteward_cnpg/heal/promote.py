@@ -29,6 +29,7 @@ from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.facts.scratch import RUN
 from hasteward_cnpg.facts.timeline import BRANCH, READ_WAL_FILE, history_name, settings
+from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
 from hasteward_cnpg.heal.data import (
     Adopt,
@@ -178,7 +179,7 @@ class Start:
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """As soon as its pod exists, reconciliation is paused again."""
         del memo
-        entry = next(entry for entry in record.entries if entry.act.kind == Kind.PAUSE)
+        entry = entry_of(record, Kind.PAUSE)
         if self._why_not(context, act, record):
             if self.client.pod(context, act.member) is None:
                 self.pause.do(context, entry.act, record, entry.memo)

@@ -24,8 +24,9 @@ from hasteward_cnpg.analyse.authority import CONTAINED, judge
 from hasteward_cnpg.collect import read_cluster, reread
 from hasteward_cnpg.collect.files import Place
 from hasteward_cnpg.facts.objects import parse_pod
+from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import POLL_SECONDS
-from hasteward_cnpg.heal.data import VolumeMaintenance, entry_of
+from hasteward_cnpg.heal.data import VolumeMaintenance
 from hasteward_cnpg.plan.acts import Kind
 
 

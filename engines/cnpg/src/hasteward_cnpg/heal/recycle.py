@@ -28,7 +28,7 @@ from hasteward_cnpg.facts.names import slot_name
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS, MARK_SAVED, REMOVE_OLDER
 from hasteward_cnpg.facts.shell import SERVES, script
 from hasteward_cnpg.heal.base import Step
-from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
+from hasteward_cnpg.heal.client import POLL_SECONDS
 from hasteward_cnpg.heal.data import run_script
 from hasteward_cnpg.heal.primary import PrimaryClient
 from hasteward_cnpg.resources import (
@@ -75,20 +75,25 @@ def warn_of_gap(context: EngineContext, cluster: ClusterRef, ordinal: int, snaps
     context.reporter.emit(Warned("heal.archive_gap", text))
 
 
-@dataclass(frozen=True, slots=True)
-class SaveReady:
-    """Saves the WAL that the archive does not have, while the server runs. Nothing writes to a segment that
-    waits for the archive.
-    """
+class _OnPrimary(Step):
+    """Base of the steps on the running primary."""
 
     client: PrimaryClient
-    captures: Captures
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Refused if another member is the primary now."""
         del act, record
         self.client.check_role(context)
         return {}
+
+
+@dataclass(frozen=True, slots=True)
+class SaveReady(_OnPrimary):
+    """Saves the WAL that the archive does not have, while the server runs. Nothing writes to a segment that
+    waits for the archive. An undo leaves the snapshot.
+    """
+
+    captures: Captures
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
@@ -107,21 +112,9 @@ class SaveReady:
         )
         warn_of_gap(context, self.client.cluster, record.target.ordinal, saved)
 
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The snapshot stays."""
 
-
-@dataclass(frozen=True, slots=True)
-class MarkSaved(Step):
+class MarkSaved(_OnPrimary):
     """Marks the saved segments as archived, so that PostgreSQL removes them."""
-
-    client: PrimaryClient
-
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if another member is the primary now."""
-        del act, record
-        self.client.check_role(context)
-        return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Only renames files, so it needs no space."""
@@ -132,11 +125,8 @@ class MarkSaved(Step):
         run_script(context, pod, argv, what="marking the saved WAL")
 
 
-@dataclass(frozen=True, slots=True)
 class Recycle(Step):
     """Makes a checkpoint on the running primary, so that it removes WAL that is no longer retained."""
-
-    client: ClusterClient
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Repeated until there is space for a segment, because the slots advance only after a while. The
@@ -164,13 +154,10 @@ class Recycle(Step):
         return "" if free >= segment else f"{human(free)} free"
 
 
-@dataclass(frozen=True, slots=True)
 class DropCopies(Step):
     """Drops the standbys' copies of slots that were given up. The operator does not: it makes the original
     again, without a position, and leaves the copies of such a slot as they are.
     """
-
-    client: ClusterClient
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """A standby that does not answer must not keep the primary down. Triage finds its copy later."""

@@ -31,11 +31,12 @@ from hasteward import (
 )
 from hasteward_cnpg.capture.wal import save_wal
 from hasteward_cnpg.collect import read_cluster
+from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.objects import mapping, name_of, parse_fences, parse_pod
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVER
 from hasteward_cnpg.facts.shell import script
-from hasteward_cnpg.heal.base import Step
+from hasteward_cnpg.heal.base import Step, entry_of, helper_of
 from hasteward_cnpg.heal.client import POLL_SECONDS
 from hasteward_cnpg.heal.data import run_tool
 from hasteward_cnpg.heal.pods import HelperPod
@@ -47,7 +48,6 @@ from hasteward_cnpg.plan.space import SpaceKind
 from hasteward_cnpg.resources import (
     FENCED_INSTANCES,
     WAL_DIRECTORY,
-    volume_selector,
 )
 from hasteward_sql.postgresql.facts.quoting import literal
 
@@ -112,7 +112,7 @@ class FencePrimary(Fence):
         """Afterwards the server runs, or its container is in a crash loop as before."""
         if self.client.pod(context, act.member) is None:
             # without the fence, the operator would fail over instead of recreating the pod
-            pause = next(entry for entry in record.entries if entry.act.kind == Kind.PAUSE)
+            pause = entry_of(record, Kind.PAUSE)
             Pause(self.client).undo(context, pause.act, record, pause.memo)
             deadline = context.clock.monotonic() + _POD_SECONDS
             while not self.client.uid(context, act.member) and context.clock.monotonic() < deadline:
@@ -121,19 +121,15 @@ class FencePrimary(Fence):
         self.client.restart_if_stuck(context)
 
 
-@dataclass(frozen=True, slots=True)
 class SpareClaim(Step):
     """Creates the claim of the temporary volume, of the same storage class as the member's own."""
-
-    client: PrimaryClient
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Creates it if it does not exist."""
         del record, memo
         body = json.loads(act.args["manifest"])
         namespace = self.client.cluster.namespace
-        labels = volume_selector(self.client.cluster.name)
-        claims = context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, namespace, labels=labels)
+        claims = data_claims(context, self.client.cluster)
         own = next((claim for claim in claims if name_of(claim) == act.member), None)
         storage_class = mapping(mapping(own).get("spec")).get("storageClassName")
         if storage_class:
@@ -163,13 +159,10 @@ class _WalStep(Step):
 
     def isolate(self, context: EngineContext, record: Record) -> PodRef:
         """The helper pod. The steps are repeated, because any of them may have been undone."""
-        entries = {entry.act.kind: entry for entry in record.entries}
         for kind in _ISOLATION:
-            entry = entries[kind.value]
-            self.isolation[kind.value].do(context, entry.act, record, entry.memo)
-        body = json.loads(entries[Kind.HELPER.value].act.args["manifest"])
-        container = str(body["spec"]["containers"][0]["name"])
-        return PodRef(self.client.cluster.namespace, str(body["metadata"]["name"]), container)
+            entry = entry_of(record, kind)
+            self.isolation[kind].do(context, entry.act, record, entry.memo)
+        return helper_of(self.client.cluster, entry_of(record, Kind.HELPER).act)
 
     def run(self, context: EngineContext, record: Record, text: str, act: Act, *more: str) -> None:
         """Run a script once no server can use the volumes. Raises RunFailed with its last lines."""
@@ -236,7 +229,7 @@ class MoveWal(_WalStep):
 
 @dataclass(frozen=True, slots=True)
 class SaveWal(_WalStep):
-    """Saves the WAL that the archive does not have, as a proven snapshot."""
+    """Saves the WAL that the archive does not have, as a proven snapshot. An undo leaves that."""
 
     captures: Captures
 
@@ -255,9 +248,6 @@ class SaveWal(_WalStep):
             algorithm=algorithm,
         )
         warn_of_gap(context, self.client.cluster, record.target.ordinal, saved)
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The snapshot stays."""
 
 
 class Checkpoint(_WalStep):
@@ -279,7 +269,6 @@ class Checkpoint(_WalStep):
         """Nothing to undo: the data is the same, and nobody needs the WAL that was removed."""
 
 
-@dataclass(frozen=True, slots=True)
 class Serve(Step):
     """Waits until the primary accepts writes."""
 

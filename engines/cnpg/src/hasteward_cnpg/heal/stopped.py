@@ -6,7 +6,6 @@ client that knows that the primary is being replaced.
 
 from __future__ import annotations
 
-import json
 from dataclasses import dataclass, replace
 
 from hasteward import (
@@ -23,7 +22,6 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse.authority import judge
 from hasteward_cnpg.analyse.promotion import not_promotable
-from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import read_cluster, reread_all
 from hasteward_cnpg.collect.files import Place
 from hasteward_cnpg.diagnose.commands import promote
@@ -32,9 +30,9 @@ from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import parse_fences
 from hasteward_cnpg.facts.timeline import MARK
-from hasteward_cnpg.heal.base import Step
+from hasteward_cnpg.heal.base import Step, entry_of, helper_of
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient, Donor
-from hasteward_cnpg.heal.data import Capture, VolumeMaintenance, entry_of, run_script
+from hasteward_cnpg.heal.data import Capture, run_script
 from hasteward_cnpg.heal.pods import HelperPod
 from hasteward_cnpg.heal.switches import (
     Fence,
@@ -248,8 +246,7 @@ class OwnVolumes(HelperPod):
         Remove(self.client).do(context, entry_of(record, Kind.REMOVE).act, record, {})
         super().do(context, act, record, memo)
         if is_new(record):
-            place = helper_place(act)
-            mark(context, place.pod, place.directory)
+            mark(context, helper_of(self.client.cluster, act), DATA_DIRECTORY)
 
 
 @dataclass(frozen=True)
@@ -287,18 +284,6 @@ class RemovePod(Remove):
             context.reporter.emit(Warned("undo.not_marked", text))
 
 
-def helper_place(act: Act) -> Place:
-    """The data directory in the helper pod that the act starts."""
-    body = json.loads(act.args["manifest"])
-    pod = PodRef(
-        str(body["metadata"]["namespace"]),
-        str(body["metadata"]["name"]),
-        str(body["spec"]["containers"][0]["name"]),
-    )
-    return Place(pod, DATA_DIRECTORY)
-
-
-@dataclass(frozen=True, slots=True)
 class ClusterStep(Step):
     """Base of the steps that are not about one member."""
 
@@ -311,12 +296,12 @@ class ClusterStep(Step):
         return {}
 
 
-def place_of(client: Client, record: Record, member: str) -> Place:
+def place_of(client: ClusterClient, record: Record, member: str) -> Place:
     """Where a stopped member's files are read: in its helper pod, or else in its own container."""
     mine = of_member(record, member)
     helper = next((entry for entry in mine.entries if entry.act.kind == Kind.HELPER), None)
     if helper is not None and helper.begun:
-        return helper_place(helper.act)
+        return Place(helper_of(client.cluster, helper.act), DATA_DIRECTORY)
     return Place(pod_of(client.cluster, member), "")
 
 
@@ -346,19 +331,7 @@ class CaptureStopped(Capture):
         del context, act, record
         return {}
 
-    def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
-        del memo
-        save_pgdata(
-            context,
-            self.volumes.client.cluster,
-            self.captures,
-            member=act.member,
-            ordinal=record.target.ordinal,
-            place=place_of(_client(self.volumes), record, act.member),
-        )
-
-
-def _client(volumes: VolumeMaintenance) -> Client:
-    assert isinstance(volumes.client, Client)  # noqa: S101  see `promotion_steps`
-    return volumes.client
+    def place(self, context: EngineContext, act: Act, record: Record) -> Place:
+        """All servers are stopped already."""
+        del context
+        return place_of(self.volumes.client, record, act.member)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from hasteward import (
     Act,
@@ -28,6 +27,7 @@ from hasteward import (
 from hasteward_cnpg.evidence import ContainerState
 from hasteward_cnpg.facts.objects import mapping, parse_fences, parse_pod
 from hasteward_cnpg.facts.shell import SERVES, script
+from hasteward_cnpg.heal.base import Step
 from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
 from hasteward_cnpg.resources import (
     CLUSTERS,
@@ -118,11 +118,8 @@ def remove_fence(context: EngineContext, client: ClusterClient, member: str, was
     update_annotation(context, client, FENCED_INSTANCES, removed)
 
 
-@dataclass(frozen=True, slots=True)
-class Fence:
+class Fence(Step):
     """Adds the member to the fenced instances, and waits for its server to stop."""
-
-    client: ClusterClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Refused if the member was changed or fenced since the plan. Records the annotation."""
@@ -158,8 +155,7 @@ class Fence:
         deadline = context.clock.monotonic() + _STOP_SECONDS
         argv = script(SERVES, DATA_DIRECTORY)
         while context.clock.monotonic() < deadline:
-            body = self.client.pod(context, member)
-            if body is None or parse_pod(body).container is not ContainerState.RUNNING:
+            if not self.client.has_container(context, member):
                 return
             try:
                 answer = capture(short(context), pod_of(self.client.cluster, member), argv)
@@ -210,11 +206,8 @@ class FenceReplica(Fence):
         super().do(context, act, record, memo)
 
 
-@dataclass(frozen=True, slots=True)
-class Pause:
+class Pause(Step):
     """Pauses reconciliation by the operator."""
-
-    client: ClusterClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """The primary must still be the one of the plan."""
@@ -253,11 +246,8 @@ class Pause:
         update_cluster(context, self.client, change)
 
 
-@dataclass(frozen=True, slots=True)
-class Remove:
+class Remove(Step):
     """Deletes the member's pod; while reconciliation is paused it is not recreated."""
-
-    client: ClusterClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """The primary must still be the one of the plan."""

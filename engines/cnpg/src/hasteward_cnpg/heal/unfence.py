@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
 
 from hasteward import Act, EngineContext, Json, Memo, Record
 from hasteward_cnpg.facts.objects import parse_cluster
@@ -26,11 +25,8 @@ def lift_fence(context: EngineContext, client: ClusterClient, member: str) -> No
     update_cluster(context, client, change)
 
 
-@dataclass(frozen=True, slots=True)
 class Unfence(Step):
     """Lets a member start once the data that was fenced has been replaced."""
-
-    client: ClusterClient
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """The fences of other members stay."""

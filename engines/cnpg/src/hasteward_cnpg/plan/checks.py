@@ -29,9 +29,6 @@ class Checked:
             text, hint=hint or f"hasteward triage {self._cluster.flags} --deep", code=f"plan.{code}"
         )
 
-    def _annotate(self, change: str) -> str:
-        return commands.annotate(self._cluster, change)
-
     def _cluster_facts(self) -> ClusterFacts:
         if not isinstance(self._evidence.cluster, Known):
             raise self._refuse(
@@ -43,7 +40,7 @@ class Checked:
                 "reconciliation_off",
                 f"reconciliation is paused ({RECONCILIATION}: disabled), so the operator would not start a"
                 " repaired member",
-                self._annotate(f"{RECONCILIATION}-"),
+                commands.annotate(self._cluster, f"{RECONCILIATION}-"),
             )
         why = operator_inactive(self._evidence) if self.recreates else ""
         if why:
@@ -56,13 +53,13 @@ class Checked:
             raise self._refuse(
                 "hibernated",
                 "the cluster is hibernated, so no member is meant to run",
-                self._annotate(f"--overwrite {HIBERNATION}=off"),
+                commands.annotate(self._cluster, f"--overwrite {HIBERNATION}=off"),
             )
         if facts.fence_note:
             raise self._refuse(
                 "fence_unreadable",
                 f"{facts.fence_note}; our fence would overwrite it",
-                self._annotate(f"{FENCED_INSTANCES}-"),
+                commands.annotate(self._cluster, f"{FENCED_INSTANCES}-"),
             )
         return facts
 

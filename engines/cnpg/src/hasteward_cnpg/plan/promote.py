@@ -31,7 +31,7 @@ from hasteward import (
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.analyse.promotion import rewind_point
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClaimState, ContainerState, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence import ClaimState, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
@@ -130,11 +130,13 @@ class _Promotion(Checked):
         """All steps, in their order."""
         new, others = self._target.member, self._others
         stopped = [
-            name for name in others if not self._has_container(name) or self._places[name].ignores_fence
+            name
+            for name in others
+            if not self._members[name].has_container or self._places[name].ignores_fence
         ]
         running = [name for name in others if name not in stopped]
         acts = [self._of(others[0], Kind.FENCE)] if others else []
-        acts.append(self._pause())
+        acts.append(self._of(new, Kind.PAUSE))
         acts += [self._of(name, Kind.FENCE) for name in (*others[1:], new)]
         for name in (*stopped, new):
             acts += [self._of(name, Kind.REMOVE), self._of(name, Kind.HELPER)]
@@ -155,31 +157,23 @@ class _Promotion(Checked):
 
     def preconditions(self) -> Mapping[str, str]:
         """What the steps check again. `own` says whether the member was a primary when it last ran."""
-        member = self._evidence.member(self._target.member)
+        member = self._members[self._target.member]
         known = {
             "old": self._facts.current_primary,
             "primary": self._target.member,
             "timeline": str(self._timeline),
-            "system": "" if member is None else member.system_id,
-            "own": "yes" if member is not None and member.writes else "no",
+            "system": member.system_id,
+            "own": "yes" if member.writes else "no",
         }
         for name in self._places:
             found = self._inputs.members[name]
             known |= {f"pod {name}": found.pod, f"claim {name}": found.claim}
         return known
 
-    def _has_container(self, name: str) -> bool:
-        member = self._evidence.member(name)
-        pod = None if member is None else member.pod
-        return isinstance(pod, Known) and pod.value.container is ContainerState.RUNNING
-
     def _of(self, name: str, kind: Kind) -> Act:
         """A step that stops a member."""
         acts = self._places[name].quiesce(empty=False)
         return _named(next(act for act in acts if act.kind == kind))
-
-    def _pause(self) -> Act:
-        return self._of(self._target.member, Kind.PAUSE)
 
     def _act(self, kind: Kind, text: str, reversal: Reversal, args: Mapping[str, str]) -> Act:
         return Act(f"{kind}-{self._target.member}", kind, self._target.member, text, reversal, args)

@@ -28,7 +28,7 @@ from hasteward import (
 from hasteward_cnpg.analyse import Analysis, Standing, analyse
 from hasteward_cnpg.analyse.members import readable_when_stopped
 from hasteward_cnpg.analyse.operator import fences_in_the_way
-from hasteward_cnpg.analyse.remedy import is_lost
+from hasteward_cnpg.analyse.remedy import is_lost, streams
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import more_space
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts, Trouble
@@ -36,7 +36,7 @@ from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.facts.names import next_member, ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
-from hasteward_cnpg.facts.server import commits_need, not_following, streams_damaged
+from hasteward_cnpg.facts.server import commits_need, streams_damaged
 from hasteward_cnpg.plan.acts import Kind, Place, unfence
 from hasteward_cnpg.plan.checks import Checked
 from hasteward_cnpg.plan.space import relief_plan, with_checkpoint
@@ -188,13 +188,9 @@ class _Planner(Checked):
             "system": self._primary.system_id,
             "timeline": str(self._primary.timeline),
             "position": "" if position is None else str(position),
-            "follows": "yes" if self._follows(member) else "no",
+            "follows": "yes" if streams(member, self._primary) else "no",
             "diverged": "yes" if self._analysis.standing.get(member.name) is Standing.DIVERGED else "no",
         }
-
-    def _follows(self, member: MemberEvidence) -> bool:
-        server = member.server.value if isinstance(member.server, Known) else None
-        return server is not None and server.in_recovery and not not_following(server, self._primary)
 
     def _restart(self, target: Target, inputs: MemberInputs) -> tuple[Act, ...]:
         name = target.member

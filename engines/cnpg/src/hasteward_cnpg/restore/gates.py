@@ -8,11 +8,11 @@ from collections.abc import Sequence
 
 from hasteward import ClusterRef, EngineContext, Known, Refused, short
 from hasteward_cnpg.analyse import Analysis, Uncertainty
-from hasteward_cnpg.collect.capacity import volumes_each
 from hasteward_cnpg.diagnose.commands import triage
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import human
-from hasteward_cnpg.resources import pod_of
+from hasteward_cnpg.resources import DATA_DIRECTORY, pod_of
+from hasteward_sql.postgresql.collect.capacity import volumes_each
 from hasteward_sql.postgresql.restore.gates import space_needed
 from hasteward_sql.postgresql.restore.target import Item
 
@@ -84,7 +84,7 @@ def check_space(
     data_needed, wal_needed = space_needed(items, wal_growth)
     notes = []
     running = [member for member in evidence.members if isinstance(member.server, Known)]
-    found = volumes_each(short(context), [pod_of(cluster, member.name) for member in running])
+    found = volumes_each(short(context), [pod_of(cluster, member.name) for member in running], DATA_DIRECTORY)
     for member, volumes in zip(running, found, strict=True):
         if isinstance(volumes, Exception):
             raise _unread(cluster, member.name, volumes) from volumes

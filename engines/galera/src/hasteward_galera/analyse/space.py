@@ -37,10 +37,14 @@ def is_full(member: MemberEvidence | None) -> bool:
     return is_exhausted(volume) or failed or member.too_small or volume.free < member.refused_bytes
 
 
+def is_short(member: MemberEvidence) -> bool:
+    """Whether its volume is full, or almost."""
+    return is_full(member) or (isinstance(member.volume, Known) and is_almost_full(member.volume.value))
+
+
 def hangs(member: MemberEvidence) -> bool:
     """Whether its server waits for space before it accepts connections. No state transfer fits there."""
-    alive = isinstance(member.pod, Known) and member.pod.value.alive
-    return alive and cannot_accept_writes(member) and is_full(member)
+    return member.alive and cannot_accept_writes(member) and is_full(member)
 
 
 def would_fit(member: MemberEvidence, donor: MemberEvidence | None) -> bool:

@@ -24,6 +24,7 @@ from hasteward import (
     Known,
     Question,
     Reading,
+    Resource,
     RunFailed,
     StepDone,
     Unread,
@@ -106,12 +107,11 @@ class _Inventory:
     @property
     def reading(self) -> Reading[int]:
         """Whether both were listed."""
-        for each in (self.pods, self.claims):
-            if not isinstance(each, Known):
-                return each
-        return Known(
-            len(self.pods.value) if isinstance(self.pods, Known) else 0, "the lists of pods and claims"
-        )
+        if not isinstance(self.pods, Known):
+            return self.pods
+        if not isinstance(self.claims, Known):
+            return self.claims
+        return Known(len(self.pods.value), "the lists of pods and claims")
 
 
 def collect(
@@ -175,11 +175,7 @@ def _collect(
     if isinstance(stateful_set, Known):
         facts = replace(facts, template=stateful_set.value.template)
     inventory = _Inventory(
-        attempt("the list of pods", lambda: _named(context.kubernetes.list(PODS, cluster.namespace))),
-        attempt(
-            "the list of claims",
-            lambda: _named(context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)),
-        ),
+        _list(context, cluster, PODS, "pods"), _list(context, cluster, PERSISTENT_VOLUME_CLAIMS, "claims")
     )
     secret = password(context, cluster, facts)
     members = tuple(
@@ -222,8 +218,11 @@ def read_cluster(context: EngineContext, cluster: ClusterRef) -> ClusterFacts:
         ) from error
 
 
-def _named(rows: list[dict[str, Any]]) -> Rows:
-    return {name_of(row): row for row in rows}
+def _list(context: EngineContext, cluster: ClusterRef, resource: Resource, what: str) -> Reading[Rows]:
+    return attempt(
+        f"the list of {what}",
+        lambda: {name_of(row): row for row in context.kubernetes.list(resource, cluster.namespace)},
+    )
 
 
 def _names(cluster: ClusterRef, facts: ClusterFacts, inventory: _Inventory) -> list[str]:
@@ -274,7 +273,7 @@ def read_pods(
     context: EngineContext, cluster: ClusterRef, names: Sequence[str]
 ) -> dict[str, Reading[PodFacts]]:
     """The pods of these members now."""
-    pods = attempt("the list of pods", lambda: _named(context.kubernetes.list(PODS, cluster.namespace)))
+    pods = _list(context, cluster, PODS, "pods")
     return {name: _pod(_Inventory(pods, pods), name) for name in names}
 
 
@@ -367,8 +366,7 @@ def _may_have_ended(evidence: Evidence) -> bool:
 
 def _is_silent(member: MemberEvidence) -> bool:
     """Whether its container runs, as its pod says, but no command could be run in it."""
-    alive = isinstance(member.pod, Known) and member.pod.value.alive
-    return alive and isinstance(member.server, Unread) and not isinstance(member.volume, Known)
+    return member.alive and isinstance(member.server, Unread) and not isinstance(member.volume, Known)
 
 
 def _with_new_pods(
@@ -413,7 +411,7 @@ def _query_members(
     context: EngineContext, cluster: ClusterRef, members: tuple[MemberEvidence, ...], secret: Reading[str]
 ) -> tuple[MemberEvidence, ...]:
     """Query all servers in parallel, so that the answers belong together and a slow one delays nobody."""
-    alive = [member.name for member in members if isinstance(member.pod, Known) and member.pod.value.alive]
+    alive = [member.name for member in members if member.alive]
     found = ask(context, cluster, alive, secret)
     return tuple(
         _with_answers(member, found[member.name]) if member.name in found else member for member in members
@@ -423,7 +421,7 @@ def _query_members(
 def _with_answers(member: MemberEvidence, answers: Reading[Mapping[str, Answer]]) -> MemberEvidence:
     match answers:
         case Known(parts):
-            server: Reading[ServerFacts] = attempt(f"the server of {member.name}", partial(_server, parts))
+            server = _server(member.name, answers)
             volume: Reading[Volume] = attempt(
                 f"df in {member.name}",
                 lambda: parse_volume(parts["disk"], parts.get("data"), parts.get("faults")),
@@ -473,18 +471,14 @@ def read_servers(
     context: EngineContext, cluster: ClusterRef, members: Sequence[str], root_password: str
 ) -> dict[str, Reading[ServerFacts]]:
     """Query some servers now, in parallel."""
-    found: dict[str, Reading[ServerFacts]] = {}
-    for name, answers in ask(context, cluster, members, Known(root_password, "the Secret")).items():
-        match answers:
-            case Known(parts):
-                found[name] = attempt(f"the server of {name}", partial(_server, parts))
-            case Absent() | Unread():
-                found[name] = answers
-    return found
+    found = ask(context, cluster, members, Known(root_password, "the Secret"))
+    return {name: _server(name, answers) for name, answers in found.items()}
 
 
-def _server(parts: Mapping[str, Answer]) -> ServerFacts:
-    return parse_server(parts["status"])
+def _server(name: str, answers: Reading[Mapping[str, Answer]]) -> Reading[ServerFacts]:
+    if not isinstance(answers, Known):
+        return answers
+    return attempt(f"the server of {name}", lambda: parse_server(answers.value["status"]))
 
 
 def read_server(

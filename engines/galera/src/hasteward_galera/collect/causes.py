@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, HastewardError, Known
-from hasteward_galera.analyse.space import is_almost_full, is_full, is_too_small
+from hasteward_galera.analyse.space import is_short, is_too_small
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.logs import (
     decisive_line,
@@ -48,9 +48,9 @@ def with_space(context: EngineContext, cluster: ClusterRef, evidence: Evidence) 
 
 
 def _with_space(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> MemberEvidence:
-    if not is_full(member) and not (isinstance(member.volume, Known) and is_almost_full(member.volume.value)):
+    if not is_short(member):
         return member
-    if isinstance(member.pod, Known) and member.pod.value.alive:
+    if member.alive:
         log = _log(context, cluster, member.name, previous=False)
         if disk_full(log):
             member = replace(member, disk_full=True, cause=decisive_line(log))

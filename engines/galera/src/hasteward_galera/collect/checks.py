@@ -46,7 +46,7 @@ def _login(cluster: ClusterRef, facts: ClusterFacts, found: Reading[str]) -> Che
 
 
 def _programs(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Check:
-    running = [one.name for one in evidence.members if isinstance(one.pod, Known) and one.pod.value.alive]
+    running = [one.name for one in evidence.members if one.alive]
     if not running:
         return Check("programs", "no server runs, so no container was checked", Verdict.SKIPPED)
     return check_programs(context, pod_of(cluster, running[0]), *_PROGRAMS)

@@ -9,7 +9,7 @@ volume. The files are read beside them; a repair reads them again once they are 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from hasteward import (
     PODS,
@@ -36,26 +36,15 @@ from hasteward_galera.evidence import (
     ClaimFacts,
     ClusterFacts,
     Evidence,
-    FileFacts,
     MemberEvidence,
     PodFacts,
     Recovered,
-    Volume,
 )
 from hasteward_galera.facts.galera import parse_files, parse_recovered, parse_volume
 from hasteward_galera.facts.helpers import RECOVERY_KIB, data_folder, reader
 from hasteward_galera.facts.objects import is_gated, mapping, mounts
 from hasteward_galera.facts.shell import files_argv, recover_argv
 from hasteward_galera.resources import CONTAINER, MOUNT, SCRATCH, claim_of
-
-
-@dataclass(frozen=True, slots=True)
-class _Files:
-    """The result of a helper pod."""
-
-    files: Reading[FileFacts]
-    recovered: Reading[Recovered]
-    volume: Reading[Volume]
 
 
 def deepen(
@@ -98,8 +87,7 @@ def _with_files(
     if obstacle:
         return _unreadable(member, obstacle)
     found = _read_files(context, cluster, facts, member)
-    volume = member.volume if isinstance(member.volume, Known) else found.volume
-    return replace(member, files=found.files, recovered=found.recovered, volume=volume)
+    return replace(found, volume=member.volume) if isinstance(member.volume, Known) else found
 
 
 def _unreadable(member: MemberEvidence, why: str) -> MemberEvidence:
@@ -128,17 +116,17 @@ def _obstacle(
 
 def _read_files(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence
-) -> _Files:
+) -> MemberEvidence:
     before = _users(context, cluster, member)
     try:
         with helper_pod(context, cluster.namespace, reader(cluster, facts, member, context.run.id)) as pod:
-            found = _read(context, facts, member.name, pod)
+            found = _read(context, facts, member, pod)
     except (HastewardError, ValueError) as error:
         unread = Unread(f"the files of {member.name}: {error}")
-        return _Files(unread, unread, unread)
+        return replace(member, files=unread, recovered=unread, volume=unread)
     if _users(context, cluster, member) != before:
         unread = Unread(f"a server of {member.name} was started while its files were read; {BY_STOP}")
-        return _Files(unread, unread, found.volume)
+        return replace(member, files=unread, recovered=unread, volume=found.volume)
     return found
 
 
@@ -168,21 +156,22 @@ def _users(context: EngineContext, cluster: ClusterRef, of: MemberEvidence) -> o
     return seen
 
 
-def _read(context: EngineContext, facts: ClusterFacts, member: str, pod: PodRef) -> _Files:
+def _read(context: EngineContext, facts: ClusterFacts, member: MemberEvidence, pod: PodRef) -> MemberEvidence:
     data = data_folder(facts)
-    source = f"the files of {member}"
+    source = f"the files of {member.name}"
     answers = _run(context, pod, files_argv(MOUNT, data))
-    volume = attempt(f"df of {member}", lambda: parse_volume(answers["disk"], answers.get("data")))
+    volume = attempt(f"df of {member.name}", lambda: parse_volume(answers["disk"], answers.get("data")))
     match answers["presence"].text.strip():
         case "empty":
             empty = Absent(f"{source}: the volume is mounted and has no data")
-            return _Files(empty, empty, volume)
+            return replace(member, files=empty, recovered=empty, volume=volume)
         case "there":
             files = attempt(source, lambda: parse_files(answers))
         case _:
             unread = Unread(f"{source}: it is unknown whether there is a data directory")
-            return _Files(unread, unread, volume)
-    return _Files(files, recover(context, pod, member, data, facts.library), volume)
+            return replace(member, files=unread, recovered=unread, volume=volume)
+    recovered = recover(context, pod, member.name, data, facts.library)
+    return replace(member, files=files, recovered=recovered, volume=volume)
 
 
 def recover(context: EngineContext, pod: PodRef, member: str, data: str, library: str) -> Reading[Recovered]:

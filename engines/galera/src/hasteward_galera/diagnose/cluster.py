@@ -88,13 +88,11 @@ def _versions(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
 
 def retention(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
     """Whether a scale-down would delete volumes."""
-    match evidence.stateful_set:
-        case Known(found) if found.deletes_claims:
-            pass
-        case _:
-            return []
+    if not isinstance(evidence.stateful_set, Known) or not evidence.stateful_set.value.deletes_claims:
+        return []
     clean = '{"spec":{"storage":{"pvcRetentionPolicy":{"whenScaled":"Retain"}}}}'
-    worst = _urgency(evidence)
+    # critical if the operator is about to recover the cluster
+    worst = Severity.CRITICAL if evidence.cluster.latched else Severity.WARNING
     return [
         Diagnosis(
             "galera-scale-down-deletes",
@@ -104,8 +102,3 @@ def retention(cluster: ClusterRef, evidence: Evidence) -> list[Diagnosis]:
             patch_of(cluster, clean),
         )
     ]
-
-
-def _urgency(evidence: Evidence) -> Severity:
-    """Critical if the operator is about to recover the cluster."""
-    return Severity.CRITICAL if evidence.cluster.latched else Severity.WARNING

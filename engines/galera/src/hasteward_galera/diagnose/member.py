@@ -166,20 +166,13 @@ def _server(cluster: ClusterRef, evidence: Evidence, member: MemberEvidence) -> 
 
 def _object_findings(cluster: ClusterRef, member: MemberEvidence) -> list[Finding]:
     found = []
-    match member.pod:
-        case Known(pod) if not pod.scheduled:
-            summary = (
-                f"the pod of {member.name} cannot be scheduled, and the operator's recovery waits for it"
-                " forever"
-            )
-            found.append(("galera-unscheduled", Severity.CRITICAL, summary, _describe(cluster, member)))
-        case _:
-            pass
-    match member.claim:
-        case Known(claim) if claim.users and claim.job is None:
-            summary = f"another pod uses the volume of {member.name}: {', '.join(claim.users)}"
-            remedy = f"kubectl describe pod {claim.users[0]} -n {cluster.namespace}"
-            found.append(("galera-volume-in-use", Severity.WARNING, summary, remedy))
-        case _:
-            pass
+    if isinstance(member.pod, Known) and not member.pod.value.scheduled:
+        summary = (
+            f"the pod of {member.name} cannot be scheduled, and the operator's recovery waits for it forever"
+        )
+        found.append(("galera-unscheduled", Severity.CRITICAL, summary, _describe(cluster, member)))
+    if isinstance(member.claim, Known) and (users := member.claim.value.users) and member.job is None:
+        summary = f"another pod uses the volume of {member.name}: {', '.join(users)}"
+        remedy = f"kubectl describe pod {users[0]} -n {cluster.namespace}"
+        found.append(("galera-volume-in-use", Severity.WARNING, summary, remedy))
     return found

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, Diagnosis, Known, Severity
+from hasteward import ClusterRef, Diagnosis, Severity
 from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_recovery, server_of, work_of
 from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, watch
 from hasteward_galera.diagnose.outage import await_recovery, next_command
@@ -125,14 +125,10 @@ def _settings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> li
     if not facts.latched:
         # the first member of a new cluster needs the file, until the operator removes it
         stale = [
-            one for one in evidence.members if one.stale_bootstrap and not (facts.creating and _runs(one))
+            one for one in evidence.members if one.stale_bootstrap and not (facts.creating and one.alive)
         ]
         found += [_stale_bootstrap(cluster, one) for one in stale]
     return found
-
-
-def _runs(member: MemberEvidence) -> bool:
-    return isinstance(member.pod, Known) and member.pod.value.alive
 
 
 def _stale_bootstrap(cluster: ClusterRef, member: MemberEvidence) -> Diagnosis:

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from hasteward import (
-    Absent,
     Authority,
     ClusterRef,
     Diagnosis,
-    Known,
     Severity,
     Unread,
     why_not,
@@ -103,13 +101,7 @@ def _repair(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: 
 
 
 def _may_run(member: MemberEvidence) -> bool:
-    match member.pod:
-        case Known(pod):
-            return pod.alive
-        case Unread():
-            return True
-        case Absent():
-            return False
+    return member.alive or isinstance(member.pod, Unread)
 
 
 def _bootstrap(cluster: ClusterRef, evidence: Evidence, member: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hasteward import Authority, ClusterRef, Diagnosis, Known, Severity, Unread
 from hasteward_galera.analyse import Analysis, Standing, is_almost_full, is_full, server_of, would_fit
+from hasteward_galera.analyse.space import is_short
 from hasteward_galera.diagnose.commands import overwrite, patch_of, repair_for, repair_of, triage_of
 from hasteward_galera.evidence import BY_HELPER, ClaimFacts, Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import human, size_of
@@ -21,7 +22,7 @@ def about_volume(
         summary, words = f"the volume of {name} cannot be written to", "it is read-only for the server's user"
         remedy = f"kubectl describe pod {name} -n {cluster.namespace}"
         return [Diagnosis("galera-disk-read-only", Severity.CRITICAL, summary, (words,), remedy, name)]
-    if not is_full(member) and not (volume is not None and is_almost_full(volume)):
+    if not is_short(member):
         return []
     finding, words = "galera-disk-full", "its log ends with the error of a full disk"
     if volume is not None:
@@ -115,7 +116,7 @@ def _replace(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member
     if not isinstance(member.claim, Known) or size_of(new) <= size_of(member.claim.value.capacity):
         change = f'{{"spec":{{"storage":{{"size":"{_larger(evidence)}","resizeInUseVolumes":false}}}}}}'
         return f"let new claims be larger, and triage again: {patch_of(cluster, change)}"
-    first = next(one for one in _by_need(evidence) if one is member or _is_short(one))
+    first = next(one for one in _by_need(evidence) if one is member or is_short(one))
     needed = server_of(member) is not None and len(serving) < len(evidence.members) - 1
     if first is not member or needed:
         return f"replace it once the others are Synced on larger ones: {triage_of(cluster)}"
@@ -136,7 +137,3 @@ def _by_need(evidence: Evidence) -> list[MemberEvidence]:
     """Claims are replaced one at a time: members that are down first, the primary last."""
     primary = evidence.cluster.primary
     return sorted(evidence.members, key=lambda one: (server_of(one) is not None, one.name == primary))
-
-
-def _is_short(member: MemberEvidence) -> bool:
-    return is_full(member) or (isinstance(member.volume, Known) and is_almost_full(member.volume.value))

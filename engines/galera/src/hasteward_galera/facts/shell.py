@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from typing import Final
 
+from hasteward_galera.facts.volumes import script
+
 #: the tables of the view only exist in Galera 4, so they are queried after the end mark
-_SQL: Final = """SET SESSION wsrep_dirty_reads = ON;
+STATUS_SQL: Final = """SET SESSION wsrep_dirty_reads = ON;
 SELECT 'hasteward_version', VERSION();
 SELECT 'hasteward_desync', @@GLOBAL.wsrep_desync;
 SELECT 'wsrep_on_now', IF(@@GLOBAL.wsrep_on, 'ON', 'OFF');
@@ -47,7 +49,6 @@ echo "@@ bootstrap 0"; [ -e "$2/1-bootstrap.cnf" ] && echo there
 exit 0
 """
 )
-STATUS_SQL: Final = _SQL
 #: $1 SQL statements; stdin: an option file, or nothing
 EXECUTE: Final = (
     _CLIENT
@@ -130,24 +131,24 @@ exit 0
 
 def status_argv(data: str, config: str, *, measure: bool = False) -> list[str]:
     """Query a running server; the password comes through standard input."""
-    return ["env", "LC_ALL=C", "sh", "-c", STATUS, "sh", data, config, STATUS_SQL, "du" if measure else ""]
+    return script(STATUS, data, config, STATUS_SQL, "du" if measure else "")
 
 
 def query_argv(data: str, config: str, query: str) -> list[str]:
     """Like `status_argv`, for another query, whose answer has the names of its columns."""
-    return ["env", "LC_ALL=C", "sh", "-c", STATUS, "sh", data, config, query, "", "--column-names"]
+    return script(STATUS, data, config, query, "", "--column-names")
 
 
 def sql_argv(statements: str) -> list[str]:
     """Run statements on a running server; the password comes through standard input."""
-    return ["env", "LC_ALL=C", "sh", "-c", EXECUTE, "sh", statements]
+    return script(EXECUTE, statements)
 
 
 def files_argv(mount: str, data: str) -> list[str]:
     """Read the files of a stopped server."""
-    return ["env", "LC_ALL=C", "sh", "-c", FILES, "sh", mount, data]
+    return script(FILES, mount, data)
 
 
 def recover_argv(data: str, scratch: str, most_kib: int, library: str) -> list[str]:
     """Recover the position from a copy of a stopped server's files."""
-    return ["env", "LC_ALL=C", "sh", "-c", RECOVER, "sh", data, scratch, str(most_kib), library]
+    return script(RECOVER, data, scratch, str(most_kib), library)

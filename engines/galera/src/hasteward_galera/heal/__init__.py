@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from hasteward import Captures, ClusterRef, Direction, EngineContext, HealRequest, StepHandler, walk
 from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.data import Capture, Clear, HelperPod, JoinOnly, Recover, SavePosition, Volumes
+from hasteward_galera.heal.data import Capture, Clear, HelperPod, JoinOnly, Recover, SavePosition
 from hasteward_galera.heal.joining import Rejoin, Restart, Tidy
 from hasteward_galera.heal.latch import Latch
 from hasteward_galera.heal.rollback import Guarded, Rollback
@@ -29,23 +29,18 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
 
 def handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
     """The handler of each kind of step."""
-    stop = Stop(client)
-    isolation: dict[Kind, StepHandler] = {
-        Kind.STOP: stop,
-        Kind.HOLD: stop,
-        Kind.HELPER: HelperPod(client),
-    }
-    volumes = Volumes(client, isolation)
     return {
-        **isolation,
+        Kind.STOP: Stop(client),
+        Kind.HOLD: Stop(client),
+        Kind.HELPER: HelperPod(client),
         Kind.SUSPEND: Suspend(client),
         Kind.ORPHAN: Orphan(client),
         Kind.SWITCH_PRIMARY: SwitchPrimary(client),
-        Kind.RECOVER: Recover(client, volumes),
-        Kind.CAPTURE: Capture(client, volumes, captures),
-        Kind.CLEAR: Clear(client, volumes),
-        Kind.SAVE_POSITION: SavePosition(client, volumes),
-        Kind.JOIN_ONLY: JoinOnly(client, volumes),
+        Kind.RECOVER: Recover(client),
+        Kind.CAPTURE: Capture(client, captures),
+        Kind.CLEAR: Clear(client),
+        Kind.SAVE_POSITION: SavePosition(client),
+        Kind.JOIN_ONLY: JoinOnly(client),
         Kind.LATCH: Latch(client),
         Kind.UNLATCH: Unlatch(client),
         Kind.RESTART: Restart(client),

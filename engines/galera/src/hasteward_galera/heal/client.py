@@ -176,13 +176,13 @@ class ClusterClient:
 
     def forced_pod(self, context: EngineContext) -> str:
         """The member that the operator's recovery starts from without a check; "" if there is none."""
-        return str(_recovery(self.mariadb(context)).get("forceClusterBootstrapInPod") or "")
+        return _forced_pod(self.mariadb(context))
 
     def force_pod(self, context: EngineContext, name: str) -> None:
         """Set `forceClusterBootstrapInPod`; "" removes it."""
 
         def change(body: Json) -> Json | None:
-            if str(_recovery(body).get("forceClusterBootstrapInPod") or "") == name:
+            if _forced_pod(body) == name:
                 return None
             return {"spec": {"galera": {"recovery": {"forceClusterBootstrapInPod": name or None}}}}
 
@@ -306,11 +306,9 @@ class ClusterClient:
     def server_uid(self, context: EngineContext, name: str) -> str:
         """As `uid`, but also "" for a pod that is kept from starting."""
         found = self.pod(context, name)
-        return (
-            ""
-            if found is None or is_gated(mapping(found.get("spec")))
-            else str(found["metadata"].get("uid", ""))
-        )
+        if found is None or is_gated(mapping(found.get("spec"))):
+            return ""
+        return str(found["metadata"].get("uid", ""))
 
     def delete(self, context: EngineContext, name: str, uid: str) -> None:
         """Delete the pod with this UID, and wait until it is gone, with its processes."""
@@ -388,8 +386,9 @@ def _suspended_by(body: Json) -> str:
     return str(mapping(body["metadata"].get("annotations")).get(SUSPENDED_BY) or "")
 
 
-def _recovery(body: Json) -> Json:
-    return dict(mapping(mapping(mapping(body["spec"]).get("galera")).get("recovery")))
+def _forced_pod(body: Json) -> str:
+    recovery = mapping(mapping(mapping(body["spec"]).get("galera")).get("recovery"))
+    return str(recovery.get("forceClusterBootstrapInPod") or "")
 
 
 def _condition(body: Json, name: str) -> Json:

@@ -10,14 +10,12 @@ from hasteward import (
     Captures,
     Depth,
     EngineContext,
-    Entry,
     Json,
     Known,
     Memo,
     PodRef,
     Record,
     RunFailed,
-    StepHandler,
     Warned,
     capture,
     end_helper,
@@ -31,9 +29,7 @@ from hasteward_galera.evidence import MemberEvidence
 from hasteward_galera.facts.objects import mounts
 from hasteward_galera.facts.starting import grastate
 from hasteward_galera.facts.volumes import CLEAR, CONFIGURE, DONOR_FILE, SAVE_STATE, script
-from hasteward_galera.heal.client import ClusterClient
-from hasteward_galera.heal.members import not_joined, others_of, read_now
-from hasteward_galera.heal.switches import Step
+from hasteward_galera.heal.switches import Step, Stop
 from hasteward_galera.heal.waiting import POLL_SECONDS
 from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.resources import claim_of
@@ -62,31 +58,24 @@ class HelperPod(Step):
         end_helper(context, self.client.cluster.namespace, str(body["metadata"]["name"]))
 
 
-@dataclass(frozen=True, slots=True)
-class Volumes:
-    """Exclusive access to a member's volumes. `isolation` are the steps that provide it."""
-
-    client: ClusterClient
-    isolation: dict[Kind, StepHandler]
+class VolumeStep(Step):
+    """Base of the steps that need exclusive access to a member's volumes."""
 
     def isolate(self, context: EngineContext, record: Record, *, until: Kind = Kind.HELPER) -> None:
         """Repeat all isolation steps, because any of them may have been undone by somebody."""
         for kind in _ISOLATION[: _ISOLATION.index(until) + 1]:
+            step = HelperPod(self.client) if kind is Kind.HELPER else Stop(self.client)
             for entry in record.entries:
                 if entry.act.kind == kind and entry.act.member == record.target.member:
-                    self.isolation[kind].do(context, entry.act, record, entry.memo)
+                    step.do(context, entry.act, record, entry.memo)
 
     def open(self, context: EngineContext, record: Record) -> PodRef:
         """The helper pod in the journal, once nothing else uses the volumes."""
         self.isolate(context, record)
-        entry = _entry(record, Kind.HELPER)
+        entry = next(entry for entry in record.entries if entry.act.kind == Kind.HELPER)
         body = json.loads(entry.act.args["manifest"])
         container = str(body["spec"]["containers"][0]["name"])
         return PodRef(self.client.cluster.namespace, str(body["metadata"]["name"]), container)
-
-
-def _entry(record: Record, kind: Kind) -> Entry:
-    return next(entry for entry in record.entries if entry.act.kind == kind)
 
 
 def run_script(context: EngineContext, pod: PodRef, argv: list[str], *, what: str, feed: str = "") -> None:
@@ -97,13 +86,6 @@ def run_script(context: EngineContext, pod: PodRef, argv: list[str], *, what: st
         raise RunFailed(f"{what} in {pod} exited with {answer.exit_status}: {message}", code="heal.script")
 
 
-@dataclass(frozen=True, slots=True)
-class VolumeStep(Step):
-    """Base of the steps on volumes."""
-
-    volumes: Volumes
-
-
 class Recover(VolumeStep):
     """Reads the member's position again, now that nothing writes to its files."""
 
@@ -112,7 +94,7 @@ class Recover(VolumeStep):
         del memo
         if record.target.capture or record.target.gives_up:
             return
-        self.volumes.isolate(context, record, until=Kind.HOLD)
+        self.isolate(context, record, until=Kind.HOLD)
         self.client.free_volumes(context, {claim_of(act.member)})
         standing, held = Standing.UNKNOWN, "it could not be read"
         for _ in range(_READS):
@@ -146,7 +128,7 @@ class Capture(VolumeStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
         del memo
-        pod = self.volumes.open(context, record)
+        pod = self.open(context, record)
         position = record.preconditions["position"] if act.member == record.target.member else ""
         member = Stopped(
             act.member, int(act.args["ordinal"]), pod, act.args["data"], act.args["image"], position
@@ -165,9 +147,9 @@ class Clear(VolumeStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """First verifies that there is a donor: an empty member without one is the worst case."""
         del memo
-        if not not_joined(read_now(context, self.client.cluster), act.member, others_of(record)):
+        if self.has_joined(context, act, record):
             return  # it has been repaired since an interrupted run
-        pod = self.volumes.open(context, record)
+        pod = self.open(context, record)
         self.check_others(context, record)
         context.check_lease()
         argv = script(CLEAR, act.args["data"], act.args["aside"])
@@ -180,9 +162,9 @@ class SavePosition(VolumeStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Only the position of the plan is proven to be part of the cluster's history."""
         del memo
-        if not not_joined(read_now(context, self.client.cluster), act.member, others_of(record)):
+        if self.has_joined(context, act, record):
             return
-        pod = self.volumes.open(context, record)
+        pod = self.open(context, record)
         found = recover(context, pod, act.member, act.args["data"], act.args["library"])
         at = found.value.position if isinstance(found, Known) else None
         if at is None or f"{at.uuid}:{at.seqno}" != record.preconditions["position"]:
@@ -200,9 +182,9 @@ class JoinOnly(VolumeStep):
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Without this, an empty member with a leftover file would bootstrap a second cluster."""
         del memo
-        if not not_joined(read_now(context, self.client.cluster), act.member, others_of(record)):
+        if self.has_joined(context, act, record):
             return
-        pod = self.volumes.open(context, record)
+        pod = self.open(context, record)
         context.check_lease()
         argv = script(CONFIGURE, act.args["config"], DONOR_FILE, act.args["donor"])
         run_script(context, pod, argv, what="changing the configuration")

@@ -32,7 +32,7 @@ class Restart(Step):
         self.check_others(context, record)
         if self.client.uid(context, act.member) != record.preconditions["pod"]:
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
-        if not not_joined(read_now(context, self.client.cluster), act.member, others_of(record)):
+        if self.has_joined(context, act, record):
             raise self.client.refused("member_well", f"{act.member} is Synced again: it needs no restart")
         return {}
 

@@ -60,7 +60,6 @@ _CAPTURED = "captured:"
 
 def start_handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
     """The handler of each kind of step."""
-    offline = Offline(client)
     return {
         Kind.SUSPEND: SuspendAtOnce(client),
         Kind.GATE: SetGate(client),
@@ -69,17 +68,17 @@ def start_handlers(client: ClusterClient, captures: Captures) -> dict[Kind, Step
         Kind.IDLE: Idle(client),
         Kind.UNFORCE: Unforce(client),
         Kind.REJECT: Reject(client),
-        Kind.CLEAR: ClearStopped(client, offline),
-        Kind.POSITIONS: Positions(client, offline),
-        Kind.CAPTURE: CaptureStopped(client, offline, captures),
-        Kind.JOIN: Prepare(client, offline),
-        Kind.FIRST: Prepare(client, offline),
+        Kind.CLEAR: ClearStopped(client),
+        Kind.POSITIONS: Positions(client),
+        Kind.CAPTURE: CaptureStopped(client, captures),
+        Kind.JOIN: Prepare(client),
+        Kind.FIRST: Prepare(client),
         Kind.START: Start(client),
         Kind.DONORS: KeepDonors(client),
         Kind.LEAD: Lead(client),
         Kind.REJOIN: JoinFirst(client),
         Kind.SETTLE: Settle(client),
-        Kind.TIDY: TidyAll(client, offline),
+        Kind.TIDY: TidyAll(client),
         Kind.UNLATCH: UnlatchStarted(client),
     }
 
@@ -104,11 +103,8 @@ class Unforce(Step):
             self.client.force_pod(context, memo["was"])
 
 
-@dataclass(frozen=True, slots=True)
-class Offline:
-    """Access to the volumes of stopped members."""
-
-    client: ClusterClient
+class OfflineStep(Step):
+    """Base of the steps on the volumes of stopped members."""
 
     @contextlib.contextmanager
     def open(
@@ -143,14 +139,7 @@ class Offline:
             yield pod, data_folder(facts) if has_data else "", config_folder(facts) if has_config else ""
 
 
-@dataclass(frozen=True, slots=True)
-class OfflineStep(Step):
-    """Base of the steps on stopped members."""
-
-    offline: Offline
-
-
-class Positions(OfflineStep):
+class Positions(Step):
     """Reads every position again. The memo has those of the members that can join with their own data.
 
     Those of the captured members are only for their manifests, under other keys.
@@ -203,7 +192,7 @@ class CaptureStopped(OfflineStep):
         Fence(self.client).secure(context, record)
         at = _position(record, act.member) or _position(record, _CAPTURED + act.member)
         evidence = read_now(context, self.client.cluster)
-        with self.offline.open(context, act.member, write=False) as (pod, data, _):
+        with self.open(context, act.member, write=False) as (pod, data, _):
             member = Stopped(
                 name=act.member,
                 ordinal=int(act.member.rpartition("-")[2]),
@@ -222,7 +211,7 @@ class Prepare(OfflineStep):
         """The old files are kept."""
         del memo
         Fence(self.client).secure(context, record)
-        with self.offline.open(context, act.member, write=True) as (pod, data, config):
+        with self.open(context, act.member, write=True) as (pod, data, config):
             context.check_lease()
             at, first = _position(record, act.member), act.kind == Kind.FIRST
             argv = prepare_argv(data, config, record.run, at, first=first)
@@ -235,7 +224,7 @@ class Prepare(OfflineStep):
         if body is not None and parse_pod(body).alive:
             _settle(context, self.client, act.member, record.run)
             return
-        with self.offline.open(context, act.member, write=True, beside=act.member) as (pod, data, config):
+        with self.open(context, act.member, write=True, beside=act.member) as (pod, data, config):
             context.check_lease()
             argv = restore_argv(data, config, record.run)
             run_script(context, pod, argv, what=f"restoring the files of {act.member}")
@@ -248,7 +237,7 @@ class ClearStopped(OfflineStep):
         """The member then receives all data."""
         del memo
         Fence(self.client).secure(context, record)
-        with self.offline.open(context, act.member, write=True) as (pod, data, _):
+        with self.open(context, act.member, write=True) as (pod, data, _):
             context.check_lease()
             if data:
                 run_script(context, pod, script(CLEAR, data, ""), what=f"removing the files of {act.member}")
@@ -341,7 +330,7 @@ class Settle(Step):
         del memo
         evidence = read_now(context, self.client.cluster)
         for member in evidence.members:
-            if isinstance(member.pod, Known) and member.pod.value.alive:
+            if member.alive:
                 why = wait_until_nothing(
                     context,
                     partial(_settle, context, self.client, member.name, record.run),
@@ -371,11 +360,7 @@ class TidyAll(OfflineStep):
                 continue
             context.check_lease()
             try:
-                with self.offline.open(context, member.name, write=True, beside=member.name) as (
-                    pod,
-                    data,
-                    config,
-                ):
+                with self.open(context, member.name, write=True, beside=member.name) as (pod, data, config):
                     run_script(context, pod, settle_argv(data, config, record.run), what="removing files")
             except HastewardError as error:
                 text = f"files of the start were not removed from {member.name}: {error.message}"

@@ -12,6 +12,7 @@ from hasteward import (
     Memo,
     Overtaken,
     Record,
+    StepHandler,
     Warned,
 )
 from hasteward_galera.analyse import server_of
@@ -28,18 +29,14 @@ _RETURN_SECONDS = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class Step(StepHandler):
     """A step that needs no preparation and cannot be undone, unless it says otherwise."""
 
     client: ClusterClient
 
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing to undo."""
+    def has_joined(self, context: EngineContext, act: Act, record: Record) -> bool:
+        """Whether the act's member is Synced in one component with the others."""
+        return not not_joined(read_now(context, self.client.cluster), act.member, others_of(record))
 
     def check_others(self, context: EngineContext, record: Record) -> None:
         """Refused unless another member serves: it is the source of the data, and keeps the cluster up."""
@@ -67,7 +64,7 @@ class SwitchPrimary(Step):
         """Name the former primary again, unless it has served before and does not now."""
         del memo
         served = record.preconditions["synced"] == "yes"
-        if served and not_joined(read_now(context, self.client.cluster), act.member, others_of(record)):
+        if served and not self.has_joined(context, act, record):
             return
         self.client.name_primary(context, int(act.args["to"]), int(act.args["from"]))
 
@@ -136,10 +133,8 @@ class Stop(Step):
         self.check_others(context, record)
         if self.client.server_uid(context, act.member) != record.preconditions["pod"]:
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
-        if record.preconditions["synced"] == "no":
-            evidence = read_now(context, self.client.cluster)
-            if not not_joined(evidence, act.member, others_of(record)):
-                raise self.client.refused("member_well", f"{act.member} is Synced again: it needs no repair")
+        if record.preconditions["synced"] == "no" and self.has_joined(context, act, record):
+            raise self.client.refused("member_well", f"{act.member} is Synced again: it needs no repair")
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:

@@ -1,11 +1,19 @@
-"""Undoes a restore. Galera replicates the RENAME, so all members swap back at once."""
+"""Undoes a restore, and lists and discards what restores have kept.
+
+Galera replicates the RENAME and the DROP, so all members follow at once.
+"""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from hasteward import ClusterRef, EngineContext, PutBack
-from hasteward_galera.restore.writer import find_writer
+from hasteward import ClusterRef, EngineContext, KeptData, PutBack, RestoreOptions
+from hasteward_galera.analyse import analyse
+from hasteward_galera.collect import collect, read_cluster
+from hasteward_galera.collect.login import require_password
+from hasteward_galera.collect.replication import on_primary, other_members
+from hasteward_galera.resources import pod_of
+from hasteward_galera.restore.gates import find_target
 from hasteward_sql import mysql
 
 
@@ -16,3 +24,37 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
         writer.context, cluster, writer.server, run, grouped=writer.grouped, replicas=writer.replicas
     )
     return replace(back, untriaged=not (writer.grouped or writer.replicas))
+
+
+def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+    """Ask the member that a restore would use; others may be down."""
+    writer = find_writer(context, cluster, force=True)
+    return mysql.list_kept(writer.context, writer.server)
+
+
+def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+    """A member that is down, perhaps for lack of space, follows when it joins."""
+    writer = find_writer(context, cluster, force=True)
+    mysql.discard(writer.context, writer.server, chosen, grouped=writer.grouped)
+
+
+@dataclass(frozen=True, slots=True)
+class Writer:
+    """`server` takes the writes, and `replicas` follow: by Galera, if they are `grouped`."""
+
+    context: EngineContext
+    server: mysql.Server
+    replicas: list[mysql.Server]
+    grouped: bool
+
+
+def find_writer(context: EngineContext, cluster: ClusterRef, *, force: bool) -> Writer:
+    """Run the same checks of the cluster as for a restore."""
+    if (facts := read_cluster(context, cluster)).galera:
+        evidence = collect(context, cluster)
+        target = find_target(cluster, evidence, analyse(evidence), RestoreOptions(force=force))
+        password = require_password(context, cluster, evidence.cluster)
+        server = mysql.connect(context, pod_of(cluster, target.member), user="root", password=password)
+    else:
+        context, server = on_primary(context, cluster, facts, writes=True)
+    return Writer(context, server, other_members(cluster, facts, server), facts.galera)

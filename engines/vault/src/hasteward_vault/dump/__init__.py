@@ -25,13 +25,14 @@ from hasteward import (
     Unproven,
     Warned,
     end_orphans,
+    why_not,
 )
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
 from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import script
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence
-from hasteward_vault.facts.archive import Archive, ArchiveError, Meta
+from hasteward_vault.facts.archive import Archive, Meta, unproven_if_damaged
 from hasteward_vault.facts.lifetime import NEW_TOKEN, expiry
 from hasteward_vault.facts.shell import SAVE
 from hasteward_vault.facts.token import Origin
@@ -55,12 +56,8 @@ class _Checked:
         return self._sink.position
 
     def write(self, data: bytes | memoryview) -> None:
-        try:
+        with unproven_if_damaged("the Raft snapshot"):
             self._archive.feed(data)
-        except ArchiveError as error:
-            raise Unproven(
-                f"the Raft snapshot is incomplete or damaged: {error}", code="proof.archive"
-            ) from error
         self._sink.write(data)
 
 
@@ -83,7 +80,8 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     archive = Archive()
     writer = SectionWriter(context, _Checked(sink, archive), Algorithm.SHA256)
     _stream(writer, pod, allowed, invalid=bool(evidence.invalid_token))
-    meta = _conclude(archive, pod)
+    with unproven_if_damaged(f"the Raft snapshot of {pod}"):
+        meta = archive.conclude()
     if status.applied is not None and meta.index < status.applied:
         raise Unproven(
             f"the snapshot ends at Raft entry {meta.index}, but {member.name} had already applied"
@@ -117,15 +115,6 @@ def _stream(writer: SectionWriter, pod: PodRef, allowed: Access, *, invalid: boo
             if invalid
             else "this policy allows it: hasteward get file deploy/vault/backup.hcl",
             code="token.refused",
-        ) from error
-
-
-def _conclude(archive: Archive, pod: PodRef) -> Meta:
-    try:
-        return archive.conclude()
-    except ArchiveError as error:
-        raise Unproven(
-            f"the Raft snapshot of {pod} is incomplete or damaged: {error}", code="proof.archive"
         ) from error
 
 
@@ -168,11 +157,9 @@ def _choose(
 
 
 def _state(member: MemberEvidence) -> str:
-    match member.status:
-        case Known(status):
-            return "it is sealed" if status.sealed else "it is a standby"
-        case unread:
-            return getattr(unread, "reason", "") or getattr(unread, "proof", "")
+    if isinstance(member.status, Known):
+        return "it is sealed" if member.status.value.sealed else "it is a standby"
+    return why_not(member.status)
 
 
 def _still_leads(context: EngineContext, cluster: ClusterRef, before: MemberEvidence) -> None:

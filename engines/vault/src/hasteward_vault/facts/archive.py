@@ -7,8 +7,11 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
+
+from hasteward import Unproven
 
 _BLOCK = 512
 META, STATE, SUMS, SEALED = "meta.json", "state.bin", "SHA256SUMS", "SHA256SUMS.sealed"
@@ -29,6 +32,15 @@ class Meta:
 
 class ArchiveError(Exception):
     """The bytes are not a complete Raft snapshot; the message says why."""
+
+
+@contextmanager
+def unproven_if_damaged(what: str) -> Iterator[None]:
+    """Turns an ArchiveError into Unproven; `what` names the snapshot."""
+    try:
+        yield
+    except ArchiveError as error:
+        raise Unproven(f"{what} is incomplete or damaged: {error}", code="proof.archive") from error
 
 
 class Archive:

@@ -57,13 +57,13 @@ def _ignore(_data: bytes | memoryview) -> None:
 
 def _message(data: bytes, at: int) -> tuple[int, int] | None:
     """Start and end of the message whose length is at `at`; None if it is incomplete."""
-    found = _number(data, at)
+    found = varint(data, at)
     if found is None or found[1] + found[0] > len(data):
         return None
     return found[1], found[1] + found[0]
 
 
-def _number(data: bytes, at: int) -> tuple[int, int] | None:
+def varint(data: bytes, at: int) -> tuple[int, int] | None:
     """The varint at `at`, and the position after it; None if it is incomplete."""
     value = shift = 0
     while at < len(data):

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from hasteward_vault.evidence import Peer, RaftLog
 from hasteward_vault.facts.bolt import BoltError, Bucket
+from hasteward_vault.facts.entries import varint
 
 STORE, LOG = "vault.db", "raft/raft.db"
 _SERVERS = 2
@@ -60,14 +61,9 @@ def _fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
 
 
 def _varint(data: bytes, at: int) -> tuple[int, int]:
-    value = shift = 0
-    while at < len(data):
-        byte = data[at]
-        value |= (byte & 0x7F) << shift
-        shift, at = shift + 7, at + 1
-        if byte < 0x80:  # noqa: PLR2004  the last byte of a number
-            return value, at
-    raise BoltError("a protobuf number is truncated")
+    if (found := varint(data, at)) is None:
+        raise BoltError("a protobuf number is truncated")
+    return found
 
 
 def _term(entry: bytes, index: int) -> int:

@@ -34,7 +34,7 @@ from hasteward_vault.evidence import Evidence, Status
 from hasteward_vault.facts.objects import ordinal_of
 from hasteward_vault.facts.shell import CAPTURE, REMOVE_PEER
 from hasteward_vault.heal.alone import Alone, Follow, Lead, StartAlone
-from hasteward_vault.heal.base import POLL_SECONDS, Base, Wait, delete, state_of, uid_of
+from hasteward_vault.heal.base import POLL_SECONDS, Base, Wait, delete, state_of, takes_part, uid_of
 from hasteward_vault.plan import Kind, check_majority
 from hasteward_vault.resources import CAPTURE_FILE, CAPTURE_FORMAT, pod_of
 
@@ -63,15 +63,6 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
         raise
 
 
-def _require_unwell(cluster: ClusterRef, analysis: Analysis, member: str) -> None:
-    if member == analysis.leader or member in analysis.following:
-        raise Refused(
-            f"{member} leads or follows again, so it is left alone",
-            hint=f"hasteward triage {cluster.flags}",
-            code="heal.member_well",
-        )
-
-
 @dataclass(frozen=True, slots=True)
 class _Capture(Base):
     """Captures a member's data while its server is idle."""
@@ -90,11 +81,8 @@ class _Capture(Base):
             self.require_leader(analysis)
         status = status_of(evidence.member(act.member))
         if status is None or status.active or act.member in analysis.following:
-            raise Refused(
-                f"{act.member} leads, follows or cannot be read: its data may change during the capture",
-                hint=f"hasteward triage {self.cluster.flags}",
-                code="heal.not_idle",
-            )
+            text = f"{act.member} leads, follows or cannot be read: its data may change during the capture"
+            raise self.refused("not_idle", text)
         return evidence
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
@@ -123,12 +111,10 @@ class _RemovePeer(Base):
         del record
         _, analysis = self.read_led(context)
         if self._alive(analysis, act.args["peer"]):
-            raise Refused(
-                f"peer {act.args['peer']} is in contact with the leader again, or its state could not be"
-                " read",
-                hint=f"hasteward triage {self.cluster.flags}",
-                code="heal.peer_alive",
+            text = (
+                f"peer {act.args['peer']} is in contact with the leader again, or its state could not be read"
             )
+            raise self.refused("peer_alive", text)
         return {}
 
     @staticmethod
@@ -144,7 +130,7 @@ class _RemovePeer(Base):
         if peer not in {match.peer.id for match in analysis.peers} or self._alive(analysis, peer):
             return
         if act.member == analysis.leader or record.preconditions.get("follows") == "no":
-            _require_unwell(self.cluster, analysis, act.member)
+            self.require_unwell(analysis, act.member)
         if act.member in analysis.reached:
             check_majority(self.cluster, analysis, act.member)
         context.check_lease()
@@ -167,7 +153,7 @@ class _Restart(Base):
         del memo
         _, analysis = self.read_led(context)
         if uid_of(context, PODS, self.cluster, act.member) == record.preconditions["pod"]:
-            _require_unwell(self.cluster, analysis, act.member)
+            self.require_unwell(analysis, act.member)
         delete(context, PODS, self.cluster, act.member, record.preconditions["pod"])
 
 
@@ -177,7 +163,7 @@ class _Wipe(Base):
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
         """Record the uids of the claim and the pod, so that new ones are never deleted."""
         _, analysis = self.read_led(context)
-        _require_unwell(self.cluster, analysis, act.member)
+        self.require_unwell(analysis, act.member)
         pod = uid_of(context, PODS, self.cluster, act.member)
         if pod != record.preconditions["pod"]:
             raise self._replaced(act.member)
@@ -197,7 +183,7 @@ class _Wipe(Base):
         """Delete the claim first: it is removed once its pod is gone, and the new pod gets a new claim."""
         del record
         _, analysis = self.read_led(context)
-        if act.member == analysis.leader or act.member in analysis.following:
+        if takes_part(analysis, act.member):
             return  # it has recovered since an interrupted run, or that run had finished this step
         claim = act.args["claim"]
         replaced = uid_of(context, PODS, self.cluster, act.member) not in {"", memo["pod"]}
@@ -219,7 +205,7 @@ class _Wipe(Base):
 
 
 class _Rejoin(Wait):
-    """Waits until a member follows the leader."""
+    """Waits until a member follows the leader, or has been elected meanwhile."""
 
     once_unsealed = "it joins once it is unsealed"
 
@@ -232,10 +218,6 @@ class _Rejoin(Wait):
                 lambda analysis: act.member in analysis.reached,
                 hopeless=lambda analysis: act.member not in analysis.following,
             )
-
-    def holds(self, analysis: Analysis, member: str) -> bool:
-        """Whether it is proven to follow, or has been elected meanwhile."""
-        return member == analysis.leader or member in analysis.following
 
     def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
         """Whether there is a leader to follow."""

@@ -12,7 +12,6 @@ from hasteward import (
     EngineContext,
     Memo,
     Record,
-    Refused,
     RunFailed,
     Warned,
     capture,
@@ -37,11 +36,8 @@ class _MajorityLost(Base):
         wanted = (record.preconditions["term"], record.preconditions["index"])
         uid = uid_of(context, PODS, self.cluster, member)
         if log is None or (str(log.term), str(log.index)) != wanted or uid != record.preconditions["pod"]:
-            raise Refused(
-                f"the cluster has changed since the plan was made: {analysis.reason}",
-                hint=f"hasteward triage {self.cluster.flags}",
-                code="heal.not_lost",
-            )
+            text = f"the cluster has changed since the plan was made: {analysis.reason}"
+            raise self.refused("not_lost", text)
 
 
 class Alone(_MajorityLost):
@@ -112,13 +108,9 @@ class StartAlone(_MajorityLost):
 
 
 class Lead(Wait):
-    """Waits until the survivor leads."""
+    """Waits until the survivor leads, or follows a member that has taken over."""
 
     once_unsealed = "it bootstraps the cluster once it is unsealed"
-
-    def holds(self, analysis: Analysis, member: str) -> bool:
-        """Whether it leads, or follows a member that has taken over."""
-        return analysis.leader == member or member in analysis.following
 
     def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
         """Whether it still has its data."""

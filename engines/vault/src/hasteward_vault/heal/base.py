@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar
@@ -17,6 +18,7 @@ from hasteward import (
     Refused,
     Resource,
     RunFailed,
+    StepHandler,
     Warned,
 )
 from hasteward_vault.analyse import Analysis, analyse, status_of
@@ -28,18 +30,14 @@ State = tuple[Evidence, Analysis]
 
 
 @dataclass(frozen=True, slots=True)
-class Base:
+class Base(StepHandler):
     """A step that needs no preparation and cannot be undone."""
 
     cluster: ClusterRef
 
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no preparation."""
-        del context, act, record
-        return {}
-
-    def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Cannot be undone."""
+    def refused(self, code: str, text: str) -> Refused:
+        """The cluster is not as the plan found it, so nothing (more) is done."""
+        return Refused(text, hint=f"hasteward triage {self.cluster.flags}", code=f"heal.{code}")
 
     def read(self, context: EngineContext) -> State:
         """Read the cluster as it is now."""
@@ -72,11 +70,13 @@ class Base:
     def require_leader(self, analysis: Analysis) -> None:
         """Raises Refused if no member is proven to lead."""
         if not analysis.leader:
-            raise Refused(
-                f"the cluster has changed since the plan was made: {analysis.reason}",
-                hint=f"hasteward triage {self.cluster.flags}",
-                code="heal.no_leader",
-            )
+            text = f"the cluster has changed since the plan was made: {analysis.reason}"
+            raise self.refused("no_leader", text)
+
+    def require_unwell(self, analysis: Analysis, member: str) -> None:
+        """Raises Refused if the member leads or follows."""
+        if takes_part(analysis, member):
+            raise self.refused("member_well", f"{member} leads or follows again, so it is left alone")
 
 
 class Wait(Base):
@@ -86,9 +86,9 @@ class Wait(Base):
     once_unsealed: ClassVar[str]
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until `holds` is true. Raises `failure` on a timeout, unless the member is only sealed."""
+        """Wait until the member takes part. Raises `failure` on a timeout, unless it is only sealed."""
         del record, memo
-        last = self.wait(context, lambda analysis: self.holds(analysis, act.member))
+        last = self.wait(context, lambda analysis: takes_part(analysis, act.member))
         if last is None:
             return
         evidence, analysis = last
@@ -101,10 +101,6 @@ class Wait(Base):
             raise self.failure(analysis, act.member)
         context.reporter.emit(Warned("heal.sealed", f"{act.member} is sealed; {self.once_unsealed}"))
 
-    def holds(self, analysis: Analysis, member: str) -> bool:
-        """Whether the member has reached the awaited state."""
-        raise NotImplementedError
-
     def lacks_only_keys(self, status: Status, analysis: Analysis) -> bool:
         """Whether a sealed member only needs to be unsealed."""
         raise NotImplementedError
@@ -112,6 +108,11 @@ class Wait(Base):
     def failure(self, analysis: Analysis, member: str) -> RunFailed:
         """The error after a timeout."""
         raise NotImplementedError
+
+
+def takes_part(analysis: Analysis, member: str) -> bool:
+    """Whether the member is proven to lead or to follow."""
+    return member == analysis.leader or member in analysis.following
 
 
 def state_of(analysis: Analysis, member: str) -> str:
@@ -133,7 +134,5 @@ def delete(context: EngineContext, resource: Resource, cluster: ClusterRef, name
     if not uid or uid_of(context, resource, cluster, name) != uid:
         return
     context.check_lease()
-    try:
+    with contextlib.suppress(ApiNotFound):
         context.kubernetes.delete(resource, cluster.namespace, name)
-    except ApiNotFound:
-        return

@@ -11,9 +11,8 @@ from __future__ import annotations
 import contextlib
 import re
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from functools import partial
 
 from hasteward import (
     Algorithm,
@@ -26,7 +25,6 @@ from hasteward import (
     RestoreSource,
     RunFailed,
     StepDone,
-    Unproven,
     Warned,
     capture,
     end_orphans,
@@ -39,7 +37,7 @@ from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
 from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import script
 from hasteward_vault.evidence import Evidence
-from hasteward_vault.facts.archive import Archive, ArchiveError
+from hasteward_vault.facts.archive import Archive, unproven_if_damaged
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import KEEP, RESTORE
 from hasteward_vault.restore.gates import Target, prepare
@@ -164,7 +162,8 @@ def _withhold_sums(chunks: Iterable[memoryview]) -> Iterator[bytes | memoryview]
     held = bytearray()
     for chunk in chunks:
         begin = archive.length
-        _verified(partial(archive.feed, chunk))
+        with unproven_if_damaged("the stored snapshot"):
+            archive.feed(chunk)
         if not archive.proof_offset:
             yield chunk
             continue
@@ -172,17 +171,9 @@ def _withhold_sums(chunks: Iterable[memoryview]) -> Iterator[bytes | memoryview]
         if free and not held:
             yield chunk[:free]
         held += chunk[free if not held else 0 :]
-    _verified(archive.conclude)
+    with unproven_if_damaged("the stored snapshot"):
+        archive.conclude()
     yield bytes(held)
-
-
-def _verified(look: Callable[[], object]) -> None:
-    try:
-        look()
-    except ArchiveError as error:
-        raise Unproven(
-            f"the stored snapshot is incomplete or damaged: {error}", code="proof.archive"
-        ) from error
 
 
 def _compressed(chunks: Iterable[bytes | memoryview]) -> Iterator[bytes]:

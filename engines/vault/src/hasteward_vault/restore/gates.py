@@ -155,11 +155,8 @@ def differences(identity: Mapping[str, Any], status: Status) -> tuple[str, ...]:
 def _notes(manifest: Manifest, analysis: Analysis, raft: Raft) -> list[str]:
     notes = []
     then = (manifest.catalog.get("identity") or {}).get("key_term")
-    match raft.key_term:
-        case Known(now) if then is not None and then != now:
-            notes.append(f"the keyring was rotated since: term {then} in the snapshot, {now} now")
-        case _:
-            pass
+    if isinstance(raft.key_term, Known) and then is not None and then != raft.key_term.value:
+        notes.append(f"the keyring was rotated since: term {then} in the snapshot, {raft.key_term.value} now")
     if manifest.type == "diverged":
         notes.append(f"the snapshot was taken from {manifest.member}, which was not proven to lead")
     down = [a.member for a in analysis.assessments if a.health is not Health.HEALTHY]
