@@ -8,7 +8,6 @@ from collections.abc import Sequence
 
 from hasteward import ClusterRef, EngineContext, Known, Refused, short
 from hasteward_cnpg.analyse import Analysis, Uncertainty
-from hasteward_cnpg.diagnose.commands import triage
 from hasteward_cnpg.evidence import ClusterFacts, Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import DATA_DIRECTORY, pod_of
@@ -28,7 +27,7 @@ def check_cluster(
     if member is None or not isinstance(member.server, Known):
         raise Refused(
             f"no member of {cluster.namespace}/{cluster.name} is proven to be its primary: {analysis.reason}",
-            hint=triage(cluster),
+            hint=f"hasteward triage {cluster.flags}",
             code="restore.no_primary",
         )
     return member.name, member.server.value, notes
@@ -66,7 +65,9 @@ def _check_authority(cluster: ClusterRef, analysis: Analysis, *, force: bool) ->
     rule = "a restore needs proof that the primary has the latest data"
     if down_only:
         rule += "; --force only ignores members that are down"
-    raise Refused(f"{analysis.doubt}; {rule}", hint=triage(cluster), code="restore.authority")
+    raise Refused(
+        f"{analysis.doubt}; {rule}", hint=f"hasteward triage {cluster.flags}", code="restore.authority"
+    )
 
 
 def check_space(
