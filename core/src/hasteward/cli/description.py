@@ -42,7 +42,7 @@ class Description:
     @property
     def about(self) -> tuple[str, ...]:
         """Engine, namespace and cluster, for observers."""
-        return tuple(str(self.values.get(name, "")) for name in ("engine", "namespace", "cluster"))
+        return tuple(str(self.values.get(name) or "") for name in ("engine", "namespace", "cluster"))
 
     @property
     def engine_options(self) -> Mapping[str, Value]:

@@ -103,6 +103,11 @@ class CopyRequest:
     wanted: SnapshotFilter = field(default_factory=SnapshotFilter)
     since: datetime | None = None
 
+    @property
+    def about(self) -> tuple[str, ...]:
+        """Engine, namespace and cluster, for observers."""
+        return self.wanted.engine, self.wanted.namespace, self.wanted.cluster
+
     def perform(self, run: Execution) -> CopyData:
         """Copy them. Existing copies are skipped, so the next run completes one that was killed."""
         source = run.repository(self.repository)

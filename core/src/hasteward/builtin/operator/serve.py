@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import os
 import platform
 import threading
 from collections.abc import Mapping
@@ -32,6 +33,7 @@ from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.cli.catalog import plugin_settings
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.domain.option import Value
@@ -75,6 +77,11 @@ class ServeRequest:
         """Run the operator."""
         run.plugins.require("policies", "the operator")
         refuse_unserved(run.world, run.plugins)
+        if not self.inside and not self.jobs.secret:
+            for name in (name for setting in plugin_settings(run.plugins) for name in setting.env):
+                if os.environ.get(name):
+                    text = f"the Jobs do not get {name}; put it into a Secret that --job-secret names"
+                    run.warn("operator.not_in_jobs", text)
         # ten thousand clusters are a million objects; by default, the garbage collector took half of the time
         gc.set_threshold(_GC_THRESHOLD)
         run.recorder.keep_last()

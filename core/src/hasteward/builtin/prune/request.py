@@ -142,6 +142,11 @@ class PruneRequest:
     by_hand: ByHand | None = None
     rebuild_index: bool = False
 
+    @property
+    def about(self) -> tuple[str, ...]:
+        """Engine, namespace and cluster, for observers."""
+        return self.engine, self.namespace, self.cluster
+
     def perform(self, run: Execution) -> PruneData:
         """Remove the snapshots, then their manifests and verdicts, then the data that is no longer needed."""
         if self.by_policy:

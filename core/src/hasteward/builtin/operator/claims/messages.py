@@ -46,6 +46,11 @@ class Order:
         """The cluster of the request, if it has one."""
         return getattr(self.request, "cluster", None)
 
+    @property
+    def about(self) -> tuple[str, ...]:
+        """Engine, namespace and cluster of a request that selects backups by them."""
+        return getattr(self.request, "about", ("", "", ""))
+
     def perform(self, run: Execution) -> Any:
         """Carry out the request here, where the claim is mounted."""
         run.notes = self.notes

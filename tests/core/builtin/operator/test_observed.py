@@ -1,0 +1,64 @@
+"""What a plugin learns of the runs of the operator and of a claim's Job."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+from toy_cli import Entry
+
+import hasteward as hw
+from hasteward.app import front
+from hasteward.builtin.copy.request import CopyRequest
+from hasteward.builtin.operator.claims.messages import Order
+from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.prune.request import PruneRequest
+from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.hookspecs import PLUGIN_GROUP
+from hasteward.scheduling.tasks import Task, TaskKind
+
+STORE = hw.RepositoryRequest("/on/a/claim", front.PasswordText("sesame"))
+BOX = {"engine": "toy", "namespace": "db", "cluster": "box"}
+
+
+class Freeze:
+    @hw.hookimpl
+    def options(self) -> tuple[hw.OptionSpec, ...]:
+        return (hw.OptionSpec("frozen", "A cluster to leave alone."),)
+
+    @hw.hookimpl
+    def before_run(self, run: hw.RunInfo) -> None:
+        raise hw.Refused(f"{run.engine}/{run.namespace}/{run.cluster}", hint="wait", code="freeze.on")
+
+
+@pytest.fixture(autouse=True)
+def freeze(cli: Any) -> None:
+    cli.entries.append(Entry("freeze", PLUGIN_GROUP, Freeze()))
+
+
+@pytest.mark.parametrize(
+    "asked", [PruneRequest(STORE, **BOX), CopyRequest(STORE, (STORE,), SnapshotFilter(**BOX))]
+)
+def test_in_the_job_of_a_claim_it_learns_whose_backups_are_meant(cli: Any, asked: Any) -> None:
+    order = Order(asked, "0" * 16, asked.command, front.Confirmation(), ())
+
+    assert front.run(order, world=cli.world).error.message == "toy/db/box"
+
+
+def test_the_prune_of_all_namespaces_names_none(cli: Any) -> None:
+    task = Task(TaskKind.PRUNE, datetime.now(UTC), None, "near")
+    work = Requests(cli.world.plugins()).describe(task, None, None)
+
+    assert front.run(work, world=cli.world).error.message == "//"
+
+
+def test_the_operator_warns_of_an_option_that_its_jobs_do_not_get(
+    cli: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It has no image for them, and so ends at once."""
+    assert "do not get" not in cli("serve").err
+    monkeypatch.setenv("HASTEWARD_FROZEN", "box")
+
+    assert "the Jobs do not get HASTEWARD_FROZEN" in cli("serve").err
+    assert "do not get" not in cli("serve", "--job-secret=options").err
