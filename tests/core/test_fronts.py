@@ -140,3 +140,11 @@ def test_side_by_side_only_one_cluster_is_refused_and_hooks_and_record_stay_one(
     assert [entry["answer"]["exitCode"] for entry in office.data("run")["jobs"]] == [21, 0]
     assert sorted(office.logged()) == ["backup shop freeze.on True", "backup wiki  True", "post"]
     assert len(office.data("get", "runs")["runs"]) == 1
+
+
+def test_a_job_whose_process_has_died_is_not_observed_a_second_time(office: Office) -> None:
+    kill = 'before_backup = ["sh", "-c", "kill -9 $PPID"]'
+    office.configured(f"{office.directory('wiki')}{kill}\n[jobs.backup]\ntimeout = 600\n")
+
+    assert job(office) == "job.killed"
+    assert office.logged() == []

@@ -120,7 +120,8 @@ class PluginSpec:
     ) -> Mapping[str, ObserverSpec]:
         """Observers for one run, by name, wherever it was started: on the command line, as a job, in the
         operator or in the console. `options` are the values of the plugin's own options; `log` prints a line
-        with ``--verbose``. Raise InvalidInput for a wrong value: the run then does not begin.
+        with ``--verbose``. Raise InvalidInput for a wrong value: the run then does not begin. Any other
+        exception counts as a veto, ``hook.plugin``.
         """
         raise NotImplementedError
 

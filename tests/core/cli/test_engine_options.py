@@ -181,6 +181,7 @@ def test_an_option_may_be_named_like_a_keyword_of_python(cli: Any) -> None:
     engine = Optional("one", (OptionSpec("class", "Which."),))
     cli.entries = [Entry("one", engine)]
     assert (cli(*ONE, "--class", "fast").code, engine.given) == (0, [{"class": "fast"}])
+    assert "--class VALUE" in cli(*ONE, "--help").out
 
 
 def test_an_option_of_another_engine_is_refused_by_name(cli: Any, one: Optional) -> None:
@@ -194,6 +195,7 @@ def test_an_option_of_another_engine_is_refused_by_name(cli: Any, one: Optional)
     [
         ((OptionSpec("engine", "?"),), "the name of one of hasteward's own settings"),
         ((OptionSpec("Db-Type", "?"),), "must be named with lower-case letters"),
+        ((OptionSpec("a", "?", str),), "must be a hasteward.Kind"),
         ((TOKEN, TOKEN), "declares option 'token' twice"),
         ((OptionSpec("db_type", "?", Kind.CHOICE),), "must have choices if, and only if"),
         ((OptionSpec("a", "?", Kind.CHOICE, choices=("x",), default="y"),), "none of its choices"),

@@ -13,8 +13,8 @@ import pytest
 from office import Office
 from toy_cli import CLUSTER, STORE, Entry
 
-from hasteward import Message, NamedCluster, hookimpl
-from hasteward.hookspecs import PLUGIN_GROUP
+from hasteward import Message, NamedCluster, OptionSpec, hookimpl
+from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 
 ALL = "operator,hosts,s3,notices"
 LIBRARIES = ("botocore", "boto3", "apprise", "prometheus_client", "cronsim")
@@ -76,6 +76,8 @@ def test_triage_and_repair_need_no_group(cli: Any, switch_off: Setter) -> None:
         ("notices", f'notify = ["json://127.0.0.1:1"]\n{JOB}', ("run",), "notify"),
         ("notices", f'notify = ["json://127.0.0.1:1"]\n{JOB}', ("serve", "--local"), "notify"),
         ("mail", 'notify = ["json://127.0.0.1:1"]', BACKUP, "notify"),
+        ("mail", f'notify = ["json://127.0.0.1:1"]\n{JOB}', ("serve", "--local"), "notify"),
+        ("jobs", JOB, ("serve", "--local"), "the command 'run'"),
         ("toy", "", BACKUP, "a cluster of engine toy"),
     ],
 )
@@ -101,6 +103,57 @@ def test_jobs_run_without_the_other_groups_and_their_keys_may_stay_in_the_file(
 
     assert cli("run").code == 0
     assert config.with_suffix(".toml.done").exists()
+
+
+def test_hooks_work_without_the_commands_that_they_are_for_by_default(
+    cli: Any, switch_off: Setter, config: Path
+) -> None:
+    switch_off("hosts,repair")
+    config.write_text(f'post_hook = "touch {config}.done"')
+
+    assert cli(*BACKUP).code == 0
+    assert config.with_suffix(".toml.done").exists()
+
+
+@pytest.mark.parametrize("off", ["notices", "mail"])
+def test_doctor_finds_what_would_stop_every_backup(
+    cli: Any, switch_off: Setter, config: Path, off: str
+) -> None:
+    switch_off(off)
+    config.write_text('notify = ["json://127.0.0.1:1"]')
+
+    checks = cli("doctor", "--output=json").data["checks"]
+
+    assert [check["state"] for check in checks if f"needs the plugin {off}" in check["text"]] == ["problem"]
+
+
+def test_a_plugin_that_cannot_make_its_observers_is_named_and_people_are_told(cli: Any, config: Path) -> None:
+    cli.entries.append(Entry("audit", PLUGIN_GROUP, SimpleNamespace(observers=hookimpl(lambda: 1 / 0))))
+    config.write_text(f'error_hook = "touch {config}.done"')
+
+    assert "the plugin audit cannot observe this backup" in cli(*BACKUP).err
+    assert config.with_suffix(".toml.done").exists()
+    assert not cli.repository.snapshots()
+
+
+def test_a_plugin_whose_option_is_taken_is_not_left_out_in_silence(cli: Any, config: Path) -> None:
+    options = hookimpl(lambda: (OptionSpec("notify", "?"), OptionSpec("frozen", "?")))
+    cli.entries.append(Entry("audit", PLUGIN_GROUP, SimpleNamespace(options=options)))
+
+    assert "the plugin audit cannot be loaded" in cli(*BACKUP).err
+    config.write_text('frozen = "box"')
+    assert "audit could not be loaded, so its options are not known" in cli(*BACKUP).err
+
+
+def test_other_jobs_get_past_a_faulty_engine_that_is_off(cli: Any, switch_off: Setter, config: Path) -> None:
+    cli.entries.append(Entry("worn", ENGINE_GROUP, ImportError("no module gears")))
+    config.write_text(f'{JOB}[clusters.mill]\nengine = "worn"\ngear = 3\n')
+    assert "its engine worn is not installed, or is broken" in cli("run").err
+
+    switch_off("worn")
+
+    assert [error["code"] for error in cli("run", "--output=json").envelope["errors"]] == ["plugin.disabled"]
+    assert cli.repository.snapshots()
 
 
 def test_a_foreign_plugin_that_is_off_is_not_imported(cli: Any, switch_off: Setter) -> None:

@@ -31,7 +31,7 @@ GROUPS = {
     "gate": "data could be lost, or a decision or confirmation is yours",
     "heal": "the cluster has changed since the plan was made; triage again",
     "helper": "a quota or policy rejects a helper pod or claim",
-    "hook": "the `pre_hook` has failed",
+    "hook": "the `pre_hook`, or the hook `observers` of a plugin, has failed",
     "journal": "a repair is unfinished, or its journal cannot be used",
     "key": "replacing the password would lock something out",
     "lease": "the run does not hold the cluster's Lease",

@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING
 from hasteward.config.file import ConfigFile
 from hasteward.config.resolve import Origin, Resolved, resolve_job
 from hasteward.config.setting import setting_of
+from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
-from hasteward.hookspecs import PLUGIN_GROUP
-from hasteward.plugins import Observer, Plugin, Plugins, load
+from hasteward.hookspecs import PLUGIN_GROUP, ObserverSpec, hookimpl
+from hasteward.plugins import DISABLE_VARIABLE, Observer, Plugin, Plugins, built_in, load, observer
 
 if TYPE_CHECKING:
     from hasteward.app.recorder import Recorder
@@ -28,12 +29,7 @@ def observers_of(
     """
     if not run.part_of:
         refuse_unserved(world, plugins)
-    # anew, so that runs which overlap do not share the state of an observer
-    found = load(entry for entry in world.entry_points() if entry.group == PLUGIN_GROUP)
-    for broken in found.broken:
-        text = f"the plugin {broken.name} cannot be loaded and is not notified: {broken.reason}"
-        recorder.emit(Warned("plugin.broken", text))
-    yield from found.observers
+    yield from _observing_plugins(world, plugins, recorder)
     for plugin in plugins.loaded:
         if "observers" in plugin.hooks and (not plugin.is_engine or plugin.name == run.engine):
             options = {}
@@ -45,7 +41,47 @@ def observers_of(
                     options[name] = (
                         engine_options.get(name, option.value) if plugin.is_engine else option.value
                     )
-            yield from plugin.observers(options, recorder.detail, of_part=bool(run.part_of))
+            try:
+                yield from plugin.observers(options, recorder.detail, of_part=bool(run.part_of))
+            except Exception as error:
+                if plugin.is_built_in or isinstance(error, HastewardError):
+                    raise
+                yield observer(plugin.name, _Faulty(plugin.name, error))
+
+
+def _observing_plugins(world: World, plugins: Plugins, recorder: Recorder) -> tuple[Observer, ...]:
+    """Loaded anew, so that runs which overlap do not share the state of an observer."""
+    entries = [entry for entry in world.entry_points() if entry.group == PLUGIN_GROUP]
+    found, names = load(entries), {entry.name for entry in entries}
+    # only `plugins` knows of options whose names are taken
+    for broken in dict.fromkeys((*found.broken, *plugins.broken)):
+        if broken.name in names:
+            text = f"the plugin {broken.name} cannot be loaded and is not notified: {broken.reason}"
+            recorder.emit(Warned("plugin.broken", text))
+    return found.observers
+
+
+class _Faulty(ObserverSpec):
+    """Stops the run for a plugin that could not make its observers: by a veto, which the others report."""
+
+    def __init__(self, name: str, error: Exception) -> None:
+        self._name, self._reason = name, f"{type(error).__name__}: {error}"
+
+    @hookimpl
+    def before_run(self, run: RunInfo) -> None:
+        raise Refused(
+            f"the plugin {self._name} cannot observe this {run.verb}: observers(): {self._reason}",
+            hint=f"repair it, or add {self._name} to {DISABLE_VARIABLE}",
+            code="hook.plugin",
+        )
+
+
+def check_own_observers(world: World, plugins: Plugins) -> None:
+    """Raise the InvalidInput with which the options of our own plugins would stop every run."""
+    refuse_unserved(world, plugins)
+    for plugin in built_in().loaded:
+        if options := {option.setting.name: option.value for option in _options(plugin, world)}:
+            plugin.observers(options, lambda _line: None)
 
 
 def refuse_unserved(world: World, plugins: Plugins) -> None:

@@ -88,6 +88,7 @@ class Catalog:
 
     def __getitem__(self, name: str) -> Command:
         if (command := self.find(name)) is None:
+            self.plugins().require_command(name)
             raise InvalidInput(
                 f"there is no command {name!r}", hint="hasteward --help", code="command.unknown"
             )

@@ -18,6 +18,7 @@ from hasteward.config.tables import Table, tables
 from hasteward.domain.capability import Capability, Supported
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.hookspecs import ENGINE_GROUP
+from hasteward.plugins import switched_off
 
 if TYPE_CHECKING:
     from hasteward.cli.command import Command
@@ -107,7 +108,14 @@ def cluster_values(table: Table, engines: Mapping[str, Sequence[Setting]]) -> di
     # without an engine here, the one at the top of the file applies; accept the options of all engines
     owners = [one for one in engines if one.lower() == engine] or engines
     options = {one.name: one for owner in owners for one in engines[owner] if one.in_file}
-    return {"cluster": named} | table.resolved(CLUSTER_SETTINGS | options)
+    known = CLUSTER_SETTINGS | options
+    unknown = [key for key in table.values if key.replace("-", "_").lower() not in known]
+    # they may be the options of an engine that is off: its clusters are refused later, and others go on
+    is_off = engine in switched_off()
+    if unknown and engine and not is_off and engine not in map(str.lower, engines):
+        why = f"{table} has no setting {unknown[0]!r}: its engine {engine} is not installed, or is broken"
+        raise table.wrong(unknown[0], why, "hasteward engines", "config.unknown_key")
+    return {"cluster": named} | table.resolved(known, unknown if is_off else ())
 
 
 def cluster_inputs(table: Table, run: Execution) -> Inputs:

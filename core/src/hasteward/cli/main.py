@@ -77,7 +77,13 @@ def _main(arguments: list[str], world: World | None, *, alone: bool) -> int:
         leave_no_core_dump()
     from hasteward.cli.run import run
 
-    return run(asked, world, os.environ)
+    try:
+        return run(asked, world, os.environ)
+    except HastewardError as error:
+        if error.code == "config.unknown_key" and (causes := _not_loaded(plugins())):
+            error.message = error.message.rstrip("?") + causes
+            error.hint = "correct the key, or repair the plugin that it belongs to"
+        raise
 
 
 def _failed(error: Exception, arguments: Sequence[str]) -> int:
@@ -103,12 +109,16 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     message = str(getattr(error, "format_message", error.__str__)())
     if option := getattr(error, "option_name", ""):
         message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message
-    # an unknown option may belong to an engine that could not be loaded
-    causes = "".join(
-        f"; {broken.name} could not be loaded, so its options are not known: {broken.reason}"
-        for broken in (plugins().broken if option else ())
-    )
+    causes = _not_loaded(plugins()) if option else ""
     return BadUsage(message.rstrip(".") + causes, hint="hasteward engines" if causes else f"{path} --help")
+
+
+def _not_loaded(plugins: Plugins) -> str:
+    """The end of an error about an unknown option, which may belong to a broken plugin."""
+    return "".join(
+        f"; {broken.name} could not be loaded, so its options are not known: {broken.reason}"
+        for broken in plugins.broken
+    )
 
 
 def _require_linux() -> None:

@@ -107,7 +107,7 @@ def _option(setting: Setting, note: str = "") -> _Declaration:
         None,
         *decls,
         show_default=False,
-        metavar=None if boolean else (setting.metavar or "|".join(setting.choices)),
+        metavar=None if boolean else (setting.metavar or "|".join(setting.choices) or "VALUE"),
         help=f"{text}  [{'; '.join(facts)}]" if facts else text,
         autocompletion=_completer(setting),
     )

@@ -36,7 +36,8 @@ class OptionSpec:
     secret that was given by mistake. The engine checks how values combine. `verbs` limits the option to some
     commands; by default, every command about one cluster has it. `in_file` is False for options that must be
     given for each run, `has_flag` for those that belong to the machine or must not be in the process list.
-    `in_environment` is False for those that no variable may set.
+    `in_environment` is False for those that no variable may set. A `secret` value is printed as ``***``; it
+    still has a flag, unless `has_flag` is False.
 
     Several engines can declare the same option; the value is parsed for the engine that ``--engine`` selects.
     They must agree on whether it is a flag, a list or a single value.
@@ -75,6 +76,8 @@ class OptionSpec:
             return (
                 f"option {self.name!r} must be named with lower-case letters, digits and single underscores"
             )
+        if self.kind not in tuple(Kind):
+            return f"the kind of option {self.name!r} must be a hasteward.Kind, not {self.kind!r}"
         if (self.kind is Kind.CHOICE) != bool(self.choices):
             return f"option {self.name!r} must have choices if, and only if, it is of kind CHOICE"
         if self.kind is Kind.CHOICE and self.default is not None and self.default not in self.choices:

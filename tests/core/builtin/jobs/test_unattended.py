@@ -320,6 +320,17 @@ def test_a_wrong_file_is_told_once(machine: Machine, mailbox: Mailbox) -> None:
     assert "line 9: [jobs.backup] has no setting 'shedule'; did you mean 'schedule'?" in text
 
 
+def test_an_interrupted_run_is_not_called_well(machine: Machine, mailbox: Mailbox) -> None:
+    file = f'notify = ["{mailbox.url}"]\nnotify_when = "always"\n{BOTH}'
+    machine.configured(f"{file}shedule = 1\n")
+    machine("run")
+    machine.configured(file)
+    machine.breaks("box", error=KeyboardInterrupt())
+
+    assert machine("run").code == 130
+    assert [subject for subject, _ in mailbox.received] == [f"{HOST}: run failed"]
+
+
 def test_odd_names_stay_text_and_secrets_stay_out(
     machine: Machine, mailbox: Mailbox, inbox: Inbox, tmp_path: Path
 ) -> None:

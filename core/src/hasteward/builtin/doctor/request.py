@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import Search, each
 from hasteward.app.document import Result
+from hasteward.app.observed import check_own_observers
 from hasteward.app.opening import Opening
 from hasteward.app.protection import store_protections
 from hasteward.app.report import known
@@ -226,3 +227,7 @@ def _engines(run: Execution) -> Iterator[CheckData]:
         yield CheckData("plugin", "problem", text, "hasteward engines")
     for clash in plugins.clashes:
         yield CheckData("plugin", "warning", f"{clash.name}: {clash.reason}", "hasteward plugins")
+    try:
+        check_own_observers(run.world, plugins)
+    except HastewardError as error:
+        yield _problem("plugin", error)

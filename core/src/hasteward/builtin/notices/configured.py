@@ -46,7 +46,9 @@ def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterat
 
 def _observed(names: Iterable[str]) -> list[str]:
     """The commands in lower case. A misspelt one is an error, since its hooks would never run."""
-    known = [name for name, spec in installed().specs().items() if spec.observed]
+    plugins = installed().plugins()
+    # the default names commands that may be switched off
+    known = [spec.name for spec in (*plugins.commands, *plugins.dormant().commands) if spec.observed]
     for name in names:
         if name.lower() not in known:
             raise InvalidInput(

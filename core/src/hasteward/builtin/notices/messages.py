@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from hasteward.app.news import News, send
 from hasteward.app.state import StateFile
-from hasteward.domain.errors import DependencyError, RunFailed
+from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverSpec, hookimpl
 from hasteward.plugins import Plugins, built_in
@@ -45,24 +45,26 @@ class Messages(ObserverSpec):
         problems = []
         for url in self.urls if run.verb in self.verbs and not run.dry_run else ():
             try:
-                self._tell(url, run, outcome.parts)
+                self._tell(url, run, outcome)
             except RunFailed as error:
                 problems.append(error.message)
         if problems:
             raise RunFailed("; ".join(problems))
 
-    def _tell(self, url: str, run: RunInfo, parts: Sequence[RunPart]) -> None:
-        file = StateFile("messages", url)
+    def _tell(self, url: str, run: RunInfo, outcome: RunOutcome) -> None:
+        file, whole, jobs = StateFile("messages", url), outcome.parts[:1], outcome.parts[1:]
+        if outcome.status == ExitCode.INTERRUPTED:  # it is neither "done" nor "well again"
+            whole = tuple(part for part in whole if part.error)
         with contextlib.ExitStack() as stack:
             # without a memory, every failure is news
             with contextlib.suppress(DependencyError):
                 stack.enter_context(file.locked())
-            news = _news(file).after(parts)
+            news = _news(file).after((*whole, *jobs))
             try:
-                if news.untold or self.always:
-                    # the first part is the run itself, which says nothing if it has others
+                if news.untold or (self.always and (jobs or whole)):
+                    # the run as a whole says nothing if it has jobs
                     log = [f"The whole log: hasteward get runs {run.id}"]
-                    send(self.plugins, url, news.message(origin(), parts[1:] or parts, log), self.seconds)
+                    send(self.plugins, url, news.message(origin(), jobs or whole, log), self.seconds)
                     news = news.sent()
             finally:
                 with contextlib.suppress(DependencyError):

@@ -122,8 +122,8 @@ class Containers:
     def _require_engine(self) -> None:
         if not self._engines:
             raise InvalidInput(
-                "`containers` is set, but no installed engine backs up containers",
-                hint="hasteward engines",
+                "`containers` is set, but no installed engine backs up containers, or it is switched off",
+                hint="hasteward plugins",
                 code="engine.unsupported",
             )
 

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, ClassVar
 
-from hasteward.app.report import known, report
+from hasteward.app.report import envelope, known, report
 from hasteward.app.results import Envelope
 from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.history import JobHistory
@@ -212,9 +212,17 @@ class _Progress:
             return in_child(order, reporter, job.limits.timeout, self._stopping.is_set)
         except Exception as error:  # noqa: BLE001  the outermost frame of this thread
             close_leftovers(outer)
-            answer = self._here(replace(job, request=known(error)), reporter)
-            return replace(
-                answer, timestamp=begun, duration_ms=round((outer.clock.monotonic() - began) * 1000)
+            # not by a run of its own: observers have heard of this job in the child
+            failure = known(error)
+            return envelope(
+                command=job.command,
+                run=outer.run.id,
+                exit_code=failure.exit_code,
+                begun=begun,
+                duration_ms=round((outer.clock.monotonic() - began) * 1000),
+                warnings=(),
+                error=failure,
+                data=None,
             )
 
     def _end(self, place: int, answer: Envelope, *, remember: bool = True) -> None:

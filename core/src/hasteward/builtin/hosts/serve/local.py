@@ -15,7 +15,7 @@ from datetime import datetime
 from typing import Any, ClassVar
 
 from hasteward.app.execution import Execution
-from hasteward.app.observed import refuse_unserved
+from hasteward.app.observed import check_own_observers
 from hasteward.app.results import Envelope, ServeData
 from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.choice import SCHEDULE, due, work_on
@@ -52,7 +52,7 @@ class LocalRequest:
     def perform(self, run: Execution) -> ServeData:
         """Raises InvalidInput if the file is wrong at the start. Later, the last good one goes on."""
         run.recorder.keep_last()
-        refuse_unserved(run.world, run.plugins)
+        check_own_observers(run.world, run.plugins)
         service = _Service(self.settings, run)
         with ExitStack() as stack:
             stack.callback(service.stop)
