@@ -52,6 +52,19 @@ def test_a_round_trip_needs_neither_the_groups_nor_their_libraries(tmp_path: Pat
     assert (tmp_path / "shop" / "letter").read_text() == "shop"
 
 
+@pytest.mark.wide
+@pytest.mark.servers
+def test_the_console_names_a_command_that_is_off_and_completion_passes_over_it(tmp_path: Path) -> None:
+    office = Office(tmp_path)
+    office.configured(office.directory("shop"))
+    office.environment["HASTEWARD_DISABLE_PLUGINS"] = "stats"
+    assert "needs the plugin stats" in office("console").stderr
+
+    typed = {"COMP_WORDS": "hasteward stats ", "COMP_CWORD": "2"}
+    office.environment |= typed | {"_HASTEWARD_COMPLETE": "complete_bash"}
+    assert office().stderr == ""
+
+
 def test_triage_and_repair_need_no_group(cli: Any, switch_off: Setter) -> None:
     switch_off(ALL)
     cli.machine.harm("torn", "box-3")

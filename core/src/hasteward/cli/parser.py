@@ -278,7 +278,8 @@ class Group(TyperGroup):
         """Extend typer's "Did you mean" to our commands, which it has not imported."""
         name = self.prefix + args[0]
         if not self._catalog.is_group(name) and self._catalog.spec(name) is None:
-            self._catalog.plugins().require_command(name)
+            if not ctx.resilient_parsing:  # completion prints no errors
+                self._catalog.plugins().require_command(name)
             for spec in self._catalog.specs().values():
                 if name in spec.suggest_for:
                     ctx.fail(f"No such command {args[0]!r}. Did you mean {spec.name!r}?")
