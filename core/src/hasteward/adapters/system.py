@@ -52,7 +52,7 @@ class SystemClock:
 def zone_tag(moment: datetime, name: str = "") -> str:
     """The time zone `name`, or else that of this machine, as a backup of `moment` records it."""
     given = name or local_zone()
-    found = zone.named(given) if given else None
+    found = zone.named(given)
     return zone.to_tag(moment.astimezone(found), given if found else "")
 
 

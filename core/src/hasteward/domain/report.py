@@ -61,11 +61,7 @@ class Remediation(StrEnum):
     @property
     def overwrites(self) -> bool:
         """Whether the member's data is replaced."""
-        match self:
-            case Remediation.REWIND | Remediation.RESEED:
-                return True
-            case _:
-                return False
+        return self in {Remediation.REWIND, Remediation.RESEED}
 
 
 @dataclass(frozen=True, slots=True)

@@ -117,8 +117,8 @@ class Lease:
         if silent > DURATION_SECONDS:
             raise Refused(
                 f"the Lease on {self._cluster} was not renewed for {silent:.0f} s; another run may have it",
-                hint=f"hasteward repair -e {self._cluster.engine} -c {self._cluster.name}"
-                f" -n {self._cluster.namespace}   # finishes a repair; anything else: run it again",
+                hint=f"hasteward repair {self._cluster.flags}"
+                "   # finishes a repair; anything else: run it again",
                 code="lease.lost",
             )
 

@@ -269,11 +269,8 @@ class _Drill:
         context, snapshot = self.context, self.entry.snapshot
         context.reporter.emit(PhaseStarted("verify", f"restoring snapshot {snapshot.short_id}"))
         stored = server.inventory()
-        with ExitStack() as stack:
-            stall = context.tuning.stall_seconds
-            chunks = stack.enter_context(
-                self.repository.read(snapshot.id, snapshot.path, stall_seconds=stall)
-            )
+        stall = context.tuning.stall_seconds
+        with self.repository.read(snapshot.id, snapshot.path, stall_seconds=stall) as chunks:
             passing = _noting(chunks, self.manifest.sections, stored)
             source = StoredSections(context, self.repository, snapshot, lambda: self.manifest, passing)
             begun = context.clock.monotonic()

@@ -36,6 +36,10 @@ class Killed(BaseException):
     """Our process is dead. `except Exception` does not catch it, just as nothing catches a SIGKILL."""
 
 
+def no_fault(_call: str) -> None:
+    """The default of `on_call`."""
+
+
 def asks_api(call: str) -> bool:
     """Whether the call is a request to the API server, and not part of a stream or of the repository."""
     return " " in call or call == "exec"

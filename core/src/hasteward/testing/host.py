@@ -9,15 +9,12 @@ from dataclasses import dataclass, field
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import ExecStream
+from hasteward.testing.faults import no_fault
 from hasteward.testing.streams import FakeExec, Result, StreamFault, fault_of
 
 #: called with the host, the command without its wrapper, and all of stdin; raises FileNotFoundError if the
 #: program of the host's prefix does not exist
 HostProgram = Callable[[HostRef, Sequence[str], bytes], Result]
-
-
-def _nothing(_call: str) -> None:
-    """No fault."""
 
 
 @dataclass(slots=True)
@@ -31,7 +28,7 @@ class FakeHost:
 
     program: HostProgram
     place: HostRef = field(default_factory=HostRef)
-    on_call: Callable[[str], None] = _nothing
+    on_call: Callable[[str], None] = no_fault
     faults: list[StreamFault] = field(default_factory=list)
     locked: set[HostRef] = field(default_factory=set)
     execs: int = 0

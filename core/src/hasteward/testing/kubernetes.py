@@ -23,6 +23,7 @@ from hasteward.ports.kubernetes import (
     Resource,
 )
 from hasteward.testing.clock import VirtualClock
+from hasteward.testing.faults import no_fault
 from hasteward.testing.selectors import Match, parse
 from hasteward.testing.streams import FakeExec, Loss, Program, Result, StreamFault, fault_of
 
@@ -33,10 +34,6 @@ _LOGS = Resource("", "v1", "pods/log")
 #: objects per page, as the real client requests them
 _PAGE = 500
 Keys = list[Key]
-
-
-def _nothing(_call: str) -> None:
-    """No fault."""
 
 
 def _nobody(pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
@@ -82,7 +79,7 @@ class FakeKubernetes:
     """
 
     program: Program = _nobody
-    on_call: Callable[[str], None] = _nothing
+    on_call: Callable[[str], None] = no_fault
     faults: list[StreamFault] = field(default_factory=list)
     denied: set[tuple[str, str]] = field(default_factory=set)
     objects: dict[Key, Json] = field(default_factory=dict)

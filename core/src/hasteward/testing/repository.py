@@ -11,10 +11,7 @@ from datetime import datetime
 from hasteward.domain.errors import InvalidInput, RepositoryMissing, RunFailed
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
 from hasteward.ports.repository import Repository, RepositoryInfo, Saved, SaveStream
-
-
-def _nothing(_call: str) -> None:
-    """No fault."""
+from hasteward.testing.faults import no_fault
 
 
 @dataclass(slots=True)
@@ -22,7 +19,7 @@ class FakeRepository:
     """Implements `Repository`. `on_call` is called with the name of every call and may raise."""
 
     exists: bool = True
-    on_call: Callable[[str], None] = _nothing
+    on_call: Callable[[str], None] = no_fault
     chunk: int = 4096
     files: dict[str, bytes] = field(default_factory=dict)
     listed: list[Snapshot] = field(default_factory=list)

@@ -102,7 +102,6 @@ class FakeExec:
         self._input = bytearray()
         self._frames: Frames | None = None
         self._lost: StreamBroken | None = None
-        self._dead = False
         if not stdin or (self._wrapped and not self._upload and not self._expects_feed):
             self._frames = self._run(b"")
 
@@ -147,7 +146,7 @@ class FakeExec:
 
     def leave(self) -> None:
         """The client has disconnected."""
-        if self._frames is None and not self._dead:
+        if self._frames is None:
             self._frames = self._run(bytes(self._input))
 
     def _strike(self, fault: StreamFault) -> bool:
@@ -167,7 +166,6 @@ class FakeExec:
                 self._frames = iter([_status(0)])
                 return False
             case Loss.KILLED:
-                self._dead = True
                 self._frames = iter([_status(137)])
                 return False
             case Loss.NO_STATUS | Loss.EXIT:

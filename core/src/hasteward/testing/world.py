@@ -31,14 +31,11 @@ from hasteward.ports.drill import DrillOptions
 from hasteward.ports.host import NoHost
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS, Json
 from hasteward.testing.clock import VirtualClock
+from hasteward.testing.faults import no_fault
 from hasteward.testing.host import FakeHost
 from hasteward.testing.kubernetes import FakeKubernetes
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
-
-
-def _nothing(_call: str) -> None:
-    """No fault."""
 
 
 def _none() -> None:
@@ -134,7 +131,7 @@ class World:
 
     def next_run(self) -> None:
         """Prepare the next run: remove all faults, and let the Lease of a dead run expire."""
-        self.on_call = _nothing
+        self.on_call = no_fault
         self.streams.faults.clear()
         self.clock.die()
         self.clock.sleep(600)

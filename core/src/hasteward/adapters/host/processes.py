@@ -49,11 +49,8 @@ class HostProcesses:
             ) from error
         finally:
             os.close(theirs)
-        stream = ProcessStream(child, ours, stall_seconds=stall_seconds)
-        try:
+        with contextlib.closing(ProcessStream(child, ours, stall_seconds=stall_seconds)) as stream:
             yield stream
-        finally:
-            stream.close()
 
     @contextlib.contextmanager
     def lock(self, host: HostRef) -> Iterator[None]:

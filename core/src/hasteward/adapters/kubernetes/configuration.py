@@ -9,7 +9,7 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 from hasteward.adapters.kubernetes import kubeconfig as files
 from hasteward.adapters.kubernetes.identity import (
@@ -191,8 +191,6 @@ def _set_proxy(configuration: Any, proxy: str) -> None:
     configuration.no_proxy = direct
     login = urlsplit(proxy).netloc.rpartition("@")[0]
     if login:
-        from urllib.parse import unquote
-
         configuration.proxy_headers = urllib3.make_headers(proxy_basic_auth=unquote(login))
 
 

@@ -16,14 +16,7 @@ from typing import Any
 from hasteward.adapters.kubernetes.frames import Data, Decoder, Opcode, PingFrame, ProtocolError, encode
 from hasteward.adapters.kubernetes.handshake import connect
 from hasteward.adapters.kubernetes.wire import Wire
-from hasteward.ports.kubernetes import (
-    Channel,
-    ExitStatus,
-    Output,
-    PodRef,
-    StreamBroken,
-    StreamStalled,
-)
+from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef, StreamBroken, StreamStalled
 
 _STDIN = 0
 _STATUS = 3
@@ -264,8 +257,5 @@ def open_exec(
     sock = connect(
         configuration, pod, argv, authorization=authorization, stdin=stdin, timeout=connect_seconds
     )
-    stream = PodExec(Wire(sock), stall_seconds=stall_seconds)
-    try:
+    with contextlib.closing(PodExec(Wire(sock), stall_seconds=stall_seconds)) as stream:
         yield stream
-    finally:
-        stream.close()

@@ -112,7 +112,8 @@ def _handshake(
     raw: Socket | None = None
     try:
         if proxy := _proxy(configuration, host):
-            tls = _tls(configuration, host)
+            name = configuration.tls_server_name or urlsplit(host).hostname
+            tls = {"context": TlsContext(client_context(configuration)), "server_hostname": name}
             options |= proxy | {"sslopt": tls, "sockopt": _KEEPALIVE}
         else:
             raw = options["socket"] = _direct(configuration, host, timeout)
@@ -156,13 +157,6 @@ def _refused(request: ApiRequest, error: Any) -> HastewardError:
         words = str(status_of(error.resp_body).get("message") or failure.message)
         return InvalidInput(words)
     return failure
-
-
-def _tls(configuration: Any, host: str) -> dict[str, Any]:
-    """The value of websocket-client's option sslopt."""
-    context = client_context(configuration)
-    name = configuration.tls_server_name or urlsplit(host).hostname
-    return {"context": TlsContext(context), "server_hostname": name}
 
 
 def _direct(configuration: Any, host: str, timeout: float) -> Socket:

@@ -8,28 +8,10 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from hasteward.adapters.restic.disk import space_at
-from hasteward.adapters.secrets import SHORTEST as SHORTEST_SECRET
-from hasteward.adapters.stores.variables import (
-    ALL_CREDENTIALS,
-    credentials_for,
-    for_backend,
-    secrets_in,
-    without_credentials,
-)
+from hasteward.adapters.stores.variables import ALL_CREDENTIALS, for_backend
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.space import PACK_BYTES, shortage
 from hasteward.kit.xdg import xdg_path
-
-__all__ = [
-    "SHORTEST_SECRET",
-    "cache_usable",
-    "can_make",
-    "child_environment",
-    "credentials_for",
-    "secrets_in",
-    "temporary_directory",
-    "without_credentials",
-]
 
 #: a backend's credentials are passed on even if one of them equals the repository's password
 _BACKENDS = ("RESTIC_", *ALL_CREDENTIALS)

@@ -114,7 +114,7 @@ class Retries:
     """Reports why restic is retrying. Each reason is reported once for all processes."""
 
     def __init__(self) -> None:
-        self.tell: Callable[[str], None] = _nobody
+        self.tell: Callable[[str], None] = lambda _: None
         self._told: set[str] = set()
 
     def heard(self, reason: str) -> None:
@@ -122,10 +122,6 @@ class Retries:
         if reason not in self._told:
             self._told.add(reason)
             self.tell(reason)
-
-
-def _nobody(_reason: str) -> None:
-    """The default: retries are not reported."""
 
 
 class Redactor(Secrets):

@@ -63,7 +63,7 @@ class KnownRepositories:
     def check(self, location: str, repository_id: str, named: Sequence[str] = ()) -> None:
         """Record a new location. Refuse a known one that now contains another repository."""
         key = place_of(location)
-        known = self._load()
+        known = self.all()
         before = known.get(key)
         if before == repository_id:
             return
@@ -79,7 +79,7 @@ class KnownRepositories:
     def require_new(self, location: str, named: Sequence[str] = ()) -> None:
         """Refuse to create a repository at a known location, because its volume may only be unmounted."""
         key = place_of(location)
-        before = self._load().get(key)
+        before = self.all().get(key)
         if before is not None:
             raise Refused(
                 f"there is no repository at {key} any more, but {before[:8]} was there when last used",
@@ -88,13 +88,9 @@ class KnownRepositories:
                 code="repository.gone",
             )
 
-    def all(self) -> dict[str, str]:
-        """All known locations and their repository ids."""
-        return self._load()
-
     def forget(self, location: str) -> None:
         """Accept whatever repository is found there next."""
-        known = self._load()
+        known = self.all()
         if known.pop(place_of(location), None) is not None:
             self._store(known)
 
@@ -103,7 +99,8 @@ class KnownRepositories:
         name = hashlib.sha256(os.fsencode(place_of(location))).hexdigest()
         return Witness(self._file.with_name("witnesses") / name) if self._file else None
 
-    def _load(self) -> dict[str, str]:
+    def all(self) -> dict[str, str]:
+        """All known locations and their repository ids."""
         if self._file is None:
             return {}
         # imported late, so that restic is opening the repository meanwhile

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from datetime import UTC
 from typing import ClassVar, Literal, TypeVar
 
-from pydantic import AwareDatetime, BaseModel, ValidationError
+from pydantic import AwareDatetime, BaseModel
 
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
 
@@ -155,15 +155,6 @@ def _expect(text: str, wanted: str) -> None:
         raise ValueError(f"{text[:100]!r} is not the {wanted} of a list")
 
 
-def _objects(text: str) -> Iterator[object]:
-    for line in text.splitlines():
-        if line.startswith("{"):
-            try:
-                yield json.loads(line)
-            except ValueError:
-                continue
-
-
 def find_message(kind: type[_Message], text: str) -> _Message | None:
     """The last line of `text` that is a message of this kind; None if there is none."""
     return next(reversed(find_messages(kind, text)), None)
@@ -172,7 +163,8 @@ def find_message(kind: type[_Message], text: str) -> _Message | None:
 def find_messages(kind: type[_Message], text: str) -> list[_Message]:
     """All lines of `text` that are messages of this kind."""
     found = []
-    for thing in _objects(text):
-        with contextlib.suppress(ValidationError):
-            found.append(kind.model_validate(thing))
+    for line in text.splitlines():
+        if line.startswith("{"):
+            with contextlib.suppress(ValueError):  # it is no JSON, or another message
+                found.append(kind.model_validate(json.loads(line)))
     return found

@@ -11,12 +11,14 @@ import re
 import shutil
 from collections.abc import Mapping
 from dataclasses import replace
+from urllib.parse import quote
 
-from hasteward.adapters.restic.environment import credentials_for, without_credentials
 from hasteward.adapters.restic.location import backend_of, host_of, redact_location
+from hasteward.adapters.restic.password import encoded
 from hasteward.adapters.restic.process import Launcher
 from hasteward.adapters.stores.address import Address
 from hasteward.adapters.stores.credentials import Keys, role_of, source_of
+from hasteward.adapters.stores.variables import credentials_for, without_credentials
 from hasteward.domain.errors import DependencyError, InvalidInput
 
 #: the name of the rclone remote
@@ -116,14 +118,9 @@ def _with_user(launcher: Launcher) -> Launcher:
     given, location = launcher.environment, launcher.location
     user, password = (given.get(f"RESTIC_REST_{name}", "") for name in ("USERNAME", "PASSWORD"))
     if (user or password) and not _USER.search(location):
-        location = location.replace("://", f"://{_quoted(user)}:{_quoted(password)}@", 1)
+        login = ":".join(quote(encoded(part), safe="") for part in (user, password))
+        location = location.replace("://", f"://{login}@", 1)
     return replace(launcher, location=location, environment=without_credentials(given))
-
-
-def _quoted(text: str) -> str:
-    return re.sub(
-        rb"[^A-Za-z0-9._~-]", lambda found: b"%%%02X" % found[0][0], text.encode("utf-8", "surrogateescape")
-    ).decode("ascii")
 
 
 def _keys(launcher: Launcher) -> Keys | None:

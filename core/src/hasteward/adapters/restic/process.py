@@ -17,16 +17,12 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hasteward.adapters.restic.environment import (
-    cache_usable,
-    child_environment,
-    secrets_in,
-    temporary_directory,
-)
+from hasteward.adapters.restic.environment import cache_usable, child_environment, temporary_directory
 from hasteward.adapters.restic.failures import Redactor, ResticExit, Retries, failure, stalled
 from hasteward.adapters.restic.password import Password, password_descriptor
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.stores.files import launching
+from hasteward.adapters.stores.variables import secrets_in
 from hasteward.domain.errors import DependencyError, HastewardError, WrongPassword
 from hasteward.domain.restic import ResticOptions
 
@@ -52,10 +48,6 @@ def widen(descriptor: int) -> None:
         fcntl.fcntl(descriptor, fcntl.F_SETPIPE_SZ, PIPE_BYTES)
 
 
-def _nobody(_bytes: int) -> None:
-    """The default: progress is not reported."""
-
-
 class ResticProcess:
     """A running restic. Its output goes to memory files, so no pipe has to be read. If restic outlives us, it
     can still print while it removes its lock; a broken pipe would kill it there.
@@ -67,25 +59,21 @@ class ResticProcess:
     def __init__(
         self,
         child: subprocess.Popen[bytes],
+        launcher: Launcher,
         *,
         stdout: int,
         stderr: int,
         redact: Redactor,
-        retries: Retries | None = None,
-        listen: Callable[[bytes], None] | None = None,
-        named: Sequence[str] = (),
-        location: str = "",
     ) -> None:
-        self._named, self._location = named, location
         self._child = child
-        self._retries = retries or Retries()
-        self._heard = listen
+        self._launcher = launcher
         self._stdout = stdout
         self._stderr = stderr
         self.redact = redact
         self.pid = child.pid
         self._ended = threading.Event()
-        self._bell, ring = os.pipe()
+        #: a descriptor that becomes readable when restic has ended
+        self.bell, ring = os.pipe()
         self._waiter = threading.Thread(
             target=self._wait, args=(ring,), name=f"restic-{child.pid}", daemon=True
         )
@@ -109,9 +97,9 @@ class ResticProcess:
         try:
             while not poller.poll(_LOOK_SECONDS * 1000):
                 if reason := ResticExit(0, b"", self.stderr_end()).last_retry:
-                    self._retries.heard(self.redact(reason))
-                if self._heard is not None:
-                    self._heard(_content(self._stdout))
+                    self._launcher.retries.heard(self.redact(reason))
+                if self._launcher.listen is not None:
+                    self._launcher.listen(_content(self._stdout))
         finally:
             os.close(ended)
 
@@ -126,16 +114,11 @@ class ResticProcess:
         """Whether restic has ended."""
         return self._ended.is_set()
 
-    @property
-    def bell(self) -> int:
-        """A descriptor that becomes readable when restic has ended."""
-        return self._bell
-
     def wait_gone(self, seconds: float) -> bool:
         """Wait at most `seconds` for the end."""
         return self._ended.wait(seconds)
 
-    def wait_finished(self, stall_seconds: float, tell: Callable[[int], None] = _nobody) -> ResticExit:
+    def wait_finished(self, stall_seconds: float, tell: Callable[[int], None] = lambda _: None) -> ResticExit:
         """Wait for the end as long as restic makes progress; otherwise raise ResticStalled.
 
         `tell` is called with the number of bytes that were transferred so far.
@@ -184,7 +167,8 @@ class ResticProcess:
 
     def failure(self, doing: str, location: str) -> HastewardError:
         """The domain error for the way it ended."""
-        return failure(self.outcome(), doing=doing, location=location, redact=self.redact, named=self._named)
+        named = self._launcher.named
+        return failure(self.outcome(), doing=doing, location=location, redact=self.redact, named=named)
 
     def stall_error(self, doing: str, seconds: float) -> HastewardError:
         """The domain error for ResticStalled."""
@@ -194,8 +178,8 @@ class ResticProcess:
             doing=doing,
             seconds=seconds,
             redact=self.redact,
-            location=self._location,
-            named=self._named,
+            location=self._launcher.location,
+            named=self._launcher.named,
         )
 
     def end(self, patience: float) -> None:
@@ -228,10 +212,10 @@ class ResticProcess:
         self._waiter.join()
         if self._child.stdout is not None:
             self._child.stdout.close()
-        for descriptor in (self._bell, self._stdout, self._stderr):
+        for descriptor in (self.bell, self._stdout, self._stderr):
             if descriptor >= 0:
                 os.close(descriptor)
-        self._bell = self._stdout = self._stderr = -1
+        self.bell = self._stdout = self._stderr = -1
 
 
 def _content(memory_file: int, last: int = 0) -> bytes:
@@ -310,17 +294,8 @@ class Launcher:
                 raise DependencyError(
                     f"restic could not be started: {error}", code="restic.missing"
                 ) from error
-            own = (value.strip(), *self.passwords.values())
-            return ResticProcess(
-                child,
-                stdout=os.dup(stdout),
-                stderr=os.dup(stderr),
-                redact=Redactor([*own, *secrets_in(self.environment)]),
-                retries=self.retries,
-                listen=self.listen,
-                named=self.named,
-                location=self.location,
-            )
+            redact = Redactor([value.strip(), *self.passwords.values(), *secrets_in(self.environment)])
+            return ResticProcess(child, self, stdout=os.dup(stdout), stderr=os.dup(stderr), redact=redact)
 
     def run(self, arguments: Sequence[str], *, doing: str) -> bytes:
         """Run a short command and return its output. Raises the reason if it fails."""

@@ -33,9 +33,6 @@ class DumpedFile(Iterator[memoryview]):
         self._poller = select.poll()
         self._poller.register(process.stdout, select.POLLIN)
 
-    def __iter__(self) -> DumpedFile:
-        return self
-
     def __next__(self) -> memoryview:
         if self._failed:
             raise self._failed

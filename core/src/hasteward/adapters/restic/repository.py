@@ -101,21 +101,18 @@ class ResticRepository:
             files=opened.descriptors,
         )
         self.disk = disk_of(location)
+        self._where = redact_location(location)
         self._pending: dict[tuple[str, ...], Pending] = {}
         self._witness = None if needed else witness
         self._needed = needed
         self._id = ""
 
     def __repr__(self) -> str:
-        return f"ResticRepository({redact_location(self.launcher.location)!r})"
+        return f"ResticRepository({self._where!r})"
 
     def on_retry(self, tell: Callable[[str], None]) -> None:
         """Call `tell` with the reason whenever restic has to retry."""
         self.launcher.retries.tell = tell
-
-    @property
-    def _where(self) -> str:
-        return redact_location(self.launcher.location)
 
     @property
     def _for_small_files(self) -> Launcher:

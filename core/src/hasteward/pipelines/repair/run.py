@@ -15,14 +15,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Held, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.repair import (
-    CAPTURE,
-    HOLD,
-    RepairPlan,
-    RepairRequest,
-    Target,
-    words,
-)
+from hasteward.domain.repair import CAPTURE, HOLD, RepairPlan, RepairRequest, Target, words
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.kit.helperpod import end_helper, left_helpers
 from hasteward.kit.journal import StoredJournal, unfinished
@@ -139,8 +132,8 @@ def _repair_rest(run: RepairRun, settled: EarlierRun) -> RepairResult:
     if settled.journal is None:
         return _repair_stopped(run, settled=True)
     if settled.held is None:
-        return _plan_and_run(run, settled.journal, settled=True)
-    return _plan_and_run(run, settled.journal, held=settled.held)
+        return _plan_and_run(run, settled.journal, _triage_started(run))
+    return _plan_and_run(run, settled.journal, _triage(run), settled.held)
 
 
 def _triage(run: RepairRun) -> TriageReport:
@@ -183,7 +176,7 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
     hasty = replace(context, tuning=replace(context.tuning, heal_seconds=0)) if run.request.force else context
     plan = (plan_stop if asked else plan_harmless_stop)(run.engine, hasty, run.cluster, before)
     if not plan.treatments:
-        return _plan_and_run(run, None, seen=before)
+        return _plan_and_run(run, None, before)
     try_needs(context, run.cluster, plan)
     last = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
     with run.guarded():
@@ -196,8 +189,8 @@ def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
             raise held.stays
         return result
     if held.stays:
-        return _plan_and_run(run, held.journal, seen=held.report, held=held.stays)
-    return _plan_and_run(run, None, seen=with_hanging(_triage_started(run), held.report, held.members))
+        return _plan_and_run(run, held.journal, held.report, held.stays)
+    return _plan_and_run(run, None, with_hanging(_triage_started(run), held.report, held.members))
 
 
 def _start_stopped(
@@ -240,18 +233,12 @@ def _with_stop(hint: str, *, harmless: bool) -> str:
 
 
 def _plan_and_run(
-    run: RepairRun,
-    carried: StoredJournal | None,
-    *,
-    settled: bool = False,
-    seen: TriageReport | None = None,
-    held: Held | None = None,
+    run: RepairRun, carried: StoredJournal | None, before: TriageReport, held: Held | None = None
 ) -> RepairResult:
     """`carried` is the journal of an earlier run that has postponed acts, or a fence that has stayed for the
-    reason `held`. `seen` is a current report, if there is one.
+    reason `held`. `before` is a current report.
     """
     with run.guarded():
-        before = seen or (_triage_started(run) if settled else _triage(run))
         decision = decide(before, run.request)
         if isinstance(decision, Refusal):
             error = refused(feasible(run.engine, run.context, before, decision))
@@ -273,7 +260,7 @@ def _plan_and_run(
         run.engine.require(Capability.HEAL)
         _delete_helpers(run.context, run.cluster, left)
         _save_escrow(run, before, decision.targets, wanted=bool(first))
-        after = _execute(run, plan, carried)
+        after = _conclude(run, treat(run, plan, carried))
     return _treated(result, after, decision.targets, run.escrow.snapshots)
 
 
@@ -282,12 +269,7 @@ def _finish_postponed(run: RepairRun, carried: StoredJournal) -> TriageReport | 
     with run.guarded():
         if not run.context.approve(Plan(f"finish what run {carried.run} began", postponed_steps(carried))):
             return None
-        return _execute(run, RepairPlan(()), carried)
-
-
-def _execute(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> TriageReport:
-    """Execute the treatments, triage again, and close the journal."""
-    return _conclude(run, treat(run, plan, carried))
+        return _conclude(run, treat(run, RepairPlan(()), carried))
 
 
 def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:

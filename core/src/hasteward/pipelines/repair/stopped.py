@@ -183,10 +183,16 @@ def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[StoppedMembers
 
 
 def _let_go(run: RepairRun, journal: StoredJournal) -> Held | None:
-    stays = roll_back(run, journal, whole=True)
-    if stays is None:
-        _remove_journal(run, journal)
-    return stays
+    """Undo everything and remove the journal. If that fails, say how, because it blocks every repair."""
+    if stays := roll_back(run, journal, whole=True):
+        return stays
+    try:
+        journal.remove()
+    except (HastewardError, KeyboardInterrupt):
+        text = f"the journal still exists; remove it with: hasteward undo {run.cluster.flags}"
+        run.context.reporter.emit(Warned("undo.unfinished", text))
+        raise
+    return None
 
 
 def releases(stopped: Record) -> tuple[Act, ...]:
@@ -214,13 +220,3 @@ def continuation(stopped: Record, treatment: Treatment) -> Record:
         preconditions={**stopped.preconditions, **treatment.preconditions},
         entries=(*stopped.entries, *map(Entry, acts)),
     )
-
-
-def _remove_journal(run: RepairRun, journal: StoredJournal) -> None:
-    """Remove the journal. If that fails, say how, because it blocks every repair."""
-    try:
-        journal.remove()
-    except (HastewardError, KeyboardInterrupt):
-        text = f"the journal still exists; remove it with: hasteward undo {run.cluster.flags}"
-        run.context.reporter.emit(Warned("undo.unfinished", text))
-        raise

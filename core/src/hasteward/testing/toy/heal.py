@@ -74,10 +74,6 @@ def handlers(cluster: ClusterRef, order: HealRequest) -> StepHandlers:
 class _Step(StepHandler):
     cluster: ClusterRef
 
-    def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Undo needs no information."""
-        return {}
-
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Never called, because the act is read-only or forward-only."""
         raise AssertionError(f"{act.text} was taken back")

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 
 from hasteward.ports.kubernetes import PodRef
+from hasteward.testing.faults import no_fault
 from hasteward.testing.streams import Result
 
 #: the last line of a complete dump
@@ -13,14 +14,6 @@ END = b"-- the end\n"
 ROWS = b"row\n" * 10 + END
 
 Files = dict[str, bytes]
-
-
-def _nobody() -> Collection[str]:
-    return ()
-
-
-def _nothing(_program: str) -> None:
-    """No fault."""
 
 
 @dataclass(slots=True)
@@ -38,8 +31,8 @@ class ToyServers:
     hanging: set[str] = field(default_factory=set)
     stubborn: set[str] = field(default_factory=set)
     identity: str = "t1"
-    fenced: Callable[[], Collection[str]] = _nobody
-    on_run: Callable[[str], None] = _nothing
+    fenced: Callable[[], Collection[str]] = tuple
+    on_run: Callable[[str], None] = no_fault
     restores: str = ""
 
     @property

@@ -7,9 +7,9 @@ import binascii
 import os
 import re
 
-from hasteward.adapters.restic.environment import credentials_for
 from hasteward.adapters.restic.location import backend_of, local_path, redact_location
 from hasteward.adapters.stores.files import groups_for
+from hasteward.adapters.stores.variables import credentials_for
 from hasteward.builtin.operator.policies import objects
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES, location_of
 from hasteward.builtin.operator.policies.models import (
