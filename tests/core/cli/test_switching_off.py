@@ -153,7 +153,8 @@ def test_a_plugin_whose_option_is_taken_is_not_left_out_in_silence(cli: Any, con
     options = hookimpl(lambda: (OptionSpec("notify", "?"), OptionSpec("frozen", "?")))
     cli.entries.append(Entry("audit", PLUGIN_GROUP, SimpleNamespace(options=options)))
 
-    assert "the plugin audit cannot be loaded" in cli(*BACKUP).err
+    config.write_text(JOB)
+    assert "the plugin audit cannot be loaded" in cli("run", "--quiet").err
     config.write_text('frozen = "box"')
     assert "audit could not be loaded, so its options are not known" in cli(*BACKUP).err
 

@@ -18,7 +18,7 @@ from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Step
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
 #: warnings about hooks, messages and our own state, which no result and no message would tell
-_UNTOLD = ("observer.", "hook.", "state.")
+_UNTOLD = ("observer.", "plugin.", "hook.", "state.")
 
 
 class EventPrinter(Recorder):
