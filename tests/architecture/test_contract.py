@@ -20,6 +20,8 @@ BESIDE_CAPABILITIES = {
     "configured_retention",
     "cluster_retention",
     "worker",
+    "send",
+    "named_clusters",
     "options",
     "layout",
     "in_container",

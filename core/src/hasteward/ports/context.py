@@ -389,3 +389,7 @@ class HealRequest:
     report: TriageReport | None = None
     force: bool = False
     replans: bool = False
+
+
+#: the name in 0.1.0
+Order = HealRequest
