@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from importlib.metadata import EntryPoint
 from typing import Any
 
 import pytest
@@ -12,7 +13,9 @@ import hasteward as hw
 from hasteward.app import front
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.operator.claims.messages import Order
+from hasteward.builtin.operator.inside import InsideRunner
 from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.task_records import HistoryLimits
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.hookspecs import PLUGIN_GROUP
@@ -30,6 +33,10 @@ class Freeze:
     @hw.hookimpl
     def before_run(self, run: hw.RunInfo) -> None:
         raise hw.Refused(f"{run.engine}/{run.namespace}/{run.cluster}", hint="wait", code="freeze.on")
+
+    @hw.hookimpl
+    def run_finished(self) -> None:
+        raise hw.RunFailed("the audit log is full")
 
 
 @pytest.fixture(autouse=True)
@@ -62,3 +69,26 @@ def test_the_operator_warns_of_an_option_that_its_jobs_do_not_get(
 
     assert "the Jobs do not get HASTEWARD_FROZEN" in cli("serve").err
     assert "do not get" not in cli("serve", "--job-secret=options").err
+
+
+def test_the_operator_names_a_broken_plugin_and_refuses_a_wrong_notice(
+    cli: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cli.entries.append(EntryPoint("audit", "not_installed", PLUGIN_GROUP))
+    assert "the plugin audit cannot be loaded" in cli("serve").err
+
+    monkeypatch.setenv("HASTEWARD_PING_URL", "nowhere")
+    assert "ping" in cli("serve").err.partition("error:")[2]
+
+
+def test_an_observer_that_fails_inside_the_operator_is_logged(cli: Any) -> None:
+    task, log = Task(TaskKind.PRUNE, datetime.now(UTC), None, "near"), []
+    requests, limits = Requests(cli.world.plugins()), HistoryLimits()
+    runner = InsideRunner(
+        cli.kubernetes, requests, cli.world, namespace="db", limits=limits, notify=list, log=log.append
+    )
+
+    runner.start(task, None, None)
+    runner.close()
+
+    assert [warning.text for warning in log] == [f"{task.name}: freeze: run_finished: the audit log is full"]

@@ -28,7 +28,7 @@ from hasteward.builtin.operator.task_records import (
 )
 from hasteward.cli.description import Description
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.events import Event
+from hasteward.domain.events import Event, Warned
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable, Kubernetes
@@ -45,7 +45,8 @@ class _Secrets(Recorder):
 class InsideRunner:
     """Implements `hasteward.builtin.operator.runner.Runner`. `api` may use a cache; the tasks use `world`.
 
-    `notify` is called after each task, in its thread, and while another replica runs tasks.
+    `notify` is called after each task, in its thread, and while another replica runs tasks. `log` gets the
+    warnings of a task, which has no log of its own.
     """
 
     def __init__(
@@ -57,10 +58,12 @@ class InsideRunner:
         namespace: str,
         limits: HistoryLimits,
         notify: Callable[[], None],
+        log: Callable[[Warned], None] = lambda _: None,
     ) -> None:
         self._requests = requests
         self._world = world
         self._notify = notify
+        self._log = log
         self._clock: Clock = world.clock()
         self._records = TaskRecords(api, CONFIG_MAPS, namespace, limits)
         self._heartbeats = Heartbeats(self._records, self._clock)
@@ -156,7 +159,10 @@ class InsideRunner:
         begun = self._clock.now()
         secrets = _Secrets(str(task.kind), "", now=self._clock.now)
         finished = run(work, world=self._world, confirmation=work.confirmation, reporter=secrets, part_of="")
-        summary = summary_of(finished.answer(), secrets.clean)
+        answer = finished.answer()
+        for warning in answer.warnings:
+            self._log(Warned(warning.code, f"{task.name}: {secrets.clean(warning.message)}"))
+        summary = summary_of(answer, secrets.clean)
         summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
         self._save(task, summary)
         del self._threads[task]

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from hasteward.app.execution import Execution
-from hasteward.app.observed import refuse_unserved
+from hasteward.app.observed import check_own_observers
 from hasteward.app.results import ServeData
 from hasteward.app.world import World
 from hasteward.builtin.operator.announcer import Announcer
@@ -76,7 +76,9 @@ class ServeRequest:
     def perform(self, run: Execution) -> ServeData:
         """Run the operator."""
         run.plugins.require("policies", "the operator")
-        refuse_unserved(run.world, run.plugins)
+        check_own_observers(run.world, run.plugins)
+        for broken in run.plugins.broken:
+            run.warn("plugin.broken", f"the plugin {broken.name} cannot be loaded: {broken.reason}")
         if not self.inside and not self.jobs.secret:
             for name in (name for setting in plugin_settings(run.plugins) for name in setting.env):
                 if os.environ.get(name):
@@ -199,6 +201,7 @@ class _Operator:
             namespace=jobs.namespace,
             limits=jobs.history,
             notify=lambda: self._changes.mark(CONFIG_MAPS),
+            log=self._run.recorder.emit,
         )
 
     def _with_image(self, jobs: JobSettings) -> JobSettings:
