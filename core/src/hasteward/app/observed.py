@@ -33,7 +33,7 @@ def observers_of(
     for plugin in plugins.loaded:
         if "observers" in plugin.hooks and (not plugin.is_engine or plugin.name == run.engine):
             options = {}
-            for option in _options(plugin, world):
+            for option in options_of(plugin, world):
                 name = option.setting.name
                 for secret in option.secrets:
                     recorder.hide(secret)
@@ -80,20 +80,20 @@ def check_own_observers(world: World, plugins: Plugins) -> None:
     """Raise the InvalidInput with which the options of our own plugins would stop every run."""
     refuse_unserved(world, plugins)
     for plugin in built_in().loaded:
-        if options := {option.setting.name: option.value for option in _options(plugin, world)}:
+        if options := {option.setting.name: option.value for option in options_of(plugin, world)}:
             plugin.observers(options, lambda _line: None)
 
 
 def refuse_unserved(world: World, plugins: Plugins) -> None:
     """Raise InvalidInput if an option of one of our plugins is set, but that plugin is switched off."""
     for plugin in plugins.dormant().loaded:
-        for option in _options(plugin, world):
+        for option in options_of(plugin, world):
             if option.origin is not Origin.DEFAULT and option.value:
                 plugins.require(plugin.name, f"{option.setting.name} ({option.place})")
 
 
-def _options(plugin: Plugin, world: World) -> tuple[Resolved, ...]:
-    """As the command of this process has them; the others from the environment and its file."""
+def options_of(plugin: Plugin, world: World) -> tuple[Resolved, ...]:
+    """A plugin's options as the command of this process has them, else from the environment and its file."""
     given, file = (world.settings.all(), world.settings.file) if world.settings else ((), ConfigFile())
     owner = {"engine" if plugin.is_engine else "plugin": plugin.name}
     settings = [setting_of(option, **owner) for option in plugin.options]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from datetime import UTC, datetime
 from importlib.metadata import EntryPoint
 from typing import Any
@@ -14,7 +15,9 @@ from hasteward.app import front
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.operator.claims.messages import Order
 from hasteward.builtin.operator.inside import InsideRunner
+from hasteward.builtin.operator.job_body import JobSettings
 from hasteward.builtin.operator.requests import Requests
+from hasteward.builtin.operator.serve import ServeRequest, _Operator
 from hasteward.builtin.operator.task_records import HistoryLimits
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.domain.snapshot import SnapshotFilter
@@ -65,10 +68,23 @@ def test_the_operator_warns_of_an_option_that_its_jobs_do_not_get(
 ) -> None:
     """It has no image for them, and so ends at once."""
     assert "do not get" not in cli("serve").err
-    monkeypatch.setenv("HASTEWARD_FROZEN", "box")
+    monkeypatch.setenv("HASTEWARD_PRE_HOOK", "true")
 
-    assert "the Jobs do not get HASTEWARD_FROZEN" in cli("serve").err
+    assert "the Jobs do not get pre_hook" in cli("serve").err
     assert "do not get" not in cli("serve", "--job-secret=options").err
+
+
+def test_a_job_gets_the_options_that_the_operator_has(cli: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HASTEWARD_FROZEN", "box")
+    run = hw.Execution("serve", cli.world, front.Confirmation())
+    with closing(_Operator(ServeRequest(JobSettings("db", "image")), run)) as operator:
+        prune, stats = (
+            operator._requests.command(Task(kind, datetime.now(UTC), None, "near"), None, None)
+            for kind in (TaskKind.PRUNE, TaskKind.STATS)
+        )
+
+    assert "--frozen=box" in prune
+    assert "--frozen=box" not in stats  # it is not observed, and would refuse the flag
 
 
 def test_the_operator_names_a_broken_plugin_and_refuses_a_wrong_notice(

@@ -18,12 +18,13 @@ from hasteward.scheduling.tasks import Task, TaskKind
 @dataclass(frozen=True, slots=True)
 class Requests:
     """`options` are values of the engines' own options, by engine. `namespace` is the one whose clusters are
-    managed, "" for all.
+    managed, "" for all. `plugin_options` are those of other plugins, for every command that takes them.
     """
 
     plugins: Plugins
     options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
     namespace: str = ""
+    plugin_options: Mapping[str, Value] = field(default_factory=dict)
 
     def command(
         self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None
@@ -50,7 +51,11 @@ class Requests:
         undone = task.values.get("undo", "latest")
         arguments = {} if undone == "latest" else {"run": (str(undone),)}
         return Description(
-            command, values | more, policy.time_zone if policy else "", self.options, arguments
+            command,
+            {**self.plugin_options, **values, **more},
+            policy.time_zone if policy else "",
+            self.options,
+            arguments,
         )
 
     def _command(self, task: Task, policy: ClusterPolicy | None) -> tuple[str, dict[str, Value]]:

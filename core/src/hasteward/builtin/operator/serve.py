@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gc
-import os
 import platform
 import threading
 from collections.abc import Mapping
@@ -13,7 +12,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from hasteward.app.execution import Execution
-from hasteward.app.observed import check_own_observers
+from hasteward.app.observed import check_own_observers, options_of
 from hasteward.app.results import ServeData
 from hasteward.app.world import World
 from hasteward.builtin.operator.announcer import Announcer
@@ -33,7 +32,7 @@ from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.cli.catalog import plugin_settings
+from hasteward.config.resolve import Origin
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.events import PhaseStarted, StepDone
 from hasteward.domain.option import Value
@@ -79,11 +78,6 @@ class ServeRequest:
         check_own_observers(run.world, run.plugins)
         for broken in run.plugins.broken:
             run.warn("plugin.broken", f"the plugin {broken.name} cannot be loaded: {broken.reason}")
-        if not self.inside and not self.jobs.secret:
-            for name in (name for setting in plugin_settings(run.plugins) for name in setting.env):
-                if os.environ.get(name):
-                    text = f"the Jobs do not get {name}; put it into a Secret that --job-secret names"
-                    run.warn("operator.not_in_jobs", text)
         # ten thousand clusters are a million objects; by default, the garbage collector took half of the time
         gc.set_threshold(_GC_THRESHOLD)
         run.recorder.keep_last()
@@ -112,7 +106,9 @@ class _Operator:
         world = replace(
             run.world, entry_points=lambda: entries, kubernetes=lambda _: self._api, loaded=plugins
         )
-        requests = self._requests = Requests(plugins, request.options, request.namespace)
+        requests = self._requests = Requests(
+            plugins, request.options, request.namespace, self._plugin_flags()
+        )
         self._runner = self._create_runner(requests, world)
         self._triage_pool = TriagePool(world, request.triages, self._changes.wake.set)
         self._leader = Leader(self._api, self._clock, namespace=request.jobs.namespace)
@@ -179,6 +175,20 @@ class _Operator:
         for text in problems - self._problems:
             self._announcer.problem(text)
         self._problems = problems
+
+    def _plugin_flags(self) -> dict[str, Value]:
+        """The options of plugins that are set here and that a command line can pass on to the Jobs."""
+        run, request, found = self._run, self._request, {}
+        for plugin in run.plugins.loaded:
+            for option in () if plugin.is_engine or request.inside else options_of(plugin, run.world):
+                if option.origin is Origin.DEFAULT:
+                    continue
+                if option.setting.has_flag and not option.setting.secret:
+                    found[option.setting.name] = option.value
+                elif not request.jobs.secret:
+                    text = f"the Jobs do not get {option.setting.name}; set it in the Secret of --job-secret"
+                    run.warn("operator.not_in_jobs", text)
+        return found
 
     def _create_announcer(self) -> Announcer:
         return Announcer(
