@@ -170,13 +170,16 @@ def read_there(lab: Lab) -> list[dict[str, Any]]:
 def test_the_operator_also_works_without_jobs(lab: Lab) -> None:
     # It does not see its predecessor's Jobs; next to one, its backup would fail and wait ten minutes.
     annotate(lab, "backup-schedule=never")
+    # The volume is ReadWriteOnce: a late Job or a second replica on another node would never get it.
+    kubectl(lab, "patch", "deployment/hasteward-operator", "-n", "hasteward", "-p", '{"spec":{"replicas":0}}')
+    lab.wait(lambda: all_ended(lab), 240)
     objects = list(yaml.safe_load_all(kubectl(lab, "kustomize", str(DEPLOY / "operator-inside"))))
     (deployment,) = (one for one in objects if one["kind"] == "Deployment")
+    deployment["spec"]["replicas"] = 1
     pod = deployment["spec"]["template"]["spec"]
     pod["containers"][0]["volumeMounts"].append(MOUNT[0])
     pod["volumes"].append(MOUNT[1])
     kubectl(lab, "apply", "--server-side", "--force-conflicts", "-f", "-", stdin=yaml.safe_dump_all(objects))
-    lab.wait(lambda: only_inside(lab), 240)
     lab.wait_ready(timeout=120)
     before = annotations(lab)[f"{OURS}last-backup"]
 
@@ -189,12 +192,9 @@ def test_the_operator_also_works_without_jobs(lab: Lab) -> None:
     assert "configmap/backup-pg-" in kubectl(lab, "get", "configmaps", "-n", "hasteward", "-o", "name")
 
 
-def only_inside(lab: Lab) -> bool:
+def all_ended(lab: Lab) -> bool:
     """Whether the earlier operator and all its Jobs have ended."""
     objects = json.loads(kubectl(lab, "get", "jobs,pods", "-n", "hasteward", "-o", "json"))["items"]
     jobs = [one.get("status", {}).get("conditions") for one in objects if one["kind"] == "Job"]
-    return all(jobs) and all(
-        "--inside" in one["spec"]["containers"][0]["args"]
-        for one in objects
-        if one["kind"] == "Pod" and one["status"]["phase"] not in {"Succeeded", "Failed"}
-    )
+    phases = {pod["status"]["phase"] for pod in objects if pod["kind"] == "Pod"}
+    return all(jobs) and phases <= {"Succeeded", "Failed"}
