@@ -81,7 +81,7 @@ def run(
     execution.part_of, execution.asked_by, execution.engine_options = part_of, asked_by, options
 
     def act() -> tuple[Any, ExitCode]:
-        data = execution.perform(request)
+        data = request.perform(execution)
         return data, getattr(data, "status", ExitCode.OK)
 
     return execution.start(act)
