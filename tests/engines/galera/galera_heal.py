@@ -351,13 +351,15 @@ SICK: dict[str, Callable[[Truth], None]] = {
 }
 
 
-def make(state: str = testing.HEALTHY) -> tuple[Truth, testing.World]:
+def make(
+    state: str = testing.HEALTHY, kind: type[testing.World] = testing.World
+) -> tuple[Truth, testing.World]:
     """Build a world in the given state; returns it with its true state."""
     truth = Truth()
     if state != testing.HEALTHY:
         SICK[state](truth)
     api = truth.kubernetes()
-    world = testing.World(
+    world = kind(
         cluster=CLUSTER,
         kubernetes=api,
         content=truth.content,
