@@ -15,6 +15,7 @@ BESIDE_CAPABILITIES = {
     "repositories",
     "repository_missing",
     "promises",
+    "evidence",
     "restore_guard",
     "store_protection",
     "configured_retention",

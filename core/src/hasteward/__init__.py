@@ -219,6 +219,7 @@ if TYPE_CHECKING:
     from hasteward.domain.events import StepDone as StepDone
     from hasteward.domain.events import Progress as Progress
     from hasteward.domain.events import Warned as Warned
+    from hasteward.domain.events import Gap as Gap
     from hasteward.domain.run import RunInfo as RunInfo
     from hasteward.domain.run import RunOutcome as RunOutcome
     from hasteward.domain.run import RunPart as RunPart
@@ -238,6 +239,12 @@ if TYPE_CHECKING:
     from hasteward.builtin.status.promises import BrokenData as BrokenData
     from hasteward.builtin.status.promises import ClusterPolicyData as ClusterPolicyData
     from hasteward.builtin.status.promises import Promises as Promises
+    from hasteward.builtin.fleet.listing import Listings as Listings
+    from hasteward.scheduling.evidence import Evidence as Evidence
+    from hasteward.scheduling.evidence import FailedRun as FailedRun
+    from hasteward.scheduling.evidence import Obstacle as Obstacle
+    from hasteward.scheduling.evidence import Scheduled as Scheduled
+    from hasteward.scheduling.evidence import Uncovered as Uncovered
 
     # Errors
     from hasteward.domain.errors import HastewardError as HastewardError

@@ -163,6 +163,7 @@ MOVED_NAMES = {
     "builtin.operator.objects.reach.Known": "builtin.operator.objects.reach.KnownClusters",
     "builtin.operator.policies.broken.BrokenData": "builtin.status.promises.BrokenData",
     "builtin.operator.policies.cluster_policy.ClusterPolicyData": "builtin.status.promises.ClusterPolicyData",
+    "builtin.operator.policies.rules.Gap": "builtin.operator.policies.rules.PolicyGap",
     "builtin.prune.rules.Decision": "builtin.prune.rules.PruneDecision",
     "builtin.triage.verdict.State": "builtin.triage.verdict.TriageState",
     "cli.render.console.Mode": "cli.render.console.OutputMode",

@@ -24,7 +24,16 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from contextlib import AbstractContextManager
 
-    from hasteward import ClusterRequest, Execution, Inputs, Message, NamedRepository, Promises
+    from hasteward import (
+        ClusterRequest,
+        Evidence,
+        Execution,
+        Inputs,
+        Listings,
+        Message,
+        NamedRepository,
+        Promises,
+    )
     from hasteward.domain.capability import DumpLayout, EngineInfo
     from hasteward.domain.check import Check
     from hasteward.domain.cluster import ClusterRef
@@ -207,6 +216,14 @@ class PluginSpec:
     def promises(self, run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
         """What this plugin has promised for the `clusters` that ``get status`` has found, and which of its
         promises are broken. MUST NOT change anything. An error fails the command.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def evidence(self, inputs: Inputs, listings: Listings) -> Iterable[Evidence]:
+        """What this plugin knows of this machine and its clusters, for the verdict of ``get status``.
+        `listings` reads each repository once for all who ask. MUST NOT change anything. An error fails the
+        command.
         """
         raise NotImplementedError
 

@@ -44,6 +44,22 @@ class Warned:
 
 
 @dataclass(frozen=True, slots=True)
+class Gap(Warned):
+    """User data that this dump lacks, or holds inconsistently, though nobody excluded it. Emit it in `dump`
+    like a warning. It is stored with the backup, and needs attention until it ends or a person accepts it.
+
+    `code` and `subject` tell it from other gaps, and MUST be the same in each backup that has it. `subject`
+    is a database, a table or a path; "" for the whole server. With `missing`, the subject exists but is not
+    in the dump. `database` is the one that it concerns, if any. `hint` says how to close it.
+    """
+
+    subject: str = ""
+    missing: bool = False
+    database: str = ""
+    hint: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class Planned:
     """The plan of the run."""
 

@@ -14,6 +14,7 @@ from datetime import datetime
 
 from hasteward.domain import order, records, series
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.gaps import BackupGap
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
@@ -61,6 +62,7 @@ class SnapshotEntry:
     suspect: bool = False
     followers: order.Times = ()
     manifest: Manifest | None = field(default=None, compare=False)
+    gaps: tuple[BackupGap, ...] = ()
 
     @property
     def position(self) -> order.Times:

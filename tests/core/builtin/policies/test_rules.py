@@ -12,10 +12,10 @@ from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     SETTINGS,
     ClusterPolicy,
-    Gap,
     Maintenance,
     Method,
     Mode,
+    PolicyGap,
     PolicySpec,
     belongs_to,
     cluster_policy,
@@ -247,7 +247,7 @@ def test_nothing_is_removed_under_a_policy_whose_retention_is_not_understood() -
 
     assert told(found) == ("retention: 'a while' is not a duration",)
     assert found is not None
-    assert (found.retention, found.gaps) == (None, (Gap("policy.retention", found.problems[0]),))
+    assert (found.retention, found.gaps) == (None, (PolicyGap("policy.retention", found.problems[0]),))
 
 
 def test_schedules_of_a_policy_that_are_not_understood_are_replaced_by_usual_ones() -> None:
@@ -275,7 +275,7 @@ def test_schedules_of_a_policy_that_are_not_understood_are_replaced_by_usual_one
         verify=None,
         upkeep=(Maintenance("local"), Maintenance("offsite")),
         problems=found.problems,
-        gaps=tuple(Gap("policy.schedule", text) for text in found.problems[3:]),
+        gaps=tuple(PolicyGap("policy.schedule", text) for text in found.problems[3:]),
     )
 
 
@@ -293,7 +293,7 @@ def test_under_a_policy_that_does_not_exist_only_the_annotations_count() -> None
         verify_namespace="hasteward-drills",
         retention=None,
         problems=found.problems,
-        gaps=(Gap("policy.gone", "there is no valid BackupPolicy default"),),
+        gaps=(PolicyGap("policy.gone", "there is no valid BackupPolicy default"),),
     )
 
 
@@ -303,7 +303,7 @@ def test_a_policy_without_a_repository_is_told() -> None:
 
     assert told(found := read(alone)) == (nothing,)
     assert found is not None
-    assert found.gaps == (Gap("policy.no_repository", nothing),)
+    assert found.gaps == (PolicyGap("policy.no_repository", nothing),)
     assert told(read(replace(alone, method=Method.NATIVE))) == ()
     assert told(read(replace(alone, backup_schedule=""))) == ()
 
@@ -376,7 +376,7 @@ def test_a_cluster_whose_policy_annotation_is_gone_keeps_all_backups_and_has_a_g
         f"the annotation {PREFIX}policy is gone, so nothing is backed up. Set it again where the object is"
         f" declared, for example in Git; if this was intended, set {PREFIX}exclude=true"
     )
-    lost = ClusterPolicy("", retention=None, gaps=(Gap("policy.annotation_gone", text),))
+    lost = ClusterPolicy("", retention=None, gaps=(PolicyGap("policy.annotation_gone", text),))
 
     assert lost_policy({}) == lost
     assert lost_policy({f"{PREFIX}suspend": "true"}) == replace(lost, suspended=True)

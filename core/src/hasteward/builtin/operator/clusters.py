@@ -14,7 +14,7 @@ from hasteward.builtin.operator.policies.promises import policy_in_effect
 from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     ClusterPolicy,
-    Gap,
+    PolicyGap,
     PolicySpec,
     belongs_to,
     policy_name,
@@ -219,7 +219,7 @@ def _one_of(first: ManagedCluster, second: ManagedCluster) -> ManagedCluster:
     ):
         return first
     why = second.found.problem or "give it another name"
-    gap = Gap(
+    gap = PolicyGap(
         "cluster.duplicate", f"{other.name} also declares {first.found.cluster}, and is not backed up: {why}"
     )
     return replace(first, policy=replace(first.policy, gaps=(*first.policy.gaps, gap)))

@@ -9,8 +9,10 @@ from datetime import datetime
 from hasteward.app.document import Result
 from hasteward.app.execution import Execution
 from hasteward.app.results import ClusterData
+from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
+from hasteward.scheduling.evidence import Evidence, Obstacle
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,12 +56,21 @@ class BrokenData(Result):
 class Promises:
     """The answer to the hook `promises`. `policy_of` describes the policy of a cluster, if it has one; of
     several plugins, the first is shown. With anything `broken`, ``get status`` ends as unhealthy. `unjudged`
-    says why prunes and checks could not be judged.
+    says why prunes and checks could not be judged. With `evidence`, the verdict is made from that instead of
+    from `broken`.
     """
 
     policy_of: Callable[[FoundCluster], ClusterPolicyData | None] = lambda _: None
     broken: tuple[BrokenData, ...] = ()
     unjudged: str = ""
+    evidence: tuple[Evidence, ...] = ()
+
+
+def _evidence(broken: BrokenData) -> Evidence:
+    cluster = broken.cluster
+    subject = ClusterRef(cluster.engine, cluster.namespace, cluster.name) if cluster else broken.repository
+    said = broken.promise, broken.obstacle, f"{broken.promise} is not kept", broken.message
+    return Evidence(subject, (Obstacle(*said, "hasteward doctor", broken.repository),))
 
 
 def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
@@ -73,4 +84,7 @@ def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, 
         lambda found: next(filter(None, (answer.policy_of(found) for answer in answers)), None),
         tuple(promise for answer in answers for promise in answer.broken),
         "; ".join(answer.unjudged for answer in answers if answer.unjudged),
+        tuple(
+            evidence for answer in answers for evidence in answer.evidence or map(_evidence, answer.broken)
+        ),
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from datetime import datetime
 
-from hasteward.builtin.operator.policies.rules import ClusterPolicy, Gap, Method
+from hasteward.builtin.operator.policies.rules import ClusterPolicy, Method, PolicyGap
 from hasteward.scheduling.promise import POLICY, Breach, Promise, TaskKind
 from hasteward.scheduling.schedule import Schedule
 
@@ -39,6 +39,6 @@ def gaps(policy: ClusterPolicy, repositories: Collection[str] | None, since: dat
     missing = sorted(used.difference(repositories)) if repositories is not None else []
     for gap in (
         *policy.gaps,
-        *(Gap("repository.gone", f"there is no BackupRepository {one}") for one in missing),
+        *(PolicyGap("repository.gone", f"there is no BackupRepository {one}") for one in missing),
     ):
         yield Breach(POLICY, "", since, gap.code, gap.text)

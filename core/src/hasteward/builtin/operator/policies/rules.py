@@ -111,7 +111,7 @@ class Maintenance:
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class PolicyGap:
     """A reason why something that was asked for is not done at all."""
 
     code: str
@@ -143,7 +143,7 @@ class ClusterPolicy:
     heal_seconds: float = 600.0
     delete_seconds: float = 300.0
     problems: tuple[str, ...] = ()
-    gaps: tuple[Gap, ...] = ()
+    gaps: tuple[PolicyGap, ...] = ()
     time_zone: str = UTC_ZONE
     selection: Selection = WHOLE
     verify_pull_secrets: tuple[str, ...] = ()
@@ -169,7 +169,7 @@ def cluster_policy(
     spec = policies.get(name)
     if spec is None:
         given.invalid("policy", "is not an existing BackupPolicy; only the other annotations apply")
-        given.gaps.append(Gap("policy.gone", f"there is no valid BackupPolicy {name[:_QUOTED]}"))
+        given.gaps.append(PolicyGap("policy.gone", f"there is no valid BackupPolicy {name[:_QUOTED]}"))
         given.ambiguous = True
         spec = _MISSING
     zone = _zone(given, spec)
@@ -228,7 +228,7 @@ def lost_policy(annotations: Mapping[str, str]) -> ClusterPolicy | None:
         mode=_mode(given, Mode.TRIAGE),
         suspended=given.flag("suspend"),
         retention=None,
-        gaps=(Gap("policy.annotation_gone", text),),
+        gaps=(PolicyGap("policy.annotation_gone", text),),
     )
 
 
@@ -241,12 +241,12 @@ class _Annotations:
 
     values: Mapping[str, str]
     problems: list[str] = field(default_factory=list)
-    gaps: list[Gap] = field(default_factory=list)
+    gaps: list[PolicyGap] = field(default_factory=list)
     ambiguous: bool = False
 
     def gap(self, code: str) -> None:
         """The last problem has the effect that something is not done at all."""
-        self.gaps.append(Gap(code, self.problems[-1]))
+        self.gaps.append(PolicyGap(code, self.problems[-1]))
 
     def text(self, name: str) -> str:
         """The value without surrounding whitespace; "" if it is missing."""

@@ -1,0 +1,170 @@
+"""Whether a cluster or a repository needs attention, and why.
+
+The command line, the console, messages, metrics and conditions gather facts and show the answer of `verdict`.
+None of them judges by itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+
+from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
+from hasteward.scheduling.evidence import (
+    Damaged,
+    Fact,
+    FailedRun,
+    Gaps,
+    NearlyFull,
+    Obstacle,
+    Promised,
+    Scheduled,
+    Triaged,
+)
+from hasteward.scheduling.promise import GRACE, Breach, TaskKind, judge
+
+#: what a reason is about, besides the kinds of tasks
+HEALTH, GAP, SPACE = "health", "gap", "space"
+DAMAGED, DIFFERS, FULL = "check.damaged", "verify.differs", "repository.space"
+_SUMMARIES = {
+    DAMAGED: "backups are damaged",
+    DIFFERS: "backup differs when restored",
+    SHRUNK: "backup has shrunk",
+}
+_WORST_FIRST = (HEALTH, "timer", "policy", TaskKind.BACKUP, TaskKind.NATIVE, GAP)
+
+
+@dataclass(frozen=True, slots=True)
+class Reason(Breach):
+    """Why a person is needed. `summary` says in a few words what has happened, and `next` is one command.
+    `last_good` is the time of the last run that succeeded, or of the last backup without the gap. `item`
+    tells reasons apart that are about the same thing: it is the id of a gap, or names a series.
+
+    With `unread`, evidence is missing. With `retrying`, the operator's first retry is still to come.
+    """
+
+    summary: str
+    next: str
+    hint: str = ""
+    last_good: datetime | None = None
+    item: str = ""
+    unread: bool = False
+    retrying: bool = False
+
+
+def verdict(facts: Iterable[Fact], now: datetime) -> list[Reason]:
+    """The reasons for one cluster or repository, the worst first; none if all is well."""
+    facts = list(facts)
+    found = [(fact, reason) for fact in facts for reason in _reasons(fact, now)]
+    reasons: dict[tuple[str, ...], Reason] = {}
+    for fact, reason in found:
+        if not _is_outdated(reason, facts) and not _follows(fact, found):
+            reasons.setdefault((reason.promise, reason.repository, reason.obstacle, reason.item), reason)
+    return sorted(reasons.values(), key=rank)
+
+
+def rank(reason: Reason) -> tuple[bool, int]:
+    """Sorts the worst first."""
+    return reason.unread, (*_WORST_FIRST, reason.promise).index(reason.promise)
+
+
+def _is_outdated(reason: Reason, facts: Sequence[Fact]) -> bool:
+    """A backup that ended with 5 is saved. Its gaps say more, and may have been accepted since."""
+    saved = reason.promise == TaskKind.BACKUP and reason.obstacle in SAVED_WITH_GAP
+    return saved and any(isinstance(fact, Gaps) and fact.repository == reason.repository for fact in facts)
+
+
+def _follows(fact: Fact, found: Sequence[tuple[Fact, Reason]]) -> bool:
+    """Whether it is only late because its runs fail, or because there is no backup to work on."""
+    if not isinstance(fact, Scheduled):
+        return False
+    for other, reason in found:
+        failed = isinstance(other, FailedRun) and other.code not in SAVED_WITH_GAP
+        if failed and (reason.promise, reason.repository) == (fact.command, fact.repository):
+            return True
+        if reason.obstacle == "backup.missing" and fact.command != TaskKind.BACKUP and fact.last is None:
+            return True
+    return False
+
+
+def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:
+    match fact:
+        case Triaged(state, text, flags) if state not in {"healthy", "untriaged"}:
+            summary = "health is unknown" if state in {"unknown", "unread"} else state
+            command = f"hasteward triage {flags}"
+            yield Reason(HEALTH, "", now, f"health.{state}", text, summary, command, unread=state == "unread")
+        case Promised():
+            yield from _unkept(fact, now)
+        case FailedRun(command, repository, code, cause, again, since, succeeded, hint):
+            yield Reason(
+                command, repository, since, code, cause, _failed(command, code), again, hint, succeeded
+            )
+        case Scheduled():
+            yield from _late(fact, now)
+        case Gaps():
+            yield from _open(fact)
+        case Damaged(repository, text, flags, differs):
+            about, code = ("verify", DIFFERS) if differs else ("check", DAMAGED)
+            yield Reason(about, repository, now, code, text, _SUMMARIES[code], _command(about, flags))
+        case NearlyFull(repository, text, flags):
+            command, hint = _command("prune --dry-run", flags), "enlarge it, or see what a prune would remove"
+            yield Reason(SPACE, repository, now, FULL, text, "repository is nearly full", command, hint)
+        case Obstacle(about, code, summary, text, command, repository, since, unread):
+            yield Reason(
+                about, repository, since or now, code, text, summary, command, item=text, unread=unread
+            )
+
+
+def _failed(command: str, code: str) -> str:
+    return _SUMMARIES.get(code, "backup has a gap" if code in SAVED_WITH_GAP else f"{command} failed")
+
+
+def _command(words: str, flags: str) -> str:
+    return f"hasteward {words} {flags}".rstrip()
+
+
+def _unkept(fact: Promised, now: datetime) -> Iterator[Reason]:
+    promise, record = fact.promise, fact.record
+    broken = judge(promise, record, now)
+    breach = judge(promise, record, record.due + GRACE) if record.error and record.due else broken
+    if breach:
+        what = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
+        summary = _failed(what, record.error) if record.error else f"{what} is late"
+        said = breach.promise, breach.repository, breach.since, breach.obstacle, breach.text
+        yield Reason(*said, summary, fact.next, last_good=record.succeeded, retrying=broken is None)
+
+
+def _late(fact: Scheduled, now: datetime) -> Iterator[Reason]:
+    what, due = fact.command, fact.due
+    if due is not None and now >= due + fact.patience:
+        state, text = "late", f"a {what} was due at {due.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+    elif due is None and fact.last is None:
+        state, text = "missing", f"a {what} is scheduled, but there is none yet"
+    else:
+        return
+    text = (fact.why or text) + (f" ({fact.series})" if fact.series else "")
+    reason = Reason(
+        what, fact.repository, due or now, f"{what}.{state}", text, f"{what} is {state}", fact.next
+    )
+    yield replace(reason, hint=fact.hint, last_good=fact.last, item=fact.series)
+
+
+def _open(fact: Gaps) -> Iterator[Reason]:
+    accept = f"if this is meant to be: {fact.accept or _command('accept', fact.flags)}"
+    for gap in fact.gaps:
+        if gap.accepted:
+            continue
+        summary = f"backup lacks {gap.subject}" if gap.lost and gap.subject else "backup has a gap"
+        yield Reason(
+            GAP,
+            fact.repository,
+            gap.since,
+            gap.code,
+            gap.text,
+            _SUMMARIES.get(gap.code, summary),
+            _command("get backups", fact.flags),
+            hint="\n".join(filter(None, (gap.hint, accept))),
+            last_good=gap.last_without_time,
+            item=gap.id,
+        )
