@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from hasteward.domain.tags import exclusions
+from hasteward.domain.tags import exclusions, selection_tag
+
+if TYPE_CHECKING:
+    from hasteward.domain.capability import DumpLayout
 
 _DATABASE, _ROWS = "database:", "rows:"
 
@@ -47,6 +51,10 @@ class Selection:
         if self.databases:
             return "--database"
         return "--exclude-database" if self.exclude_databases else "--exclude-table-data"
+
+    def tag(self, layout: DumpLayout) -> str:
+        """The `selection` tag of a backup that is made with it."""
+        return selection_tag(layout.selection + self.included, layout.excluded + self.excluded)
 
     def only(self, databases: tuple[str, ...]) -> Selection:
         """What is wanted of a cluster with this selection, if `databases` are asked for."""

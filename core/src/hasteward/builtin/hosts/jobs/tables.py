@@ -293,6 +293,12 @@ class Jobs:
         )
         return JobView(made, text, complete, keys)
 
+    def selection_of(self, planned: PlannedJob) -> str:
+        """The `selection` tag of the snapshots of a backup job. No server is asked."""
+        settings = planned.settings
+        layout = self._run.plugins.engine(settings.text("engine")).layout(settings.options())
+        return Inputs(settings, self._run).selection().tag(layout)
+
     def ref(self, table: Table) -> ClusterRef | None:
         """The cluster of a table; None if the file does not name one."""
         inputs = cluster_inputs(table, self._run)
