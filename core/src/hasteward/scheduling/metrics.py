@@ -16,6 +16,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.context import Clock
 from hasteward.scheduling.promise import Breach
 from hasteward.scheduling.tasks import Subject, TaskKind
+from hasteward.scheduling.verdict import breaks_promise
 
 PREFIX = "hasteward_"
 
@@ -43,6 +44,12 @@ _CLUSTER = ("engine", "cluster", "namespace")
 _COPY = (*_CLUSTER, "repository")
 _AGE, _COUNTER = MetricType.AGE, MetricType.COUNTER
 FAMILIES = (
+    Family(
+        "needs_attention",
+        "1 for each reason that `hasteward get status` gives; absent while all is well. `about` is health,"
+        " gap, space, policy, status or a command, and `code` the code of the cause.",
+        (*_COPY, "about", "code"),
+    ),
     Family(
         "promise_broken_seconds",
         "How long a promise of a policy has been due or broken; absent while it is kept. `promise` is backup,"
@@ -124,8 +131,8 @@ class Metrics:
         self._leading = leading
         self._silent_for = silent_for
         self._subjects: dict[_Subject, _Values] = defaultdict(dict)
-        #: since when each promise is broken, by its labels
-        self._broken: dict[Subject, _Values] = {}
+        #: the verdict on each subject; a key is the name of the metric and all its labels
+        self._verdicts: dict[Subject, _Values] = {}
         self._lock = threading.Lock()
         self.registry.register(self)
 
@@ -133,18 +140,21 @@ class Metrics:
         """Forget all values, because another replica may have been the leader in the meantime."""
         with self._lock:
             self._subjects.clear()
-            self._broken.clear()
+            self._verdicts.clear()
 
     def judged(self, subject: Subject, breaches: Iterable[Breach]) -> None:
-        """Set the broken promises of a cluster or repository."""
+        """Set the reasons why a cluster or repository needs attention."""
         about = ("", "", "") if isinstance(subject, str) else _subject(subject)
-        values: _Values = {
-            (*about, one.promise, one.repository, one.obstacle): one.since.timestamp() for one in breaches
-        }
+        values: _Values = {}
+        for breach in breaches:
+            promise, repository, code = breach.promise, breach.repository, breach.obstacle
+            values["needs_attention", *about, repository, promise, code] = 1
+            if breaks_promise(breach):
+                values["promise_broken_seconds", *about, promise, repository, code] = breach.since.timestamp()
         with self._lock:
-            self._broken.pop(subject, None)
+            self._verdicts.pop(subject, None)
             if values:
-                self._broken[subject] = values
+                self._verdicts[subject] = values
 
     # -- clusters ----------------------------------------------------------------------------------------
 
@@ -338,7 +348,9 @@ class Metrics:
                 for subject, values in self._subjects.items():
                     for (name, *more), value in values.items():
                         rows[name].append(((*subject, *more), value))
-                rows["promise_broken_seconds"] = [row for one in self._broken.values() for row in one.items()]
+                for values in self._verdicts.values():
+                    for (name, *more), value in values.items():
+                        rows[name].append((tuple(more), value))
         for family in FAMILIES:
             create = CounterMetricFamily if family.type is MetricType.COUNTER else GaugeMetricFamily
             metric = create(PREFIX + family.name, family.help, labels=family.labels)

@@ -69,6 +69,12 @@ def rank(reason: Reason) -> tuple[bool, int]:
     return reason.unread, (*_WORST_FIRST, reason.promise).index(reason.promise)
 
 
+def breaks_promise(reason: Breach) -> bool:
+    """Whether something that was promised is not done. Nobody promises health or free space."""
+    undecided = isinstance(reason, Reason) and (reason.retrying or reason.unread)
+    return not undecided and reason.promise not in {HEALTH, SPACE}
+
+
 def _is_outdated(reason: Reason, facts: Sequence[Fact]) -> bool:
     """A backup that ended with 5 is saved. Its gaps say more, and may have been accepted since."""
     saved = reason.promise == TaskKind.BACKUP and reason.obstacle in SAVED_WITH_GAP
