@@ -77,7 +77,13 @@ def work_on(
             with suppress(HastewardError):
                 code = "hook.refused" if isinstance(error, Refused) else error.code
                 JobHistory(one.key).add(
-                    one.job.command, error.exit_code, code, begun=run.begun, ended=run.begun
+                    one.job.command,
+                    error.exit_code,
+                    code,
+                    begun=run.begun,
+                    ended=run.begun,
+                    message=run.recorder.clean(error.message),
+                    hint=run.recorder.clean(error.hint),
                 )
         raise
     entries = [file.entry(one, inputs, by_schedule=by_schedule) for one in planned]

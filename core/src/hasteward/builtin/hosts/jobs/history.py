@@ -2,27 +2,36 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import fcntl
+import json
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.app.state import StateFile
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import DependencyError, ExitCode
+from hasteward.domain.gaps import SAVED_WITH_GAP
 from hasteward.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
     from hasteward.scheduling.schedule import Schedule
 
+KILLED = "job.killed"
+_LONGEST_TEXT = 2000
 #: smaller corrections of the clock do not count as setting it back
 _CORRECTION = timedelta(minutes=1)
 #: these may be gone by the next try, whatever their exit status
-_TEMPORARY = frozenset({"hook.refused", "job.killed", "lock.held", "lease.held"})
+_TEMPORARY = frozenset({"hook.refused", KILLED, "lock.held", "lease.held"})
 
 
 @dataclass(frozen=True, slots=True)
 class JobAttempt:
     """The last one that came to an end. `begun` is the start of its run, so that jobs which ran together are
     due together. It is the last of `failures` in a row, the first of which was at `failing_since`.
+    `message` and `hint` are those of its error.
     """
 
     begun: datetime
@@ -32,6 +41,8 @@ class JobAttempt:
     failing_since: datetime | None = None
     retry: datetime | None = None
     succeeded: datetime | None = None
+    message: str = ""
+    hint: str = ""
 
 
 def kind_of(command: str) -> TaskKind:
@@ -51,37 +62,111 @@ def next_time(schedule: Schedule | None, last: JobAttempt | None, now: datetime)
 
 
 class JobHistory:
-    """The history of the job for one cluster and repository, which `key` names."""
+    """The history of the job for one cluster and repository, which `key` names.
+
+    A running job leaves a mark, and holds a lock on it. So a mark without a lock is that of a killed job.
+    """
 
     def __init__(self, key: str) -> None:
-        self.file = StateFile("jobs", key)
+        self.file, self._mark = StateFile("jobs", key), StateFile("running", key)
 
     def last(self) -> JobAttempt | None:
-        """None if it has never ended, or that is forgotten."""
+        """None if it has never ended, or that is forgotten. A job whose process is gone has failed."""
+        return self._killed() or self._recorded()
+
+    def add(
+        self,
+        command: str,
+        status: ExitCode,
+        error: str,
+        *,
+        begun: datetime,
+        ended: datetime,
+        message: str = "",
+        hint: str = "",
+    ) -> None:
+        """Record an attempt. A failed one is retried by the operator's rule. Raises DependencyError."""
+        if status is ExitCode.OK:
+            self.file.write(JobAttempt(begun, status, succeeded=ended))
+            return
+        # half a command is worse than none
+        hint = hint if len(hint) <= _LONGEST_TEXT else ""
+        failure = JobAttempt(begun, status, error, message=message[:_LONGEST_TEXT], hint=hint)
+        self.file.write(_following(self.last(), failure, command, ended))
+
+    def record_death(self, now: datetime) -> None:
+        """If the job was killed, let the wait for its retry begin `now`: nobody knows how long it had run."""
+        if killed := self._killed(now):
+            with suppress(DependencyError):
+                self.file.write(killed)
+
+    @contextmanager
+    def running(self, command: str, begun: datetime) -> Iterator[None]:
+        """Mark the job during the block. It also runs if the mark cannot be written."""
+        self.record_death(begun)
+        mark = {"command": command, "begun": begun.isoformat(), "boot": _boot(), "after": self.file.read()}
+        with ExitStack() as stack:
+            with suppress(DependencyError, OSError):
+                file = stack.enter_context(self._mark.path().open("ab", buffering=0))
+                fcntl.flock(file, fcntl.LOCK_EX)
+                file.truncate(0)
+                stack.callback(file.truncate, 0)
+                file.write(json.dumps(mark).encode())
+            yield
+
+    def _recorded(self) -> JobAttempt | None:
         found = self.file.read()
         try:
             times = (found[name] for name in ("failingSince", "retry", "succeeded"))
+            since, retry, succeeded = (time and datetime.fromisoformat(time) for time in times)
             return JobAttempt(
                 datetime.fromisoformat(found["begun"]),
                 int(found["status"]),
                 str(found["error"]),
                 int(found["failures"]),
-                *(one and datetime.fromisoformat(one) for one in times),
+                since,
+                retry,
+                succeeded,
+                str(found.get("message", "")),
+                str(found.get("hint", "")),
             )
         except (KeyError, TypeError, ValueError):
             return None
 
-    def add(self, command: str, status: ExitCode, error: str, *, begun: datetime, ended: datetime) -> None:
-        """Record an attempt. A failed one is retried by the operator's rule. Raises DependencyError."""
-        if status is ExitCode.OK:
-            self.file.write(JobAttempt(begun, status, succeeded=ended))
-            return
-        from hasteward.scheduling.queue import is_retried, retry_delay
-        from hasteward.scheduling.tasks import Outcome
+    def _killed(self, ended: datetime | None = None) -> JobAttempt | None:
+        """The death that is not recorded yet. A job that went down with the machine is just due again."""
+        if not self._mark.read():
+            return None
+        try:
+            with self._mark.path().open("rb") as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+                mark = json.load(file)
+            if mark["boot"] != _boot() or mark["after"] != self.file.read():
+                return None
+            command, begun = mark["command"], datetime.fromisoformat(mark["begun"])
+        except (DependencyError, OSError, KeyError, TypeError, ValueError):
+            return None
+        hint = "if memory ran out, the kernel says so: journalctl --dmesg --grep oom"
+        death = JobAttempt(begun, ExitCode.FAILED, KILLED, message="its process was killed", hint=hint)
+        death = _following(self._recorded(), death, command, ended or begun)
+        return death if death.failures > 1 else replace(death, retry=begun)
 
-        last = self.last() or JobAttempt(begun, ExitCode.OK)
-        kind, failures = kind_of(command), last.failures + 1
-        outcome = Outcome(None if error in _TEMPORARY else status, begun, ended)
-        retry = ended + retry_delay(kind, outcome, failures) if is_retried(kind, outcome) else None
-        since = last.failing_since or begun
-        self.file.write(JobAttempt(begun, status, error, failures, since, retry, last.succeeded))
+
+def _following(last: JobAttempt | None, failure: JobAttempt, command: str, ended: datetime) -> JobAttempt:
+    """The failure as the next one after `last`, with the time of its retry."""
+    from hasteward.scheduling.queue import is_retried, retry_delay
+    from hasteward.scheduling.tasks import Outcome
+
+    last = last or JobAttempt(failure.begun, ExitCode.OK)
+    kind, failures = kind_of(command), last.failures + 1
+    outcome = Outcome(None if failure.error in _TEMPORARY else ExitCode(failure.status), failure.begun, ended)
+    retried = failure.error not in SAVED_WITH_GAP and is_retried(kind, outcome)
+    retry = ended + retry_delay(kind, outcome, failures) if retried else None
+    since = last.failing_since or failure.begun
+    return replace(failure, failures=failures, failing_since=since, retry=retry, succeeded=last.succeeded)
+
+
+def _boot() -> str:
+    with suppress(OSError):
+        return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii")
+    return ""

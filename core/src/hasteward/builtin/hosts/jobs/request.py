@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import groupby
@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.report import envelope, known, report
 from hasteward.app.results import Envelope
 from hasteward.builtin.backup.closing import close_leftovers
-from hasteward.builtin.hosts.jobs.history import JobHistory
+from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory
 from hasteward.builtin.hosts.jobs.locks import JobLocks
-from hasteward.builtin.hosts.jobs.results import Job, JobData, JobsData, code_of
+from hasteward.builtin.hosts.jobs.results import Job, JobData, JobsData, code_of, errors_of
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, RunFailed
 from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.run import RunInfo, RunOutcome
@@ -149,7 +149,12 @@ class _Progress:
         for place in places:
             if not self.interrupted:
                 self._run.recorder.reset_estimates()
-                self._end(place, self._here(self._jobs[place]))
+                with self._marked(self._jobs[place]):
+                    self._end(place, self._here(self._jobs[place]))
+
+    def _marked(self, job: Job) -> AbstractContextManager[None]:
+        remembered = job.key and not self._run.dry_run
+        return JobHistory(job.key).running(job.command, self._run.begun) if remembered else nullcontext()
 
     def _side_by_side(self, places: Sequence[int], most: int) -> None:
         from hasteward.builtin.hosts.jobs.scheduler import Scheduler
@@ -172,7 +177,8 @@ class _Progress:
                 if not self._stopping.is_set():
                     job = self._jobs[place]
                     reporter = _JobReporter(self._run.recorder, job, place, transferred)
-                    self._end(place, self._apart(job, reporter))
+                    with self._marked(job):
+                        self._end(place, self._apart(job, reporter))
             finally:
                 submit()
                 over[place].set()
@@ -230,13 +236,20 @@ class _Progress:
         self._answers[place] = answer
         status = ExitCode(answer.exit_code)
         # killed on our way out, it has not failed by itself
-        cut = status is ExitCode.INTERRUPTED or (self._stopping.is_set() and code_of(answer) == "job.killed")
+        cut = status is ExitCode.INTERRUPTED or (self._stopping.is_set() and code_of(answer) == KILLED)
         if cut:
             self._answers[place] = replace(answer, exit_code=ExitCode.INTERRUPTED)
         elif remember and job.key and not outer.dry_run:
+            cause = next(errors_of(answer), None)
             try:
                 JobHistory(job.key).add(
-                    job.command, status, code_of(answer), begun=outer.begun, ended=outer.clock.now()
+                    job.command,
+                    status,
+                    code_of(answer),
+                    begun=outer.begun,
+                    ended=outer.clock.now(),
+                    message=outer.recorder.clean(cause.message) if cause else "",
+                    hint=outer.recorder.clean(cause.hint) if cause else "",
                 )
             except DependencyError as error:
                 if outer.asked_by:  # a run by hand needs no memory
