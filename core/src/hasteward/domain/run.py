@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Literal
 
 from hasteward.domain.errors import ExitCode
 
@@ -35,20 +36,38 @@ class RunPart:
     """How a part of a run has ended, such as the backup of one cluster. `key` is the same whenever this work
     is done. If it failed, `error` is the code, and `text` the lines that tell people the cause and the next
     command.
+
+    What the work has found, such as a gap, is a part of its own. It is over when a later part `covers` its
+    `scope` and it is not found again. `job` names the work that will look again. `topic` says what is well
+    again then, as in "shop: backup".
+
+    A ``notice`` is told once and is no alarm. A gap can end as ``accepted``. A failure is ``explained`` if
+    other parts say more about it.
     """
 
     key: str
     title: str
     error: str = ""
     text: tuple[str, ...] = ()
+    topic: str = ""
+    kind: Literal["", "notice", "accepted", "explained"] = ""
+    scope: str = ""
+    covers: tuple[str, ...] = ()
+    job: str = ""
+
+    @property
+    def is_alarm(self) -> bool:
+        """Whether it needs a person."""
+        return bool(self.error) and not self.kind
 
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
     """How a run has ended. `error` is the stable code and `message` the text of the error, "" without one.
 
-    `report` is the run report as JSON: the result and every event. `parts` are the run itself, and each of
-    its jobs. Neither contains secrets.
+    `report` is the run report as JSON: the result and every event. `parts` are the run itself, each of
+    its jobs, and what they have found. Neither contains secrets. Parts of earlier runs still hold if their
+    `job` is among the `standing` ones.
     """
 
     status: ExitCode
@@ -57,3 +76,4 @@ class RunOutcome:
     message: str = ""
     report: str = field(default="", repr=False)
     parts: tuple[RunPart, ...] = field(default=(), repr=False, compare=False)
+    standing: frozenset[str] = field(default=frozenset(), repr=False, compare=False)

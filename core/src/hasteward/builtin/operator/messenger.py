@@ -40,11 +40,11 @@ class Messenger:
         self._folder, self._warn, self._plugins = folder, warn, plugins or built_in()
         for file in folder.glob("*notify"):
             require_sender(self._plugins, str(file))
-        self._lock = threading.Lock()
+        self._clock, self._lock = clock, threading.Lock()
         #: the failing parts of each aspect of a subject, and the policies that they concern
         self._failing: dict[tuple[Subject, str], tuple[Sequence[RunPart], Collection[str]]] = {}
-        #: since the last delivery: the parts that are well again, and the keys of those that have only gone
-        self._well: list[tuple[Sequence[RunPart], Collection[str]]] = []
+        #: since the last delivery: notices and the parts that are over, and the keys of those that have gone
+        self._once: list[tuple[Sequence[RunPart], Collection[str]]] = []
         self._gone: set[str] = set()
         self._news: dict[str, News] = {}
         self._pings: deque[tuple[Task, str, str]] = deque(maxlen=_MAX_PINGS)
@@ -57,20 +57,36 @@ class Messenger:
             stop()
 
     def update(
-        self, subject: Subject, aspect: str, failing: Sequence[RunPart], policies: Collection[str]
+        self,
+        subject: Subject,
+        aspect: str,
+        failing: Sequence[RunPart],
+        policies: Collection[str],
+        accepted: Collection[str] = (),
     ) -> None:
         """Set what is wrong with an aspect of a subject. Without `policies`, it is no longer looked after:
         what ends then is not well again, and what is still wrong concerns the same policies as before.
+        `accepted` are the ids of its accepted gaps.
         """
+        keys = {part.key for part in failing}
         with self._lock:
             before, concerned = self._failing.pop((subject, aspect), ((), ()))
-            over = [replace(one, error="") for one in before if one.key not in {new.key for new in failing}]
+            over = [
+                replace(part, error="", kind="accepted" if part.key.endswith(tuple(accepted)) else "")
+                for part in before
+                if part.key not in keys
+            ]
             if over and policies:
-                self._well.append((over, concerned))
+                self._once.append((over, concerned))
             else:
                 self._gone.update(one.key for one in over)
             if failing:
                 self._failing[subject, aspect] = failing, policies or concerned
+
+    def notice(self, part: RunPart, policies: Collection[str]) -> None:
+        """Tell a `notice_part` with the next message."""
+        with self._lock:
+            self._once.append(([part], policies))
 
     def reset(self) -> None:
         """Forget everything, because another replica tells of it now."""
@@ -98,8 +114,8 @@ class Messenger:
 
     def _deliver(self) -> None:
         with self._lock:
-            rows, gone = [*self._well, *self._failing.values()], self._gone
-            self._well, self._gone = [], set()
+            rows, gone = [*self._once, *self._failing.values()], self._gone
+            self._once, self._gone = [], set()
         by_file: defaultdict[str, list[RunPart]] = defaultdict(list)
         for parts, policies in rows:
             for name in ("notify", *(f"{one}.notify" for one in policies)):
@@ -112,12 +128,12 @@ class Messenger:
             self._tell(url, self._news.pop(url, News()).without(gone - latest.keys()), [*latest.values()])
 
     def _tell(self, url: str, news: News, parts: Sequence[RunPart]) -> None:
-        news = news.after(parts)
+        now, failing = self._clock.now(), [part for part in parts if part.is_alarm]
+        news = news.after(parts).reminding(failing, now)
         try:
             if news.untold:
-                failing = [one for one in parts if one.error]
                 send(self._plugins, url, news.message("hasteward operator", failing), _ANSWER_SECONDS)
-                news = news.sent()
+                news = news.sent(now).without({part.key for part in news.untold if part.kind == "notice"})
         except HastewardError as error:
             self._warn(error.message)
         if news != News():
