@@ -7,8 +7,14 @@ from datetime import datetime
 
 #: the code of a size that has collapsed
 SHRUNK = "backup.shrunk"
+#: of a database that a restore or a migration was changing
+INCOMPLETE = "backup.incomplete"
+#: of a backup that could not list the earlier ones
+NOT_COMPARED = "backup.not_compared"
+#: of the gap that stands for all that are too many to be named
+MORE = "backup.more_gaps"
 #: the errors of a backup that is saved, and ends with 5 because of a gap
-SAVED_WITH_GAP = frozenset({"backup.gap", "backup.incomplete", SHRUNK})
+SAVED_WITH_GAP = frozenset({"backup.gap", INCOMPLETE, SHRUNK})
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,3 +36,9 @@ class BackupGap:
     accepted: bool = False
     last_without: str = ""
     last_without_time: datetime | None = None
+
+
+def clipped(text: str, most: int) -> str:
+    """At most so many bytes of it, and an ellipsis. What cannot be printed is escaped."""
+    data = "".join(c if c.isprintable() or c == "\n" else ascii(c)[1:-1] for c in text).encode()
+    return data[:most].decode(errors="ignore") + "…" * (len(data) > most)

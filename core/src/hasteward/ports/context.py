@@ -169,6 +169,9 @@ class DumpOptions:
 
     `earlier` gives the manifests of the cluster's proven backups that may hold these names of the layout's
     selection, newest first. Each costs a read of the repository.
+
+    An engine whose catalog has ``databases`` SHOULD `announce` their names before the first byte. The next
+    backup then need not read this one's manifest to see which were dropped.
     """
 
     instance: int | None = None
@@ -176,6 +179,7 @@ class DumpOptions:
     selection: Selection = WHOLE
     flag_incomplete: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
     earlier: Callable[[Sequence[str]], Iterator[Manifest]] | None = field(default=None, compare=False)
+    announce: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -48,6 +48,20 @@ USUAL_SIZE = per_run(
     " so there is no warning of known damage. The operator gives it to its Jobs.",
     metavar="BYTES",
 )
+BASELINE = per_run(
+    "baseline",
+    Kind.TEXT,
+    "With --usual-size: the `baseline` in the result of the last backup. The snapshots are also listed if"
+    " that one had a gap or other databases. The operator gives it to its Jobs.",
+    metavar="TEXT",
+)
+ACCEPTED = per_run(
+    "accepted",
+    Kind.LIST,
+    "Accept the gap of the last backup that has this id, as `hasteward accept` does. Other ids are ignored."
+    " The operator gives those of the cluster's annotation to its Jobs.",
+    metavar="ID",
+)
 
 
 def _schedule(settings: Settings) -> str:
@@ -116,7 +130,18 @@ COMMAND = Command(
     "The snapshot is saved only after the checksum of every section of the dump, computed next to the"
     " database, matches the data that arrived here. If anything fails before that, nothing is saved. With"
     " --method native the database's operator makes and stores the backup, and no repository is needed.",
-    settings=(METHOD, SCHEDULE, SCHEDULE_NAME, USUAL_SIZE, *SELECTION, *AROUND_BACKUP, *CLUSTER, *REPOSITORY),
+    settings=(
+        METHOD,
+        SCHEDULE,
+        SCHEDULE_NAME,
+        USUAL_SIZE,
+        BASELINE,
+        ACCEPTED,
+        *SELECTION,
+        *AROUND_BACKUP,
+        *CLUSTER,
+        *REPOSITORY,
+    ),
     exit_codes={
         **WORK_CODES,
         ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups, or with an incomplete"

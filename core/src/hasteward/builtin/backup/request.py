@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
 from hasteward.app.document import Result
+from hasteward.app.gaps import GapData, gap_facts
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.app.space import after_writing
@@ -16,7 +17,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotType
-from hasteward.domain.units import size
+from hasteward.domain.units import size, some_of
 from hasteward.kit.dead_scratch import remove_dead
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import incomplete_in
@@ -67,6 +68,9 @@ class BackupData(Result):
     incomplete: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     changing: tuple[str, ...] = ()
+    gaps: tuple[GapData, ...] = ()
+    dropped: tuple[str, ...] = ()
+    baseline: str = ""
 
     @property
     def status(self) -> ExitCode:
@@ -114,7 +118,8 @@ class BackupData(Result):
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
-        return {
+        optional = {"gaps": gap_facts(self.gaps), "baseline": self.baseline, "dropped": some_of(self.dropped)}
+        return {key: value for key, value in optional.items() if value} | {
             "snapshot": self.snapshot,
             "native": self.native.name if self.native else "",
             "member": self.member,

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
+from hasteward.app.gaps import GapData, gaps_data
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import SnapshotFilter, entries
 from hasteward.ports.request import RepositoryRequest
@@ -49,6 +50,7 @@ class SnapshotData(Result):
     selection: tuple[str, ...] = ()
     predecessor: str = ""
     incomplete: tuple[str, ...] = ()
+    gaps: tuple[GapData, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +105,7 @@ class BackupsRequest:
                 selection=entry.snapshot.selection,
                 predecessor=entry.predecessor.id if entry.predecessor else "",
                 incomplete=entry.snapshot.incomplete,
+                gaps=gaps_data(entry.gaps),
             )
             for entry in entries(snapshots, run.clock.now())
             if wanted.matches(entry.snapshot)

@@ -44,7 +44,7 @@ _JOB_KEYS = ("command", "clusters", "repositories")
 _PATH = REPOSITORY_SETTINGS["backups_path"]
 #: settings that a job cannot have: those of clusters, repositories and single runs, and --yes, which is set
 _NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES, CONFIRM)}
-_NOT_IN_JOBS |= {"schedule_name", "usual_size"}
+_NOT_IN_JOBS |= {"schedule_name", "usual_size", "baseline", "accepted"}
 #: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
 _ANY_CLUSTER = {one.name: Resolved(one, "", Origin.TABLE) for one in (ENGINE, NAME, NAMESPACE)}
 
